@@ -1,4 +1,5 @@
 #include <getopt.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 /* sim [--seeds A-B] [--events N] [--set OPTIONS] [--explore] [--list] [--complete] [--verbose] [FILE…], or
  * sim [--verbose] --replay FILE…
  *
- * A search goes on from the schedules in these files, or begins with new clusters. With --explore it goes on from whatever
+ * A directory stands for the schedules in it. A search goes on from the schedules in these files, or begins with new clusters. With --explore it goes on from whatever
  * led to a situation that was not seen before.
  * Where an invariant was broken the seed is printed, and the shortest schedule that still breaks it is
  * written to sim-<seed>.schedule. With --list it goes on, and prints one line for each seed that fails. With
@@ -67,6 +68,32 @@ static int replay(const char *path)
     schedule_replay(&world, &schedule);
     (void)printf("%s: %s\n", path, world.violation[0] == '\0' ? "ok" : world.violation);
     return world.violation[0] != '\0';
+}
+
+static int keep_file(const char *path)
+{
+    if (!read_file(&schedule, path)) {
+        return 1;
+    }
+    keep(schedule.n);
+    return 0;
+}
+
+/* The schedules in the directory @path by their names, or else that file. Returns 0 if @take did for all. */
+static int for_each_file(const char *path, int (*take)(const char *path))
+{
+    char pattern[1024];
+    glob_t found;
+    (void)snprintf(pattern, sizeof pattern, "%s/*.schedule", path);
+    if (glob(pattern, 0, NULL, &found) != 0) {
+        return take(path);
+    }
+    int failed = 0;
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        failed |= take(found.gl_pathv[i]);
+    }
+    globfree(&found);
+    return failed;
 }
 
 static int report(void)
@@ -178,14 +205,8 @@ int main(int argc, char **argv)
     (void)signal(SIGSEGV, on_abort);
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     int failed = 0;
-    for (int i = optind; replays && i < argc; i++) {
-        failed |= replay(argv[i]);
+    for (int i = optind; i < argc; i++) {
+        failed |= for_each_file(argv[i], replays ? replay : keep_file);
     }
-    for (int i = optind; !replays && i < argc; i++) {
-        if (!read_file(&schedule, argv[i])) {
-            return USAGE;
-        }
-        keep(schedule.n);
-    }
-    return replays ? failed : search(first, last, &plan, lists, complete);
+    return replays ? failed : failed != 0 ? USAGE : search(first, last, &plan, lists, complete);
 }

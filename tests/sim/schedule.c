@@ -213,12 +213,13 @@ int schedule_read(struct schedule *schedule, const char *path)
     schedule->n = 0;
     schedule->options = (struct options){.servers = 3, .acks = 1};
     while (good && fgets(line, sizeof line, file) != NULL) {
-        if (strchr(line, '=') != NULL) {
+        if (line[0] != '#' && strchr(line, '=') != NULL) {
             read_options(line, &schedule->options);
         } else if (line[0] != '#' && line[0] != '\n') {
             good = schedule->n < SCHEDULE_MAX && move_parse(line, &schedule->choices[schedule->n++]);
         }
     }
+    bool is_read = ferror(file) == 0;
     (void)fclose(file);
-    return good ? ERR_OK : ERR_INVALID;
+    return !is_read ? ERR_IO : good ? ERR_OK : ERR_INVALID;
 }
