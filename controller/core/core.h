@@ -180,7 +180,7 @@ struct event {
     bool leads;
     uint64_t term;
     bool fence_required;                  /* A `fence` hook with `required: true` is configured. */
-    uint64_t hook_time_ms[HOOK_EVENT_NR]; /* The longest that its hooks may take, pauses included. */
+    uint64_t hook_time_ms[HOOK_EVENT_NR]; /* The longest that its hooks may take, with pauses; 0: none. */
     uint32_t controller;                  /* Raft id */
     uint64_t late_ms;                     /* An observation was under way from there for so long at most. */
     unsigned n_controllers;

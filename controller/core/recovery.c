@@ -458,17 +458,12 @@ static bool shows_less(const struct record *record, uint32_t shown, const struct
     return false;
 }
 
-/* Has a fence hook run in this recovery? It may have stopped the old primary, even if it failed. Where that is required it
- * stays so. */
-static bool was_cut_off(const struct core *core)
+/* May a fence hook have stopped the old primary? Even one that failed may, and one whose leader fell before it could record
+ * that. Where the hook is required the server stays as it is. */
+static bool may_be_cut_off(const struct core *core)
 {
-    const struct record *record = &core->record;
-    bool is_done = false;
-    for (unsigned i = 0; i < record->n_ledger; i++) {
-        const struct hook_result *result = &record->ledger[i];
-        is_done |= result->event == HOOK_FENCE && result->epoch > record->committed_epoch;
-    }
-    return is_done && !core->fence_required;
+    return core->hook_time_ms[HOOK_FENCE] != 0 && core->hooks[HOOK_FENCE].state != TASK_RUNNING &&
+           !core->fence_required;
 }
 
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and
@@ -503,7 +498,7 @@ static bool go_back(struct core *core, struct commands *out)
         }
     }
     /* It was halted, or a fence hook has stopped it, and it has to be there to go on. */
-    if ((recovery->kind == RECOVERY_SWITCHOVER || was_cut_off(core)) &&
+    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) &&
         view_is_dead(core, recovery->old_primary)) {
         struct command *command;
         struct task *last = &core->tasks[COMMAND_LIFT][recovery->old_primary];

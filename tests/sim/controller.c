@@ -8,6 +8,7 @@
 
 enum {
     ATTEND_EVERY_MS = 2000,
+    FENCE_TAKES_MS = 1000,
     STALL_MS = 500, /* A loop that stood still for so long has lost its sense of what is recent (R12). */
 };
 
@@ -109,7 +110,9 @@ void controller_restore(struct world *world, unsigned at, const struct record *f
         core->record = record;
     }
     controller_step(world, at,
-                    &(struct event){.kind = EVENT_CONFIGURED, .fence_required = world->options.fence != 0});
+                    &(struct event){.kind = EVENT_CONFIGURED,
+                                    .fence_required = world->options.fence != 0,
+                                    .hook_time_ms = {[HOOK_FENCE] = FENCE_TAKES_MS}});
     controller_step(world, at, &members);
 }
 

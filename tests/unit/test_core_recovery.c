@@ -327,19 +327,19 @@ static void test_row_340_goes_without_what_was_not_acknowledged_if_nobody_can_fe
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
 }
 
-/* A fence hook has stopped the old primary, and then the last standby was lost. */
+/* A fence hook has stopped the old primary, which nobody could record, and then the last standby was lost. */
 static void test_row_335_starts_what_a_fence_has_stopped_unless_that_was_required(void **state)
 {
     (void)state;
     for (int required = 1; required >= 0; required--) {
         struct world *w = new_world();
-        w->core.fence_required = required != 0;
+        feed(w, &(struct event){.kind = EVENT_CONFIGURED,
+                                .fence_required = required != 0,
+                                .hook_time_ms = {[HOOK_FENCE] = 1000}});
         w->stuck = COMMAND_FREEZE;
         w->servers[PG1].is_stopped = true;
         w->servers[PG1].alive = false;
         pass(w, 1000);
-        w->core.record.ledger[0] = (struct hook_result){.event = HOOK_FENCE, .epoch = 2, .done = true};
-        w->core.record.n_ledger = 1;
         w->servers[PG2].alive = w->servers[PG3].alive = false;
         pass(w, 20000);
         assert_int_equal(w->servers[PG1].alive, required == 0);
