@@ -75,27 +75,48 @@ static void tidy_up(struct world *world)
     }
 }
 
+/* What controllers do by the clock. */
+static void look_around(struct world *world, bool probes)
+{
+    raft_replace_leader(world);
+    for (unsigned i = 0; probes && i < CONTROLLERS * world->options.servers; i++) {
+        (void)probe_node(world, i % CONTROLLERS, i / CONTROLLERS);
+    }
+}
+
+/* Everybody takes one step. False: nobody had anything to do. */
+static bool take_turns(struct world *world)
+{
+    bool busy = work_of_controllers(world);
+    for (unsigned s = 0; s < world->options.servers; s++) {
+        busy |= work_of_server(world, s);
+    }
+    check_world(world);
+    return busy && world->violation[0] == '\0';
+}
+
 static void calm_tick(struct world *world, unsigned tick)
 {
     (void)controllers_tick(world);
     if (tick % LOOK_EVERY == 0) {
         tidy_up(world);
     }
-    if (world->raft.leader == NOBODY || !controller_is_alive(&world->controllers[world->raft.leader])) {
-        for (unsigned c = 0; c < CONTROLLERS && !raft_elect(world, c, 0); c++) {
+    look_around(world, tick % LOOK_EVERY == 0);
+    for (unsigned pass = 0; pass < PASSES && take_turns(world); pass++) {
+    }
+}
+
+bool calm_go_on(struct world *world, unsigned turns)
+{
+    if (!take_turns(world)) {
+        for (unsigned tick = 0; tick < LOOK_EVERY; tick++) {
+            (void)controllers_tick(world);
         }
+        look_around(world, true);
     }
-    for (unsigned i = 0; tick % LOOK_EVERY == 0 && i < CONTROLLERS * world->options.servers; i++) {
-        (void)probe_node(world, i % CONTROLLERS, i / CONTROLLERS);
+    for (unsigned turn = 1; turn < turns * turns && take_turns(world); turn++) {
     }
-    bool busy = true;
-    for (unsigned pass = 0; busy && pass < PASSES && world->violation[0] == '\0'; pass++) {
-        busy = work_of_controllers(world);
-        for (unsigned s = 0; s < world->options.servers; s++) {
-            busy |= work_of_server(world, s);
-        }
-        check_world(world);
-    }
+    return true;
 }
 
 /* --- L1, L2: what has to be so after a while. */
@@ -297,16 +318,10 @@ void calm_heal(struct world *world)
         (void)(c != lost && controller_start(world, c));
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
-        struct server *server = &world->servers[i];
-        server->paused = server->deaf = server->crowded = server->held = server->replay_paused = false;
-        server->storage = STORAGE_GOOD;
-        (void)postgres_expel(server);
-        (void)postgres_reload(server); /* Its postmaster may have been told so while it was stopped. */
-        if (is_gone(world, i)) {
-            (void)postgres_stop(world, i);
-        } else if (!server->stopped) {
-            (void)postgres_start(world, i);
-        }
+        (void)fault_mend_host(world, HOST_OF(i));
+        (void)postgres_expel(&world->servers[i]);
+        (void)postgres_reload(&world->servers[i]);
+        (void)(is_gone(world, i) && postgres_stop(world, i));
     }
 }
 

@@ -136,3 +136,19 @@ bool fault_connect_host(struct world *world, unsigned host)
     }
     return changed;
 }
+
+bool fault_mend_host(struct world *world, unsigned host)
+{
+    bool changed = fault_connect_host(world, host);
+    if (host < CONTROLLERS) {
+        return controller_resume(world, host) || controller_start(world, host) || changed;
+    }
+    unsigned at = host - CONTROLLERS;
+    changed |= fault_thaw_host(world, at);
+    changed |= fault_mend_disk(world, at);
+    changed |= fault_continue_postmaster(world, at);
+    changed |= fault_free_connections(world, at);
+    changed |= fault_resume_replay(world, at);
+    changed |= fault_release_promotion(world, at);
+    return (!world->servers[at].stopped && postgres_start(world, at)) || changed;
+}

@@ -15,7 +15,7 @@
  * A directory stands for the schedules in it. A search goes on from the schedules in these files, or begins with new clusters. With --explore it goes on from whatever
  * led to a situation that was not seen before.
  * Where an invariant was broken the seed is printed, and the shortest schedule that still breaks it is
- * written to sim-<seed>.schedule. With --list it goes on, and prints one line for each seed that fails. With
+ * written to sim-<seed>.schedule. With --list the search goes on after that. With
  * --complete a search has to have reached every mark (struct marks). --set "servers=3 gone=0" takes these
  * options instead of drawing them. */
 
@@ -66,6 +66,7 @@ static int replay(const char *path)
         return 1;
     }
     schedule_replay(&world, &schedule);
+    trace_state(&world);
     (void)printf("%s: %s\n", path, world.violation[0] == '\0' ? "ok" : world.violation);
     return world.violation[0] != '\0';
 }
@@ -145,11 +146,8 @@ static int search(uint64_t first, uint64_t last, struct plan *plan, bool lists, 
                          (unsigned long long)seed);
             return FOUND;
         }
-        if (is_found && plan->situations != NULL) {
-            failed += (uint64_t)report(); /* Its seed alone does not lead there again. */
-        } else if (is_found) {
-            (void)printf("seed %llu: %s\n", (unsigned long long)seed, world.violation);
-            failed++;
+        if (is_found) {
+            failed += (uint64_t)report();
         } else if (n_new > 0) {
             keep(n_new);
         }

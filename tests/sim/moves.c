@@ -24,7 +24,7 @@ enum domain {
 _Static_assert(DOMAINS == sizeof((struct odds *)0)->domains / sizeof((struct odds *)0)->domains[0],
                "struct odds has a place for each");
 
-enum group { SYSTEM, FAULT, REPAIR, OPERATOR };
+enum group { SYSTEM, STRIDE, FAULT, REPAIR, OPERATOR };
 
 /* --- What administrators do to servers, without asking anybody. */
 
@@ -57,6 +57,16 @@ static bool start_careless(struct world *world, unsigned at, unsigned upstream)
     server->disk.file.upstream = (uint8_t)upstream;
     server->disk.file.name = (struct label){.server = (uint8_t)at, .text = "walreceiver"};
     return postgres_start(world, at);
+}
+
+/* The server that is the primary, or is about to be, is lost in one of four ways. */
+static bool strike(struct world *world, unsigned way)
+{
+    unsigned at = record_acting_primary(&world->truth);
+    return world->truth.adopted && (way == 1   ? fault_isolate(world, HOST_OF(at))
+                                    : way == 2 ? fault_freeze_host(world, at)
+                                    : way == 3 ? postgres_cut_power(world, at)
+                                               : postgres_stop(world, at));
 }
 
 /* --- The executor, by numbers. */
@@ -117,6 +127,9 @@ static const struct move {
     {"reread-upstream", SYSTEM, 16, {SERVER}, .to = postgres_reread_upstream},
     {"reread-flag", SYSTEM, 8, {SERVER}, .to = postgres_reread_flag},
     {"reread-list", SYSTEM, 30, {SERVER, SERVER}, .between = postgres_reread_list},
+    {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on},
+    {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host},
+    {"strike", STRIDE, 10, {NUMBER}, .to = strike},
     {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect},
     {"commit-late", FAULT, 2, {NOTHING}, .happen = raft_commit_late},
     {"install-snapshot", FAULT, 1, {CONTROLLER}, .to = raft_install},
@@ -249,12 +262,17 @@ void odds_draw(uint64_t *random, const struct options *options, struct odds *ret
     list_values(options, ret_odds);
     ret_odds->n[0] = ret_odds->n[1] = 0;
     ret_odds->fault_every = 10U << random_below(random, 5);
+    /* Move by move a schedule comes to every race, and to few recoveries. In strides it comes to many, and what goes wrong then
+     * is aimed at the server that they are about. */
+    ret_odds->strides = random_below(random, 2) == 0;
+    ret_odds->fault_every = ret_odds->strides ? 2 + ret_odds->fault_every / 10 : ret_odds->fault_every;
     for (uint8_t i = 0; i < MOVES; i++) {
         bool can_go_wrong = moves[i].group == FAULT || moves[i].group == OPERATOR;
-        bool is_left_out = can_go_wrong && random_below(random, 3) == 0;
+        bool is_left_out = can_go_wrong ? random_below(random, 3) < 1U + ret_odds->strides
+                                        : moves[i].group == STRIDE && !ret_odds->strides;
         unsigned weight = is_left_out ? 0 : 1 + random_below(random, 2 * moves[i].weight);
         weight *= can_go_wrong && random_below(random, 8) == 0 ? 8 : 1; /* Some defects need one twice. */
-        unsigned sort = moves[i].group != SYSTEM;
+        unsigned sort = moves[i].group >= FAULT;
         for (; weight > 0 && ret_odds->n[sort] < sizeof ret_odds->lots[0]; weight--) {
             ret_odds->lots[sort][ret_odds->n[sort]++] = i;
         }
@@ -281,6 +299,10 @@ struct choice move_draw(const struct world *world, const struct odds *odds, bool
     for (unsigned i = 0; i < 3; i++) {
         enum domain domain = move->domains[i];
         choice.values[i] = odds->domains[domain].values[choose(&chance, odds->domains[domain].n)];
+    }
+    if (odds->strides && move->domains[0] == SERVER && move->group == FAULT && world->truth.adopted &&
+        choose(&chance, 2) == 0) {
+        choice.values[0] = (uint8_t)record_acting_primary(&world->truth);
     }
     return choice;
 }

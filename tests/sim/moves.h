@@ -18,8 +18,9 @@ bool move_make(struct world *world, const struct choice *choice);
  * and weighs the rest anew. */
 struct odds {
     unsigned n[2];         /* Lots: for the moves of a system that works, and for all others. */
-    uint8_t lots[2][1024]; /* Each move has as many as it weighs. */
+    uint8_t lots[2][1280]; /* Each move has as many as it weighs. */
     unsigned fault_every; /* One in so many moves is of the second sort; more after an entry was committed. */
+    bool strides;         /* Some moves are many steps of a system that works. */
     struct {
         uint8_t n;
         uint8_t values[32];

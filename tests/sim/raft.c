@@ -92,7 +92,8 @@ static void commit_next(struct world *world)
         check_failed(world, "R1: what was decided on version %llu of the record takes effect on %llu",
                      (unsigned long long)entry->version, (unsigned long long)version);
     }
-    trace(world, "   log %u: %s from c%u, row %u%s", raft->committed, entry_names[entry->kind],
+    trace(world, "   log %u: %s %s from c%u, row %u%s", raft->committed, entry_names[entry->kind],
+          entry->node < NODES_MAX ? world->truth.nodes[entry->node].spec.name : "-",
           raft->log[raft->committed - 1].proposer + 1, entry->row, took_effect ? "" : ": passed over");
     if (took_effect) {
         check_entry(world, entry);
@@ -182,6 +183,14 @@ bool raft_elect(struct world *world, unsigned to, unsigned kept)
         commit_next(world);
     }
     return true;
+}
+
+void raft_replace_leader(struct world *world)
+{
+    if (world->raft.leader == NOBODY || !controller_is_alive(&world->controllers[world->raft.leader])) {
+        for (unsigned c = 0; c < CONTROLLERS && !raft_elect(world, c, 0); c++) {
+        }
+    }
 }
 
 /* Raft does not do this. But the record claims to pass over what was decided on another one. */

@@ -1,3 +1,4 @@
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -56,6 +57,39 @@ void world_init(struct world *world, const struct options *options)
         (void)memset((char *)controller + sizeof controller->core, 0,
                      sizeof *controller - sizeof controller->core);
         (void)controller_start(world, c);
+    }
+}
+
+void trace_state(struct world *world)
+{
+    const struct record *record = &world->truth;
+    trace(world, "--- epoch %u, %s; settled: pg%u in epoch %u on timeline %u; acknowledged up to %u",
+          record->epoch, step_names[record->recovery.step], record->primary + 1, record->committed_epoch,
+          record->timeline, world->ledger.n);
+    for (unsigned i = 0; i < record->n_rules + record->n_unrevoked; i++) {
+        const struct rule *rule =
+            i < record->n_rules ? &record->rules[i] : &record->unrevoked[i - record->n_rules];
+        char text[LIST_TEXT];
+        trace(world, "   %s on pg%u, epoch %u: %s", i < record->n_rules ? "in force" : "unrevoked",
+              rule->primary + 1, rule->epoch, rule_format(record, rule, text, sizeof text));
+    }
+    for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
+        trace(world, "   timeline %u of pg%u from %u/%" PRIX64 ", epoch %u, rule %" PRIu64, it->number,
+              it->node + 1, it->parent, it->switch_lsn, it->epoch, it->rule_number);
+    }
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        const struct server *server = &world->servers[i];
+        const struct node *node = &record->nodes[i];
+        trace(world,
+              "   pg%u: %s at %u/%" PRIX64 ", %s, '%s'; duty %s, frozen in %u at %u/%" PRIX64
+              ", promoted in %u",
+              i + 1,
+              !server->up           ? "down"
+              : server->in_recovery ? "standby"
+                                    : "primary",
+              postgres_timeline(server), postgres_position(server).lsn, server->disk.file.stamp,
+              world->lists[server->disk.file.list].text, duty_names[node->duty], node->frozen_epoch,
+              node->frozen.timeline, node->frozen.lsn, node->promoted_epoch);
     }
 }
 

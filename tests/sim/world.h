@@ -31,7 +31,7 @@ enum {
     LOG_MAX = 640,   /* Entries of the replicated log. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
-    MOVES_MAX = 64,
+    MOVES_MAX = 72,
 };
 
 #define SYSTEM_IDENTIFIER 7300000000000000001ULL
@@ -325,6 +325,8 @@ void world_init(struct world *world, const struct options *options);
 #define trace(world, ...) ((world)->verbose ? trace_line((world), __VA_ARGS__) : (void)0)
 void trace_headline(struct world *world);
 void trace_line(struct world *world, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* What each server is, beside what the record has of it. */
+void trace_state(struct world *world);
 
 static inline uint64_t lsn_of(unsigned len)
 {
@@ -419,6 +421,8 @@ bool fault_mend_hook(struct world *world, unsigned event);
 bool fault_cut(struct world *world, unsigned from, unsigned to);
 bool fault_isolate(struct world *world, unsigned host);
 bool fault_connect_host(struct world *world, unsigned host);
+/* Whatever is wrong with it. A server that a hook has stopped stays so. */
+bool fault_mend_host(struct world *world, unsigned host);
 
 /* --- raft.c */
 bool network_is_cut(const struct world *world, unsigned from, unsigned to);
@@ -427,6 +431,8 @@ void raft_propose(struct world *world, unsigned by, uint64_t command_id, const s
 bool raft_commit(struct world *world);
 bool raft_apply(struct world *world, unsigned at);
 bool raft_elect(struct world *world, unsigned to, unsigned kept);
+/* If it is gone. */
+void raft_replace_leader(struct world *world);
 bool raft_commit_late(struct world *world);
 bool raft_install(struct world *world, unsigned at);
 bool raft_tell(struct world *world, unsigned at);
@@ -501,6 +507,9 @@ extern const char *const wish_names[WISHES];
 bool operator_specify(struct world *world, unsigned wish, unsigned value);
 
 /* --- calm.c */
+/* Everybody gets on, as far as the faults that there are allow it, for the square of @turns steps at most. Where nobody has
+ * anything to do, some time passes first. */
+bool calm_go_on(struct world *world, unsigned turns);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
 void calm_watch(struct world *world);
