@@ -36,11 +36,7 @@ static bool work_of_server(struct world *world, unsigned at)
 
 static bool work_of_controllers(struct world *world)
 {
-    bool busy = raft_commit(world);
-    for (unsigned c = 0; c < CONTROLLERS; c++) {
-        busy |= raft_tell(world, c);
-        busy |= raft_apply(world, c);
-    }
+    bool busy = raft_work(world);
     unsigned progress = world->progress;
     for (unsigned i = 0; i < world->runs_end; i++) {
         unsigned by, target;
@@ -111,6 +107,7 @@ bool calm_go_on(struct world *world, unsigned turns)
     if (!take_turns(world)) {
         for (unsigned tick = 0; tick < LOOK_EVERY; tick++) {
             (void)controllers_tick(world);
+            (void)(world->options.engines != 0 && engine_work(world)); /* Their heartbeats. */
         }
         look_around(world, true);
     }

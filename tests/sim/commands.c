@@ -410,7 +410,7 @@ static int install(struct world *world, struct run *run, struct server *server)
 /* R9: nobody may be attached, before and after. */
 static int promote(const struct run *run, struct server *server)
 {
-    const struct history *history = &server->disk.history;
+    const struct timeline_history *history = &server->disk.history;
     switch (run->step) {
     case 1:
     case 4:

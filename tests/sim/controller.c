@@ -88,6 +88,7 @@ bool controllers_tick(struct world *world)
         if (controller_is_alive(&world->controllers[c])) {
             controller_step(world, c, &(struct event){.kind = EVENT_TICK, .time_ms = (int64_t)world->now_ms});
             attend(world, c);
+            engine_tick(world, c);
         }
     }
     return true;
@@ -128,7 +129,11 @@ bool controller_start(struct world *world, unsigned at)
     probe_start(world, at);
     (void)memset(controller->hearing, 0, sizeof controller->hearing);
     (void)memset(controller->verdicts, 0, sizeof controller->verdicts);
-    controller_restore(world, at, controller->applied > 0 ? &controller->core.record : NULL);
+    if (world->options.engines != 0) {
+        engine_start(world, at);
+    } else {
+        controller_restore(world, at, controller->applied > 0 ? &controller->core.record : NULL);
+    }
     return true;
 }
 
@@ -142,6 +147,7 @@ bool controller_stop(struct world *world, unsigned at)
     controller->proposal = 0;
     controller->core.leads = false;
     executor_let_go(world, at, true);
+    engine_stop(world, at);
     return true;
 }
 

@@ -109,6 +109,9 @@ bool files_restore(struct world *world, unsigned at)
     put_in_place(world, at, &server->backup, sizeof server->backup);
     server->disk.old_copy = !server->disk.standby_file;
     server->disk.put_back = true;
+    if (world->lists[server->disk.file.list].acks == 0) { /* As if they had emptied it. */
+        server->disk.file.list = LIST_BY_HAND;
+    }
     client_lose(world, at);
     return true;
 }
@@ -160,7 +163,7 @@ void files_init(struct server *server, unsigned at, uint64_t identifier, piece f
     disk->identifier = identifier;
     disk->wal[0] = (piece)(RECORD_END | first);
     disk->len = disk->flushed = server->replayed = 1;
-    disk->history = (struct history){.n = 1, .parts = {{1, 0}}};
+    disk->history = (struct timeline_history){.n = 1, .parts = {{1, 0}}};
     disk->newest_timeline = disk->checkpoint_timeline = 1;
     disk->standby_file = disk->old_copy = false;
     disk->file = (struct settings_file){

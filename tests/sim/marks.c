@@ -33,7 +33,7 @@ static unsigned print_all(const struct marks *marks, bool reached)
     for (unsigned kind = COMMAND_PROPOSE + 1; kind < COMMAND_REPLY; kind++) {
         n += print("failed", command_names[kind], marks->failures[kind], reached);
     }
-    return n;
+    return n + print("log", "torn", marks->torn_logs, reached);
 }
 
 unsigned marks_print(const struct marks *marks)

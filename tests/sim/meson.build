@@ -1,10 +1,10 @@
 # The core's object code in a simulated world (world.h): `sim --seeds 1-100000` looks for what breaks an invariant.
 # These seeds come to every row of the core's tables, and have to.
-world = static_library('world', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'executor.c', 'faults.c', 'files.c',
-  'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'rules.c', 'schedule.c', 'situation.c', 'world.c',
-  '../../health/detector.c', dependencies: [core_dep, base_dep, config_dep],
-  override_options: ['optimization=3', 'unity=on', 'unity_size=21'], pic: false)
-sim = executable('sim', 'main.c', link_with: world, dependencies: [core_dep, base_dep, config_dep])
+world = static_library('world', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c',
+  'files.c', 'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c',
+  'situation.c', 'world.c', '../../health/detector.c', dependencies: [core_dep, base_dep, config_dep, raftlog_dep],
+  override_options: ['optimization=3', 'unity=on', 'unity_size=30'], pic: false)
+sim = executable('sim', 'main.c', link_with: world, dependencies: [core_dep, base_dep, config_dep, raftlog_dep])
 test('sim', sim, args: ['--complete', '--seeds', '1-6000'], suite: 'sim', timeout: 600)
 
 # Some more with sanitizers, under which the suite `unit` is run, and so are the next.
@@ -13,8 +13,8 @@ test('seeds', sim, args: ['--seeds', '1-500'], suite: 'unit', timeout: 120)
 # What once broke one, by the rule that was broken.
 test('schedules', sim, args: ['--replay', meson.current_source_dir() / 'schedules'], suite: ['sim', 'unit'])
 
-# The same for the record below it: a group of Raft engines with torn disks and a bad network.
-test('raft_group', executable('raft_group', 'raft_group.c', dependencies: raftlog_dep), args: ['1', '50'],
+# Raft engines alone: many more entries, letters out of order, and members that join and leave.
+test('raft_group', executable('raft_group', 'raft_disk.c', 'raft_group.c', dependencies: raftlog_dep), args: ['1', '50'],
   suite: 'unit', timeout: 300)
 
 # Goes through what `pgregentd --journal` wrote; the lab does so after each run.

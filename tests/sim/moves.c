@@ -24,7 +24,7 @@ enum domain {
 _Static_assert(DOMAINS == sizeof((struct odds *)0)->domains / sizeof((struct odds *)0)->domains[0],
                "struct odds has a place for each");
 
-enum group { SYSTEM, STRIDE, FAULT, REPAIR, OPERATOR };
+enum sort { SYSTEM, STRIDE, FAULT, REPAIR, OPERATOR };
 
 /* --- What administrators do to servers, without asking anybody. */
 
@@ -98,7 +98,7 @@ static bool force(struct world *world, unsigned node)
 
 static const struct move {
     const char *name;
-    enum group group;
+    enum sort sort;
     unsigned weight;
     enum domain domains[3];
     union { /* By the number of domains. */
@@ -107,12 +107,15 @@ static const struct move {
         bool (*between)(struct world *world, unsigned a, unsigned b);
         bool (*among)(struct world *world, unsigned a, unsigned b, unsigned c);
     };
+    enum { EITHER, MODEL, ENGINES } log; /* Who keeps it in the worlds that have this move. */
 } moves[] = {
     {"tick", SYSTEM, 16, {NOTHING}, .happen = controllers_tick},
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
-    {"commit", SYSTEM, 30, {NOTHING}, .happen = raft_commit},
-    {"apply", SYSTEM, 60, {CONTROLLER}, .to = raft_apply},
-    {"tell", SYSTEM, 20, {CONTROLLER}, .to = raft_tell},
+    {"commit", SYSTEM, 30, {NOTHING}, .happen = raft_commit, .log = MODEL},
+    {"apply", SYSTEM, 60, {CONTROLLER}, .to = raft_apply, .log = MODEL},
+    {"tell", SYSTEM, 20, {CONTROLLER}, .to = raft_tell, .log = MODEL},
+    {"deliver", SYSTEM, 120, {CONTROLLER, CONTROLLER, NUMBER}, .among = engine_deliver, .log = ENGINES},
+    {"sync", SYSTEM, 50, {CONTROLLER}, .to = engine_sync, .log = ENGINES},
     {"run", SYSTEM, 80, {CONTROLLER, COMMAND, TARGET}, .among = run},
     {"arrive", SYSTEM, 4, {CONTROLLER, COMMAND, TARGET}, .among = arrive},
     {"write", SYSTEM, 12, {SERVER, NUMBER}, .between = client_commit},
@@ -130,9 +133,12 @@ static const struct move {
     {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on},
     {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host},
     {"strike", STRIDE, 10, {NUMBER}, .to = strike},
-    {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect},
-    {"commit-late", FAULT, 2, {NOTHING}, .happen = raft_commit_late},
-    {"install-snapshot", FAULT, 1, {CONTROLLER}, .to = raft_install},
+    {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect, .log = MODEL},
+    {"commit-late", FAULT, 2, {NOTHING}, .happen = raft_commit_late, .log = MODEL},
+    {"install-snapshot", FAULT, 1, {CONTROLLER}, .to = raft_install, .log = MODEL},
+    {"hand-over", FAULT, 1, {CONTROLLER}, .to = engine_hand_over, .log = ENGINES},
+    {"drop", FAULT, 4, {CONTROLLER, CONTROLLER}, .between = engine_drop, .log = ENGINES},
+    {"tear", FAULT, 4, {CONTROLLER, NUMBER}, .between = engine_tear, .log = ENGINES},
     {"crash", FAULT, 2, {SERVER}, .to = postgres_stop},
     {"cut-power", FAULT, 1, {SERVER}, .to = postgres_cut_power},
     {"start", REPAIR, 4, {SERVER}, .to = start},
@@ -178,6 +184,11 @@ const char *move_name(unsigned move)
     return move < MOVES ? moves[move].name : NULL;
 }
 
+static bool is_of_world(const struct move *move, const struct options *options)
+{
+    return move->log != (options->engines != 0 ? MODEL : ENGINES);
+}
+
 bool move_make(struct world *world, const struct choice *choice)
 {
     const struct move *move = &moves[choice->move];
@@ -187,10 +198,11 @@ bool move_make(struct world *world, const struct choice *choice)
         (void)snprintf(world->headline, sizeof world->headline, "%5u %6.2f %s", world->moves + 1,
                        (double)world->now_ms / 1000, move_format(choice, text, sizeof text));
     }
-    bool happened = move->domains[0] == NOTHING   ? move->happen(world)
-                    : move->domains[1] == NOTHING ? move->to(world, v[0])
-                    : move->domains[2] == NOTHING ? move->between(world, v[0], v[1])
-                                                  : move->among(world, v[0], v[1], v[2]);
+    bool happened = !is_of_world(move, &world->options) ? false
+                    : move->domains[0] == NOTHING       ? move->happen(world)
+                    : move->domains[1] == NOTHING       ? move->to(world, v[0])
+                    : move->domains[2] == NOTHING       ? move->between(world, v[0], v[1])
+                                                        : move->among(world, v[0], v[1], v[2]);
     if (happened) {
         world->moves++;
         world->events++;
@@ -267,12 +279,14 @@ void odds_draw(uint64_t *random, const struct options *options, struct odds *ret
     ret_odds->strides = random_below(random, 2) == 0;
     ret_odds->fault_every = ret_odds->strides ? 2 + ret_odds->fault_every / 10 : ret_odds->fault_every;
     for (uint8_t i = 0; i < MOVES; i++) {
-        bool can_go_wrong = moves[i].group == FAULT || moves[i].group == OPERATOR;
+        bool can_go_wrong = moves[i].sort == FAULT || moves[i].sort == OPERATOR;
         bool is_left_out = can_go_wrong ? random_below(random, 3) < 1U + ret_odds->strides
-                                        : moves[i].group == STRIDE && !ret_odds->strides;
-        unsigned weight = is_left_out ? 0 : 1 + random_below(random, 2 * moves[i].weight);
+                                        : moves[i].sort == STRIDE && !ret_odds->strides;
+        unsigned weight = is_left_out || !is_of_world(&moves[i], options)
+                              ? 0
+                              : 1 + random_below(random, 2 * moves[i].weight);
         weight *= can_go_wrong && random_below(random, 8) == 0 ? 8 : 1; /* Some defects need one twice. */
-        unsigned sort = moves[i].group >= FAULT;
+        unsigned sort = moves[i].sort >= FAULT;
         for (; weight > 0 && ret_odds->n[sort] < sizeof ret_odds->lots[0]; weight--) {
             ret_odds->lots[sort][ret_odds->n[sort]++] = i;
         }
@@ -300,7 +314,7 @@ struct choice move_draw(const struct world *world, const struct odds *odds, bool
         enum domain domain = move->domains[i];
         choice.values[i] = odds->domains[domain].values[choose(&chance, odds->domains[domain].n)];
     }
-    if (odds->strides && move->domains[0] == SERVER && move->group == FAULT && world->truth.adopted &&
+    if (odds->strides && move->domains[0] == SERVER && move->sort == FAULT && world->truth.adopted &&
         choose(&chance, 2) == 0) {
         choice.values[0] = (uint8_t)record_acting_primary(&world->truth);
     }

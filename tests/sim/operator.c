@@ -159,10 +159,7 @@ bool operator_lets_go(const struct world *world)
         const struct request *request = &world->controllers[c].core.waiting;
         lets_go |= request->id != 0 && request->kind == REQUEST_FORGET;
     }
-    for (unsigned i = world->raft.committed; i < world->raft.n; i++) { /* Whoever asked may be gone. */
-        lets_go |= world->raft.log[i].entry.kind == ENTRY_FORGET;
-    }
-    return lets_go;
+    return lets_go || raft_is_pending(world, ENTRY_FORGET); /* Whoever asked may be gone. */
 }
 
 bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bool flag)

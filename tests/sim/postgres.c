@@ -25,7 +25,7 @@ unsigned postgres_whole(const struct server *server, unsigned len)
     return len;
 }
 
-static unsigned part_at(const struct history *history, unsigned len)
+static unsigned part_at(const struct timeline_history *history, unsigned len)
 {
     unsigned i = history->n - 1;
     while (i > 0 && history->parts[i].begin >= len) {
@@ -36,7 +36,7 @@ static unsigned part_at(const struct history *history, unsigned len)
 
 static const struct part *current_part(const struct server *server)
 {
-    const struct history *history = &server->disk.history;
+    const struct timeline_history *history = &server->disk.history;
     return &history->parts[server->in_recovery ? part_at(history, server->replayed) : history->n - 1];
 }
 
@@ -250,7 +250,7 @@ static bool may_attach(const struct server *upstream, unsigned at)
 
 bool postgres_leads_on(const struct server *upstream, const struct server *standby, unsigned *ret_end)
 {
-    const struct history *history = &upstream->disk.history;
+    const struct timeline_history *history = &upstream->disk.history;
     uint32_t timeline =
         standby->disk.history.parts[part_at(&standby->disk.history, standby->disk.len)].timeline;
     for (unsigned i = 0; i < history->n; i++) {
@@ -265,7 +265,7 @@ bool postgres_leads_on(const struct server *upstream, const struct server *stand
 bool postgres_waits_for_another(const struct server *upstream, const struct server *standby)
 {
     const struct part *newest = current_part(upstream);
-    const struct history *history = &standby->disk.history;
+    const struct timeline_history *history = &standby->disk.history;
     uint32_t known = standby->disk.newest_timeline;
     bool is_there = history->parts[part_at(history, standby->disk.len)].timeline == newest->timeline;
     return newest->timeline < known ||
@@ -336,7 +336,7 @@ bool postgres_receives(const struct server *server, unsigned upstream)
 /* Where the timeline that the receiver was asked for ends, and which one comes next; 0: none yet. */
 static unsigned end_of_asked(const struct server *server, const struct server *upstream, uint32_t *ret_next)
 {
-    const struct history *history = &upstream->disk.history;
+    const struct timeline_history *history = &upstream->disk.history;
     for (unsigned i = 0; i + 1 < history->n; i++) {
         if (history->parts[i].timeline == server->asked) {
             *ret_next = history->parts[i + 1].timeline;
@@ -364,9 +364,9 @@ static bool ask_for_next(struct world *world, struct server *server)
 }
 
 /* Of timelines it knows already it keeps its own history, right or wrong (R10). */
-static void learn_history(struct server *server, const struct history *upstream)
+static void learn_history(struct server *server, const struct timeline_history *upstream)
 {
-    struct history *own = &server->disk.history;
+    struct timeline_history *own = &server->disk.history;
     for (unsigned i = 0; i < upstream->n && own->n < PARTS_MAX; i++) {
         const struct part *part = &upstream->parts[i];
         if (part->timeline > own->parts[own->n - 1].timeline && part->begin < server->disk.len) {
@@ -573,7 +573,7 @@ bool postgres_replay(struct world *world, unsigned at)
         return false;
     }
     /* The end of the local log is the switch point. It takes the next number that it knows to be free. */
-    struct history *history = &server->disk.history;
+    struct timeline_history *history = &server->disk.history;
     history->n = part_at(history, server->replayed) + 1;
     uint32_t newest = history->parts[history->n - 1].timeline;
     newest = newest > server->disk.newest_timeline ? newest : server->disk.newest_timeline;

@@ -3,8 +3,8 @@
 
 #include "tests/sim/world.h"
 
-/* The network, and Raft as its users see it: one log, whose end may be lost with its leader. That it is one
- * log is proven elsewhere (tests/unit/test_raftlog*, tests/model).
+/* The network, and Raft as its users see it: one log, whose end may be lost with its leader. In a world with `engines` the code
+ * that ships decides what is committed and who leads (engine.c). Elsewhere moves do, which is faster, and changes leaders at will.
  *
  *     propose ─► log ─commit─► truth ─apply─► each core, when it gets there
  *                 └─ cut off by an election ─► "outcome unknown" */
@@ -36,29 +36,38 @@ static void copy_entry(struct entry *to, const struct entry *from)
     }
 }
 
-static void copy_log_entry(struct log_entry *to, const struct log_entry *from)
-{
-    to->command_id = from->command_id;
-    to->proposer = from->proposer;
-    to->starts = from->starts;
-    copy_entry(&to->entry, &from->entry);
-}
-
 /* To a leader that is none any more this is no different from success, until raft_tell(). */
 void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry)
 {
     struct raft *raft = &world->raft;
     struct controller *controller = &world->controllers[by];
     controller->proposal = command_id;
-    if (raft->leader != by || raft->term != controller->core.term || raft->n == LOG_MAX) {
+    controller->is_refused = false;
+    if (raft->n_proposed == LOG_MAX) {
         return;
     }
-    struct log_entry *next = &raft->log[raft->n++];
+    struct log_entry *next = &raft->proposed[raft->n_proposed++];
     next->command_id = command_id;
     next->proposer = (uint8_t)by;
     next->starts = controller->starts;
     copy_entry(&next->entry, entry);
     next->entry.time_ms = (int64_t)world->now_ms;
+    if (world->options.engines != 0) {
+        engine_submit(world, by, raft->n_proposed - 1);
+    } else if (raft->leader == by && raft->term == controller->core.term) {
+        raft->log[raft->n++] = next;
+    }
+}
+
+bool raft_is_pending(const struct world *world, enum entry_kind kind)
+{
+    const struct raft *raft = &world->raft;
+    bool is_pending = false;
+    for (unsigned i = 0; i < raft->n_proposed; i++) {
+        is_pending |=
+            raft->proposed[i].entry.kind == kind && raft->proposed[i].entry.version == world->truth.version;
+    }
+    return is_pending;
 }
 
 /* Nobody keeps a record of a cluster that was let go, until it is specified anew. */
@@ -80,7 +89,7 @@ static void let_go(struct record *record)
 static void commit_next(struct world *world)
 {
     struct raft *raft = &world->raft;
-    const struct entry *entry = &raft->log[raft->committed++].entry;
+    const struct entry *entry = &raft->log[raft->committed++]->entry;
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         if (can_talk(world, raft->leader, c)) {
             raft->stored[c] = raft->committed;
@@ -94,13 +103,19 @@ static void commit_next(struct world *world)
     }
     trace(world, "   log %u: %s %s from c%u, row %u%s", raft->committed, entry_names[entry->kind],
           entry->node < NODES_MAX ? world->truth.nodes[entry->node].spec.name : "-",
-          raft->log[raft->committed - 1].proposer + 1, entry->row, took_effect ? "" : ": passed over");
+          raft->log[raft->committed - 1]->proposer + 1, entry->row, took_effect ? "" : ": passed over");
     if (took_effect) {
         check_entry(world, entry);
     }
     if (world->truth.forgotten) {
         let_go(&world->truth);
     }
+}
+
+void raft_commit_proposed(struct world *world, unsigned number)
+{
+    world->raft.log[world->raft.n++] = &world->raft.proposed[number];
+    commit_next(world);
 }
 
 bool raft_commit(struct world *world)
@@ -117,7 +132,7 @@ bool raft_commit(struct world *world)
     return true;
 }
 
-static void end_proposal(struct world *world, unsigned at, int code)
+void raft_end_proposal(struct world *world, unsigned at, int code)
 {
     uint64_t id = world->controllers[at].proposal;
     world->controllers[at].proposal = 0;
@@ -133,8 +148,15 @@ bool raft_apply(struct world *world, unsigned at)
         controller->applied == raft->committed || is_deposed || !can_talk(world, raft->leader, at)) {
         return false;
     }
-    const struct log_entry *next = &raft->log[controller->applied++];
     world->raft.stored[at] = raft->committed;
+    raft_apply_next(world, at);
+    return true;
+}
+
+void raft_apply_next(struct world *world, unsigned at)
+{
+    struct controller *controller = &world->controllers[at];
+    const struct log_entry *next = world->raft.log[controller->applied++];
     if (concerns(&controller->core.record, &next->entry)) {
         controller_step(
             world, at, &(struct event){.kind = EVENT_APPLIED, .id = next->command_id, .entry = &next->entry});
@@ -151,9 +173,22 @@ bool raft_apply(struct world *world, unsigned at)
         controller_restore(world, at, &controller->core.record);
     } else if (next->proposer == at && next->starts == controller->starts &&
                next->command_id == controller->proposal) {
-        end_proposal(world, at, ERR_OK);
+        raft_end_proposal(world, at, ERR_OK);
     }
-    return true;
+}
+
+void raft_restore(struct world *world, unsigned at, unsigned applied)
+{
+    static struct record record;
+    record_init(&record);
+    for (unsigned i = 0; i < applied; i++) {
+        const struct entry *entry = &world->raft.log[i]->entry;
+        if (concerns(&record, entry) && record_apply(&record, entry) && record.forgotten) {
+            let_go(&record);
+        }
+    }
+    world->controllers[at].applied = applied;
+    controller_restore(world, at, applied > 0 ? &record : NULL);
 }
 
 /* @to wins the votes of a majority. Of what its predecessor had not committed it holds the first @kept
@@ -173,8 +208,7 @@ bool raft_elect(struct world *world, unsigned to, unsigned kept)
         kept = 0;
     }
     if (raft->committed + kept < raft->n) {
-        raft->has_late = true;
-        copy_log_entry(&raft->late, &raft->log[raft->committed + kept]);
+        raft->late = raft->log[raft->committed + kept];
     }
     raft->leader = (uint8_t)to;
     raft->term++;
@@ -187,7 +221,9 @@ bool raft_elect(struct world *world, unsigned to, unsigned kept)
 
 void raft_replace_leader(struct world *world)
 {
-    if (world->raft.leader == NOBODY || !controller_is_alive(&world->controllers[world->raft.leader])) {
+    bool is_lost =
+        world->raft.leader == NOBODY || !controller_is_alive(&world->controllers[world->raft.leader]);
+    if (is_lost && world->options.engines == 0) {
         for (unsigned c = 0; c < CONTROLLERS && !raft_elect(world, c, 0); c++) {
         }
     }
@@ -197,11 +233,11 @@ void raft_replace_leader(struct world *world)
 bool raft_commit_late(struct world *world)
 {
     struct raft *raft = &world->raft;
-    if (!raft->has_late || raft->leader == NOBODY || raft->n > raft->committed || raft->n == LOG_MAX) {
+    if (raft->late == NULL || raft->leader == NOBODY || raft->n > raft->committed) {
         return false;
     }
-    raft->has_late = false;
-    copy_log_entry(&raft->log[raft->n++], &raft->late);
+    raft->log[raft->n++] = raft->late;
+    raft->late = NULL;
     commit_next(world);
     return true;
 }
@@ -232,7 +268,7 @@ bool raft_tell(struct world *world, unsigned at)
     }
     if (controller->core.leads && (!leads || controller->core.term != raft->term)) {
         if (controller->proposal != 0) {
-            end_proposal(world, at, ERR_UNKNOWN);
+            raft_end_proposal(world, at, ERR_UNKNOWN);
         }
         controller->proposal = 0;
         executor_let_go(world, at, true);
@@ -244,4 +280,17 @@ bool raft_tell(struct world *world, unsigned at)
         return true;
     }
     return false;
+}
+
+bool raft_work(struct world *world)
+{
+    if (world->options.engines != 0) {
+        return engine_work(world);
+    }
+    bool busy = raft_commit(world);
+    for (unsigned c = 0; c < CONTROLLERS; c++) {
+        busy |= raft_tell(world, c);
+        busy |= raft_apply(world, c);
+    }
+    return busy;
 }

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "raftlog/change.h"
+#include "tests/sim/raft_disk.h"
 
 enum {
     NODES = 16, /* Ids are never used twice: one for every member that ever was. */
@@ -20,15 +21,6 @@ enum {
     CALM_MS = 8000, /* At the end, without faults. */
     ELECTION_MS = 300,
     HISTORY = 20000,
-    SECTOR = 512,
-};
-
-struct write {
-    struct buffer records;
-    bool replace;
-    struct ticket ticket;
-    uint64_t done_ms;
-    struct write *next;
 };
 
 struct node {
@@ -36,10 +28,9 @@ struct node {
     bool up;
     struct consensus *engine;
     struct change change;
-    struct vote vote;
-    struct buffer disk;    /* The log file. */
-    struct write *writes;  /* Queued, oldest first. */
-    uint64_t sum, applied; /* The state machine: a hash over everything applied. */
+    struct raft_disk disk;
+    uint64_t busy_until_ms; /* With the writes that are queued. */
+    uint64_t sum, applied;  /* The state machine: a hash over everything applied. */
 };
 
 struct letter {
@@ -90,23 +81,16 @@ static uint64_t host_now(void *data)
 static bool host_vote(void *data, const struct vote *vote)
 {
     struct node *node = data;
-    node->vote = *vote;
+    node->disk.vote = *vote;
     return true;
 }
 
 static void host_write(void *data, const struct buffer *records, bool replace, const struct ticket *ticket)
 {
     struct node *node = data;
-    struct write **end = &node->writes, *write = calloc(1, sizeof *write);
-    uint64_t begin_ms = now_ms;
-    for (; *end != NULL; end = &(*end)->next) {
-        begin_ms = (*end)->done_ms;
-    }
-    buffer_add(&write->records, records->bytes, records->length);
-    write->replace = replace;
-    write->ticket = *ticket;
-    write->done_ms = begin_ms + 1 + random_below(!calm && random_below(30) == 0 ? 300 : 12);
-    *end = write;
+    node->busy_until_ms = node->disk.writes == NULL ? now_ms : node->busy_until_ms;
+    node->busy_until_ms += 1 + random_below(!calm && random_below(30) == 0 ? 300 : 12);
+    raft_disk_queue(&node->disk, records, replace, ticket)->due_ms = node->busy_until_ms;
 }
 
 static void host_send(void *data, uint32_t to, const struct buffer *message)
@@ -183,60 +167,29 @@ static void start(struct node *node)
     struct consensus_options mine = options;
     struct history history = {0};
     struct error err = {0};
-    size_t end = 0;
-    CHECK(logfile_load(node->disk.bytes, node->disk.length, &history, &end, &err) == ERR_OK,
-          "%u cannot start: %s", node->id, err.message);
-    counts.torn += end < node->disk.length;
-    node->disk.length = end;
-    logfile_add_mark(&node->disk, end);
+    bool was_torn;
+    CHECK(raft_disk_load(&node->disk, &history, &was_torn, &err) == ERR_OK, "%u cannot start: %s", node->id,
+          err.message);
+    counts.torn += was_torn;
     node->up = true;
     node->applied = node->sum = 0;
     node->change = (struct change){0};
     mine.seed = (unsigned)random_below(UINT32_MAX);
-    consensus_new(&mine, &host, &node->vote, &history, &node->engine);
+    consensus_new(&mine, &host, &node->disk.vote, &history, &node->engine);
 }
 
 static struct node *add_node(void)
 {
     CHECK(n_nodes < NODES, "too many members");
     struct node *node = &nodes[n_nodes++];
-    *node = (struct node){.id = n_nodes, .vote = {.id = n_nodes}};
-    logfile_add_mark(&node->disk, 0);
+    *node = (struct node){.id = n_nodes};
+    raft_disk_init(&node->disk, node->id, founders);
     return node;
 }
 
-static struct raftlog_member member_of(uint32_t id)
-{
-    struct raftlog_member member = {.id = id};
-    (void)snprintf(member.name, sizeof member.name, "c%u", id);
-    return member;
-}
-
-/* Of the write under way any sectors may have arrived; those behind it had not begun. */
 static void crash(struct node *node)
 {
-    struct write *write = node->writes;
-    if (write != NULL && !write->replace) {
-        size_t start = node->disk.length;
-        buffer_add(&node->disk, write->records.bytes, write->records.length);
-        for (size_t at = start; at < node->disk.length; at = (at / SECTOR + 1) * SECTOR) {
-            size_t end = (at / SECTOR + 1) * SECTOR < node->disk.length ? (at / SECTOR + 1) * SECTOR
-                                                                        : node->disk.length;
-            if (random_below(2) == 0) {
-                (void)memset(node->disk.bytes + at, 0, end - at);
-            }
-        }
-    } else if (write != NULL && random_below(2) == 0) {
-        node->disk.length = 0;
-        logfile_add_mark(&node->disk, 0);
-        buffer_add(&node->disk, write->records.bytes, write->records.length);
-    }
-    while (node->writes != NULL) {
-        write = node->writes;
-        node->writes = write->next;
-        buffer_release(&write->records);
-        free(write);
-    }
+    raft_disk_cut_power(&node->disk, (uint32_t)random_below(UINT32_MAX));
     consensus_free(node->engine);
     node->engine = NULL;
     node->up = false;
@@ -245,17 +198,8 @@ static void crash(struct node *node)
 
 static void finish_write(struct node *node)
 {
-    struct write *write = node->writes;
-    node->writes = write->next;
-    if (write->replace) {
-        node->disk.length = 0;
-        logfile_add_mark(&node->disk, 0);
-    }
-    buffer_add(&node->disk, write->records.bytes, write->records.length);
-    logfile_add_mark(&node->disk, node->disk.length);
-    consensus_stored(node->engine, &write->ticket);
-    buffer_release(&write->records);
-    free(write);
+    struct ticket ticket = raft_disk_sync(&node->disk);
+    consensus_stored(node->engine, &ticket);
 }
 
 static void deliver(unsigned position)
@@ -313,7 +257,7 @@ static void change_group(struct node *node)
         counts.changes += change_remove(&node->change, node->engine, id, NULL) == ERR_OK;
     } else if (n_nodes < NODES) {
         struct node *fresh = add_node();
-        struct raftlog_member member = member_of(fresh->id);
+        struct raftlog_member member = raft_disk_member(fresh->id);
         start(fresh);
         counts.changes += change_add(&node->change, node->engine, &member, NULL) == ERR_OK;
     }
@@ -378,8 +322,8 @@ static void advance(uint64_t *next_disturbance_ms)
     }
     for (unsigned i = 0; i < n_nodes; i++) {
         struct node *node = &nodes[i];
-        if (node->up && node->writes != NULL && node->writes->done_ms < at) {
-            at = node->writes->done_ms;
+        if (node->up && node->disk.writes != NULL && node->disk.writes->due_ms < at) {
+            at = node->disk.writes->due_ms;
             disk = node;
             timer = NULL;
         }
@@ -451,21 +395,9 @@ static void run(void)
     founders = seed % 4 == 0 ? 1 : 3;
     calm = false;
     (void)memset(cut, 0, sizeof cut);
-    struct group group = {.n = founders};
     for (unsigned i = 0; i < founders; i++) {
-        group.members[i] = (struct group_member){.member = member_of(i + 1), .voter = true};
+        start(add_node());
     }
-    size_t length;
-    unsigned char *founding = group_encode(&group, &length);
-    struct history_entry entry = {
-        .term = 1, .type = HISTORY_MEMBERS, .length = (uint32_t)length, .bytes = founding};
-    for (unsigned i = 0; i < founders; i++) {
-        struct node *node = add_node();
-        node->vote.term = 1;
-        logfile_add_entry(&node->disk, 1, &entry);
-        start(node);
-    }
-    free(founding);
     check_leaders();
     for (uint64_t next_disturbance_ms = 50; now_ms < RUN_MS;) {
         advance(&next_disturbance_ms);
@@ -483,7 +415,7 @@ static void run(void)
     }
     for (unsigned i = 0; i < n_nodes; i++) {
         crash(&nodes[i]);
-        buffer_release(&nodes[i].disk);
+        raft_disk_release(&nodes[i].disk);
     }
 }
 

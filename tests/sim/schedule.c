@@ -12,7 +12,8 @@
     X(block)                                                                                                 \
     X(manual)                                                                                                \
     X(patient)                                                                                               \
-    X(never) X(prefer) X(aside) X(moved) X(stop_hook) X(fence) X(rush) X(settle) X(gone) X(anew) X(hands)
+    X(never)                                                                                                 \
+    X(prefer) X(aside) X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(anew) X(hands)
 
 /* "servers=3 acks=1" */
 static void read_options(const char *line, struct options *options)
@@ -30,9 +31,10 @@ static void read_options(const char *line, struct options *options)
 static void begin(struct world *world, const struct options *options)
 {
     world_init(world, options);
-    while (!raft_elect(world, 0, 0) || !raft_tell(world, 0)) {
+    raft_replace_leader(world);
+    while (!operator_ask(world, REQUEST_APPLY, 0, false) && world->violation[0] == '\0') {
+        (void)(raft_work(world) || controllers_tick(world));
     }
-    (void)operator_ask(world, REQUEST_APPLY, 0, false);
     if (options->rush == 0) {
         calm_settle(world);
     }
@@ -72,6 +74,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->fence = random_below(random, 4) == 0;
     options->hands = random_below(random, 4) == 0 ? 7 : 0;
     options->anew = random_below(random, 4) == 0;
+    options->engines = random_below(random, 8) == 0;
 }
 
 /* Begins as @earlier did, which may have been left at any move. Returns the events until there. */

@@ -35,8 +35,8 @@ void world_init(struct world *world, const struct options *options)
     world->now_ms = 1000;
     world->raft.leader = NOBODY;
     world->raft.term = 0;
-    world->raft.committed = world->raft.n = 0;
-    world->raft.has_late = false;
+    world->raft.committed = world->raft.n = world->raft.n_proposed = 0;
+    world->raft.late = NULL;
     (void)memset(world->raft.stored, 0, sizeof world->raft.stored);
     record_init(&world->truth);
     world->runs_end = 0;
@@ -56,6 +56,7 @@ void world_init(struct world *world, const struct options *options)
         struct controller *controller = &world->controllers[c];
         (void)memset((char *)controller + sizeof controller->core, 0,
                      sizeof *controller - sizeof controller->core);
+        engine_init(world, c);
         (void)controller_start(world, c);
     }
 }

@@ -1,10 +1,11 @@
 /* A simulated world around the decision core: three controllers, two to five PostgreSQL servers, the network
  * between them, a pooler and its clients.
  *
- * The cores are the object code that ships. All else is a model that knows the measured traps of PostgreSQL
+ * The cores are the object code that ships, and in some worlds so is Raft.
+ * All else is a model that knows the measured traps of PostgreSQL
  * (docs/verification.md): synchronous_standby_names in three copies, acknowledgements under way, a freeze
  * that a paused replay ignores, a diverged standby that acknowledges what it does not hold, promotions to one
- * timeline number, leaders that act late. Whatever happens is one of the moves in schedule.c; between two
+ * timeline number, leaders that act late. Whatever happens is one of the moves in moves.c; between two
  * moves nothing changes. There is no randomness in here: the same choices give the same world. */
 #ifndef SIM_WORLD_H
 #define SIM_WORLD_H
@@ -15,6 +16,7 @@
 #include "base/error.h"
 #include "controller/core/core.h"
 #include "health/detector.h"
+#include "tests/sim/raft_disk.h"
 
 enum {
     CONTROLLERS = 3,
@@ -26,9 +28,10 @@ enum {
     PARTS_MAX = 32, /* Timelines in one history. */
     SENDERS = 8,
     WAITERS = 16,
-    LISTS_MAX = 192, /* Values of synchronous_standby_names in one schedule. */
-    RUNS_MAX = 96,   /* Commands being carried out, by all controllers. */
-    LOG_MAX = 640,   /* Entries of the replicated log. */
+    LISTS_MAX = 192,  /* Values of synchronous_standby_names in one schedule. */
+    RUNS_MAX = 96,    /* Commands being carried out, by all controllers. */
+    LOG_MAX = 640,    /* Entries that are proposed. */
+    LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
     MOVES_MAX = 72,
@@ -52,6 +55,7 @@ struct options {
     uint32_t moved;     /* Under another address. */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
     uint32_t fence;     /* No failover without the `fence` hook. */
+    uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L3 are asked for. */
     uint32_t gone;      /* Then one controller and one standby stay away for ever (L2). */
@@ -67,7 +71,7 @@ typedef uint16_t piece;
 enum { RECORD_END = 0x8000 };
 
 /* Which timeline each part of a log was written on: part i goes from begin to the begin of part i + 1. */
-struct history {
+struct timeline_history {
     unsigned n;
     struct part {
         uint32_t timeline;
@@ -129,7 +133,7 @@ struct files { /* A data directory, as far as it matters. */
     piece wal[WAL_MAX];
     unsigned len;     /* Written. A standby may end within a record. */
     unsigned flushed; /* What a cut of the power leaves; only this is streamed. */
-    struct history history;
+    struct timeline_history history;
     uint32_t newest_timeline; /* The highest number it has heard of, */
     unsigned newest_begin;    /* and where that begins. */
     uint64_t identifier;
@@ -212,6 +216,7 @@ struct controller {
     unsigned starts;
     unsigned applied;               /* Entries of the log. */
     uint64_t proposal;              /* Its command's id; 0: none. */
+    bool is_refused;                /* Its engine did not take that one. */
     uint32_t sessions[SERVERS_MAX]; /* Claimed; 0: none. */
     struct probe probes[SERVERS_MAX];
     struct hearing hearing[SERVERS_MAX];
@@ -257,9 +262,22 @@ struct raft {
     unsigned committed;
     unsigned n;
     unsigned stored[CONTROLLERS]; /* Committed entries on each disk. */
-    struct log_entry log[LOG_MAX];
-    bool has_late; /* One that was cut off by an election. */
-    struct log_entry late;
+    const struct log_entry *log[LOG_MAX];
+    const struct log_entry *late; /* One that was cut off by an election; NULL: none. */
+    unsigned n_proposed;
+    struct log_entry proposed[LOG_MAX];
+};
+
+struct link { /* A connection keeps its letters in order. */
+    unsigned first, n;
+    struct buffer letters[LETTERS_MAX];
+};
+
+struct engine {
+    struct world *world;
+    struct consensus *consensus; /* NULL: its controller is down, or this world has no engines. */
+    struct raft_disk disk;
+    struct link links[CONTROLLERS]; /* To the others. */
 };
 
 /* What has happened, and how often: a search that never came to one of these has shown little. */
@@ -268,6 +286,7 @@ struct marks {
     uint64_t refusals[REQUEST_KIND_NR]; /* Requests that were refused. */
     uint64_t failures[COMMAND_KIND_NR]; /* Commands that failed, and had to be given again. */
     uint64_t moves[MOVES_MAX];
+    uint64_t torn_logs; /* That a controller started with. */
 };
 
 /* --- Clients. */
@@ -293,6 +312,7 @@ struct world {
     struct server servers[SERVERS_MAX];
     struct controller controllers[CONTROLLERS];
     struct raft raft;
+    struct engine engines[CONTROLLERS];
     struct record truth; /* All committed entries, applied. */
     unsigned runs_end;   /* All behind are free. */
     struct run runs[RUNS_MAX];
@@ -428,6 +448,18 @@ bool fault_mend_host(struct world *world, unsigned host);
 bool network_is_cut(const struct world *world, unsigned from, unsigned to);
 bool network_open(const struct world *world, unsigned a, unsigned b);
 void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry);
+void raft_end_proposal(struct world *world, unsigned at, int code);
+/* An engine has committed raft.proposed[@number]. */
+void raft_commit_proposed(struct world *world, unsigned number);
+/* The core of @at gets the next entry that is committed. */
+void raft_apply_next(struct world *world, unsigned at);
+/* It begins anew, with the record as it was after @applied entries. */
+void raft_restore(struct world *world, unsigned at, unsigned applied);
+/* May an entry of this kind yet be committed? */
+bool raft_is_pending(const struct world *world, enum entry_kind kind);
+/* Each controller takes a step with the log, whoever keeps that. False: there was none to take. */
+bool raft_work(struct world *world);
+/* The moves of the model: */
 bool raft_commit(struct world *world);
 bool raft_apply(struct world *world, unsigned at);
 bool raft_elect(struct world *world, unsigned to, unsigned kept);
@@ -436,6 +468,25 @@ void raft_replace_leader(struct world *world);
 bool raft_commit_late(struct world *world);
 bool raft_install(struct world *world, unsigned at);
 bool raft_tell(struct world *world, unsigned at);
+
+/* --- engine.c */
+/* A new disk, if this world has engines. Releases what the last one left. */
+void engine_init(struct world *world, unsigned at);
+void engine_start(struct world *world, unsigned at);
+/* What it had not synced is lost. */
+void engine_stop(struct world *world, unsigned at);
+/* raft.proposed[@number]. */
+void engine_submit(struct world *world, unsigned at, uint32_t number);
+void engine_tick(struct world *world, unsigned at);
+/* The oldest @letters on a link, or as many as there are. */
+bool engine_deliver(struct world *world, unsigned from, unsigned to, unsigned letters);
+/* The connection breaks, and all that is on it is lost. */
+bool engine_drop(struct world *world, unsigned from, unsigned to);
+bool engine_sync(struct world *world, unsigned at);
+/* Its power is cut within a write; @sectors as for raft_disk_cut_power(). */
+bool engine_tear(struct world *world, unsigned at, unsigned sectors);
+bool engine_hand_over(struct world *world, unsigned to);
+bool engine_work(struct world *world);
 
 /* --- probe.c: what a controller sees of the servers, and tells the others outside the log. */
 void probe_start(struct world *world, unsigned at);
