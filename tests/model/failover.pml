@@ -27,7 +27,8 @@
 #define R13_RECORD_DEGRADE 17 /* changes: the record does not say that commits wait for nobody */
 #define R13_LIST_FIRST     18 /* plain: the list comes after the promotion */
 #define R14_UNREVOKED      19 /* forced: the rules that could not be blocked are forgotten */
-#define R15_ADOPT          20 /* plain: adoption takes the list for what commits wait for */
+#define R14_AT_PROMOTION   20 /* forced: the old rules are given up as soon as the candidate is chosen */
+#define R15_ADOPT          21 /* plain: adoption takes the list for what commits wait for */
 
 c_decl {
 \#include <stdlib.h>
@@ -73,6 +74,7 @@ byte in_force[N * N]; /* [p * N + s]: the newest rule by which s acknowledges fo
 byte onto[N];         /* The first timeline that p wrote of those rules' time. */
 byte frozen[N]; short heard[N]; /* In which epoch, and its log then. */
 byte began[7];        /* The rule with which a timeline began. */
+byte price;           /* R14: primaries whose rules the choice left unblocked; NOBODY: it only passed over a witness. */
 bit promoted[N], quarantined[N], unrevoked[N];
 
 /* A command that is on its way. */
@@ -96,8 +98,7 @@ byte i, free, refused; /* Within one step. */
 
 /* I1 – I3: who obtains an acknowledgement has all earlier ones, and the standby has what it acknowledges. */
 inline acknowledge(p, s, length) {
-    if
-    :: unrevoked[p] -> skip /* The promise is suspended, and the record says so (R14). */
+    if :: unrevoked[p] -> skip /* The promise is suspended, and the record says so (R14). */
     :: else -> assert(HAS_ACKED(p) && wal[s] == HEAD(wal[p], length));
         if :: length > LENGTH(acked) -> acked = HEAD(wal[p], length) :: else fi
     fi
@@ -136,8 +137,7 @@ inline carry_out(what, node, argument, in_epoch, under) {
         place[node] = under; told[node] = false; part[node] = part[node] && !primary[argument]
     :: what == PROMOTE && !primary[node] -> primary[node] = true; upstream[node] = NONE; ADD(wal[node], under);
         told[node] = false; part[node] = false; list[node] = (WITH(R13_LIST_FIRST) -> list[node] : 0)
-    :: else
-    fi
+    :: else fi
 }
 
 /* The leader does it; or has sent it when it is deposed. */
@@ -167,7 +167,7 @@ proctype Node(byte me) {
 
     /* A failover begins; or begins again, because the candidate is suspected as well (R7). */
     :: d_step { (step != BEGUN || frozen[me] == epoch) && number < OPTION(numbers) ->
-        number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0 }
+        number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0 }
     /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards. */
     :: d_step { !primary[me] && IS_OURS(me) && (step == BEGUN -> stamp[me] < epoch :
                 SERVING && !told[me] && me != leads && !FOLLOWS(me)) ->
@@ -188,11 +188,9 @@ proctype Node(byte me) {
                 !HOLDS(heard[me], heard[i]) && (frozen[i] == epoch || free == 0 && WITH(R5_BEST_HEARD)))
         }
         if :: !refused && free == 0 || OPTION(forced) && (!refused || primary[me]) ->
-            do :: (free || refused) && !HAS_ACKED(me) -> acked = HEAD(acked, LENGTH(acked) - 1) :: else -> break od;
-            assert(HAS_ACKED(me)); /* I6 */
-            number++; rule = number; leads = me; step = CHOSEN;
+            number++; rule = number; leads = me; step = CHOSEN; price = free | refused * NOBODY;
             for (i : 0 .. N - 1) {
-                unrevoked[i] = i != me && (unrevoked[i] || (free & BIT(i)) && WITH(R14_UNREVOKED));
+                unrevoked[i] = unrevoked[i] || (free & BIT(i)) && !WITH(R14_AT_PROMOTION);
                 wanted = wanted | (i != me && frozen[i] == epoch && !quarantined[i]) << i
             }
             wanted = (wanted -> wanted : NOBODY)
@@ -203,12 +201,14 @@ proctype Node(byte me) {
         me == leads && step != BEGUN && stamp[me] < rule && (step != CHOSEN || WITH(R13_LIST_FIRST)))
     /* R10: who else was promoted, or followed such a one, does not come back without being cloned. */
     :: d_step { me == leads && step == CHOSEN && (stamp[me] == rule || !WITH(R13_LIST_FIRST)) ->
-        step = PROMOTING; promoted[me] = true;
+        do :: price && !HAS_ACKED(me) -> acked = HEAD(acked, LENGTH(acked) - 1) :: else -> break od; /* R14 */
+        assert(HAS_ACKED(me)); /* I6 */
         for (i : 0 .. N - 1) {
+            unrevoked[i] = i != me && (unrevoked[i] || (price & BIT(i)) && WITH(R14_UNREVOKED));
             quarantined[i] = quarantined[i] || i != me && (promoted[i] ||
                 frozen[i] && TIMELINE(heard[i]) != TIMELINE(wal[me]) && !HOLDS(wal[me], heard[i]))
         }
-        i = 0 }
+        step = PROMOTING; promoted[me] = true; price = 0; i = 0 }
     COMMAND(PROMOTE, 0, me == leads && step == PROMOTING && !primary[me]) /* R1: and not before it is recorded. */
     :: d_step { me == leads && step == PROMOTING && primary[me] -> step = PROMOTED; marker = LENGTH(wal[me]); enforce(); /* R9 */
         if :: WRITER(wal[me]) != began[TIMELINE(wal[me])] -> began[TIMELINE(wal[me])] = rule :: else fi; /* R10 */
