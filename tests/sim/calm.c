@@ -176,6 +176,22 @@ static bool is_promotion_unrecorded(const struct world *world)
     return is_unrecorded;
 }
 
+/* Or it was the last of several that were promoted, and then nobody can tell whom a standby had followed (R10). */
+static bool is_lineage_unknown(const struct world *world)
+{
+    const struct record *record = &world->truth;
+    unsigned promoted = 0;
+    bool is_unknown = false;
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        const struct server *server = &world->servers[i];
+        promoted += record->nodes[i].promoted_epoch != 0;
+        is_unknown |= !is_gone(world, i) && server->in_recovery &&
+                      command_is_on_another_timeline(record, server, server->disk.file.stamp_rule);
+    }
+    return is_unknown && promoted > 1 && world->gone_server != NOBODY &&
+           record->nodes[world->gone_server].promoted_epoch != 0;
+}
+
 /* A required fence has stopped the old primary, and nobody else can go on. */
 static bool is_old_primary_fenced_off(const struct world *world)
 {
@@ -202,7 +218,8 @@ static bool is_changed_by_hand(const struct world *world)
 static bool needs_people(const struct world *world)
 {
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
-           is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_old_primary_fenced_off(world);
+           is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
+           is_old_primary_fenced_off(world);
 }
 
 static bool is_serving(const struct server *server)
@@ -255,6 +272,10 @@ static const char *unrest(const struct world *world)
     const struct record *record = &world->truth;
     if (!has_cluster(world)) {
         return NULL;
+    }
+    const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
+    if (!leader->leads || leader->proposal_id != 0) {
+        return "nothing gets into the log";
     }
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
@@ -356,7 +377,7 @@ void calm_watch(struct world *world)
     uint32_t epoch = world->truth.epoch;
     for (unsigned tick = 0; tick < WATCH && has_cluster(world) && world->violation[0] == '\0'; tick++) {
         calm_tick(world, tick);
-        (void)client_commit(world, world->truth.primary, 1);
+        (void)(world->truth.adopted && client_commit(world, world->truth.primary, 1));
     }
     if (world->truth.epoch != epoch && world->truth.recovery.operator_name[0] == '\0') {
         check_failed(world, "L3: a recovery without a fault: %.150s", world->truth.recovery.cause);

@@ -115,9 +115,9 @@ void check_follow(struct world *world, unsigned at, unsigned upstream)
     }
 }
 
-static bool is_from_before(const struct label *name, uint32_t epoch)
+static bool is_from_before(uint32_t name_epoch, uint32_t epoch)
 {
-    return name->epoch != 0 && name->epoch < epoch;
+    return name_epoch != 0 && name_epoch < epoch;
 }
 
 /* L3: nobody is replaced for being down whom a standby has just heard from, or a majority still reaches
@@ -140,7 +140,7 @@ void check_proposal(struct world *world, unsigned by, const struct entry *entry)
     for (unsigned i = 0; is_down && i < world->options.servers; i++) {
         /* It may still follow the one before. */
         if (i != primary && controller->core.seen[i].at_ms != 0 &&
-            !is_from_before(&world->servers[i].name, controller->core.record.committed_epoch) &&
+            !is_from_before(controller->hearing[i].epoch, controller->core.record.committed_epoch) &&
             world->now_ms < controller->hearing[i].heard_ms + world->truth.settings.down_after_ms) {
             check_failed(world, "L3: c%u replaces the primary, although pg%u hears from it", by + 1, i + 1);
         }
@@ -269,8 +269,8 @@ static void check_restraint(struct world *world, unsigned at)
     struct server *server = &world->servers[at];
     const struct settings_file *file = &server->disk.file;
     const struct node *node = &world->truth.nodes[at];
-    bool goes_on = (file->upstream < SERVERS_MAX && is_from_before(&file->name, node->frozen_epoch)) ||
-                   (server->receiver != 0 && is_from_before(&server->name, node->frozen_epoch));
+    bool goes_on = (file->upstream < SERVERS_MAX && is_from_before(file->name.epoch, node->frozen_epoch)) ||
+                   (server->receiver != 0 && is_from_before(server->name.epoch, node->frozen_epoch));
     server->disk.put_back = server->disk.put_back && goes_on; /* Until a controller has acted on it. */
     if (goes_on && !server->disk.put_back) {
         check_failed(world, "I7: pg%u was frozen in epoch %u, and goes on as %s", at + 1, node->frozen_epoch,

@@ -111,6 +111,7 @@ static const struct move {
 } moves[] = {
     {"tick", SYSTEM, 16, {NOTHING}, .happen = controllers_tick},
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
+    {"report", SYSTEM, 12, {CONTROLLER, CONTROLLER, SERVER}, .among = probe_report},
     {"commit", SYSTEM, 30, {NOTHING}, .happen = raft_commit, .log = MODEL},
     {"apply", SYSTEM, 60, {CONTROLLER}, .to = raft_apply, .log = MODEL},
     {"tell", SYSTEM, 20, {CONTROLLER}, .to = raft_tell, .log = MODEL},

@@ -92,18 +92,41 @@ static void question(const struct world *world, struct probe *probe, const struc
         write_something(world, probe, server);
         fill_answer(world, server, &probe->observation);
         probe->answered_ms = world->now_ms;
+        probe->epoch = server->name.epoch;
     }
 }
 
 /* The newest answer counts, unless it is another cluster's. Of those given at one time the core may take any. */
-static void note_hearing(struct hearing *known, const struct observation *seen, uint64_t now_ms)
+static void note_hearing(struct hearing *known, const struct probe *probe)
 {
-    uint64_t at_ms = now_ms - seen->answer_age_ms;
+    const struct observation *seen = &probe->observation;
+    uint64_t at_ms = probe->answered_ms;
     uint64_t heard_ms = seen->in_recovery && seen->receiver_streaming ? at_ms - seen->receiver_silent_ms : 0;
     if (seen->answered && seen->system_identifier == SYSTEM_IDENTIFIER && at_ms >= known->at_ms) {
         known->heard_ms = known->at_ms == at_ms && known->heard_ms < heard_ms ? known->heard_ms : heard_ms;
+        known->epoch = known->at_ms == at_ms && known->epoch != 0 ? known->epoch : probe->epoch;
         known->at_ms = at_ms;
     }
+}
+
+bool probe_report(struct world *world, unsigned from, unsigned to, unsigned node)
+{
+    struct probe *probe = &world->controllers[from].probes[node];
+    struct controller *controller = &world->controllers[to];
+    const struct observation *seen = &probe->observation;
+    if ((probe->held >> to & 1) == 0 || !controller_is_alive(controller) || !network_open(world, from, to)) {
+        return false;
+    }
+    probe->held &= ~(1U << to);
+    bool is_another = seen->answered && seen->system_identifier != SYSTEM_IDENTIFIER;
+    controller->verdicts[from][node] = is_another ? VERDICT_DOWN : seen->verdict;
+    note_hearing(&controller->hearing[node], probe);
+    controller_step(world, to,
+                    &(struct event){.kind = EVENT_OBSERVED,
+                                    .controller = from + 1,
+                                    .late_ms = world->now_ms - probe->reported_ms,
+                                    .observation = seen});
+    return true;
 }
 
 bool probe_node(struct world *world, unsigned at, unsigned node)
@@ -119,14 +142,11 @@ bool probe_node(struct world *world, unsigned at, unsigned node)
     seen->verdict = detector_judge(&probe->detector, &controller->core.record.settings, world->now_ms,
                                    seen->message, sizeof seen->message);
     seen->answer_age_ms = world->now_ms - probe->answered_ms;
-    bool is_another = seen->answered && seen->system_identifier != SYSTEM_IDENTIFIER;
+    probe->reported_ms = world->now_ms;
+    probe->held = 0;
     for (unsigned c = 0; c < CONTROLLERS; c++) {
-        if (c == at || (controller_is_alive(&world->controllers[c]) && network_open(world, at, c))) {
-            world->controllers[c].verdicts[at][node] = is_another ? VERDICT_DOWN : seen->verdict;
-            note_hearing(&world->controllers[c].hearing[node], seen, world->now_ms);
-            controller_step(
-                world, c, &(struct event){.kind = EVENT_OBSERVED, .controller = at + 1, .observation = seen});
-        }
+        probe->held |= (unsigned)world->controllers[c].up << c;
+        (void)probe_report(world, at, c, node);
     }
     return true;
 }
@@ -137,7 +157,7 @@ void probe_start(struct world *world, unsigned at)
         struct probe *probe = &world->controllers[at].probes[i];
         struct observation *seen = &probe->observation;
         detector_start(&probe->detector, world->now_ms);
-        probe->life = 0;
+        probe->life = probe->held = 0;
         probe->answered_ms = 0;
         seen->answered = false;
         (void)snprintf(seen->cluster, sizeof seen->cluster, "main");

@@ -199,12 +199,16 @@ struct probe { /* What one controller knows of one server. */
     struct detector detector;
     uint32_t life;        /* Of the postmaster behind its kept session; 0: it has none. */
     uint64_t answered_ms; /* 0: it never has. */
+    uint32_t epoch;       /* In the standby's name then. */
     struct observation observation;
+    uint64_t reported_ms; /* When that was sent to the other controllers, */
+    unsigned held;        /* and one bit for each that it has not reached yet. */
 };
 
 struct hearing { /* What a controller was last told of a standby. */
     uint64_t at_ms;
     uint64_t heard_ms; /* When that had heard from the primary; 0: it did not stream. */
+    uint32_t epoch;    /* In the name under which it did. */
 };
 
 struct controller {
@@ -493,6 +497,8 @@ void probe_start(struct world *world, unsigned at);
 /* It did not run for a while, and knows that. */
 void probe_forgive(struct world *world, unsigned at);
 bool probe_node(struct world *world, unsigned at, unsigned node);
+/* The last report about @node arrives, which a cut or a pause had held up. */
+bool probe_report(struct world *world, unsigned from, unsigned to, unsigned node);
 
 /* --- controller.c */
 bool controller_is_alive(const struct controller *controller);
