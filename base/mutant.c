@@ -1,7 +1,9 @@
 #include "base/mutant.h"
 
 #ifdef PGREGENT_MUTANTS
-const char *mutant = "";
+#include <stdio.h>
+
+char mutant[64];
 
 /* Before main(), for every program alike. The decision core uses nothing but its own functions and memory, so
  * this reads what the C library hands to constructors. */
@@ -12,7 +14,7 @@ static void __attribute__((constructor)) choose(int argc, char **argv, char **en
     (void)argv;
     for (; *environment != NULL; environment++) {
         if (strncmp(*environment, key, sizeof key - 1) == 0) {
-            mutant = *environment + sizeof key - 1;
+            (void)snprintf(mutant, sizeof mutant, "%s", *environment + sizeof key - 1);
         }
     }
 }

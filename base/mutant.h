@@ -14,8 +14,9 @@
 #ifdef PGREGENT_MUTANTS
 #include <string.h>
 
-extern const char *mutant; /* As in the environment when the program began; "": none. */
-#define MUTANT(name) (strcmp(mutant, name) == 0)
+extern char mutant[64]; /* As in the environment when the program began; "": none. */
+#define MUTANT(name)                                                                                         \
+    (memcmp(mutant, name, sizeof(name)) == 0) /* Of a known length: the compiler needs no call. */
 #else
 #define MUTANT(name) false
 #endif

@@ -210,8 +210,8 @@ static bool has_taken_over(const struct core *core, uint32_t node)
     const struct record *record = &core->record;
     const struct seen *seen = view_latest(core, node);
     struct stamp stamp;
-    if (node == record->primary || view_is_dead(core, node) || seen == NULL ||
-        seen->observation.in_recovery || seen->observation.system_identifier != record->system_identifier) {
+    if (node == record->primary || seen == NULL || seen->observation.in_recovery ||
+        view_is_dead(core, node) || seen->observation.system_identifier != record->system_identifier) {
         return false;
     }
     const struct seen *primary = view_latest(core, record->primary);

@@ -16,12 +16,17 @@ enum {
 
 static bool work_of_server(struct world *world, unsigned at)
 {
-    bool busy = postgres_lose_upstream(world, at);
-    busy |= postgres_reread_upstream(world, at);
-    busy |= postgres_reread_flag(world, at);
-    busy |= postgres_replay(world, at);
-    busy |= postgres_connect(world, at);
-    busy |= postgres_stream(world, at, WAL_MAX);
+    if (!world->servers[at].up || world->servers[at].paused) {
+        return false;
+    }
+    bool busy = postgres_reread_flag(world, at);
+    if (world->servers[at].in_recovery) {
+        busy |= postgres_lose_upstream(world, at);
+        busy |= postgres_reread_upstream(world, at);
+        busy |= postgres_replay(world, at);
+        busy |= postgres_connect(world, at);
+        busy |= postgres_stream(world, at, WAL_MAX);
+    }
     for (unsigned i = 0; i < SENDERS; i++) {
         const struct walsender *sender = &world->servers[at].senders[i];
         if (sender->pid != 0) {

@@ -1,3 +1,4 @@
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -83,10 +84,12 @@ static void attend(struct world *world, unsigned at)
 /* Time passes for everybody alike. Who is paused sees a jump afterwards. */
 bool controllers_tick(struct world *world)
 {
+    static struct event tick = {.kind = EVENT_TICK};
     world->now_ms += TICK_MS;
+    tick.time_ms = (int64_t)world->now_ms;
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         if (controller_is_alive(&world->controllers[c])) {
-            controller_step(world, c, &(struct event){.kind = EVENT_TICK, .time_ms = (int64_t)world->now_ms});
+            controller_step(world, c, &tick);
             attend(world, c);
             engine_tick(world, c);
         }
@@ -96,6 +99,16 @@ bool controllers_tick(struct world *world)
 
 /* --- Its process. */
 
+/* Most of one is empty. */
+static void copy_record(struct record *to, const struct record *from)
+{
+    (void)memcpy(to, from, offsetof(struct record, history) + from->n_history * sizeof from->history[0]);
+    to->n_ledger = from->n_ledger;
+    (void)memcpy(to->ledger, from->ledger, from->n_ledger * sizeof from->ledger[0]);
+    to->n_notices = from->n_notices;
+    (void)memcpy(to->notices, from->notices, from->n_notices * sizeof from->notices[0]);
+}
+
 /* From its own disk, or from the leader's snapshot. NULL: it knows nothing yet. */
 void controller_restore(struct world *world, unsigned at, const struct record *from)
 {
@@ -104,11 +117,11 @@ void controller_restore(struct world *world, unsigned at, const struct record *f
     static struct record record; /* It may be this core's. */
     struct core *core = &world->controllers[at].core;
     if (from != NULL) {
-        record = *from;
+        copy_record(&record, from);
     }
     core_init(core, "main");
     if (from != NULL) {
-        core->record = record;
+        copy_record(&core->record, &record);
     }
     controller_step(world, at,
                     &(struct event){.kind = EVENT_CONFIGURED,

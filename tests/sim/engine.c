@@ -16,7 +16,7 @@ enum {
     HEARTBEAT_MS = 100,
     SNAPSHOT_ENTRIES = 16, /* Few, so that a schedule has several snapshots, and followers that need one. */
     TRAILING_ENTRIES = 4,
-    ENTRY_WORDS = 24, /* Long enough for one in four to lie in two sectors. */
+    ENTRY_WORDS = 12, /* Long enough for one in seven to lie in two sectors. */
 };
 
 static unsigned place_of(const struct engine *engine)

@@ -121,11 +121,11 @@ bool probe_report(struct world *world, unsigned from, unsigned to, unsigned node
     bool is_another = seen->answered && seen->system_identifier != SYSTEM_IDENTIFIER;
     controller->verdicts[from][node] = is_another ? VERDICT_DOWN : seen->verdict;
     note_hearing(&controller->hearing[node], probe);
-    controller_step(world, to,
-                    &(struct event){.kind = EVENT_OBSERVED,
-                                    .controller = from + 1,
-                                    .late_ms = world->now_ms - probe->reported_ms,
-                                    .observation = seen});
+    static struct event event = {.kind = EVENT_OBSERVED}; /* Half of all events: too many to clear each. */
+    event.controller = from + 1;
+    event.late_ms = world->now_ms - probe->reported_ms;
+    event.observation = seen;
+    controller_step(world, to, &event);
     return true;
 }
 

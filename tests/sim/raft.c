@@ -28,7 +28,7 @@ static bool can_talk(const struct world *world, unsigned a, unsigned b)
 /* Entries are large and mostly empty: copy what their kind uses. */
 static void copy_entry(struct entry *to, const struct entry *from)
 {
-    (void)memcpy(to, from, offsetof(struct entry, recovery));
+    (void)memcpy(to, from, offsetof(struct entry, hooks) + from->n_hooks * sizeof from->hooks[0]);
     if (from->kind == ENTRY_BEGIN || from->kind == ENTRY_AGAIN) {
         to->recovery = from->recovery;
     } else if (from->kind == ENTRY_SPEC) {

@@ -74,7 +74,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->fence = random_below(random, 4) == 0;
     options->hands = random_below(random, 4) == 0 ? 7 : 0;
     options->anew = random_below(random, 4) == 0;
-    options->engines = random_below(random, 8) == 0;
+    options->engines = random_below(random, 16) == 0;
 }
 
 /* Begins as @earlier did, which may have been left at any move. Returns the events until there. */
