@@ -371,25 +371,6 @@ static bool is_on_record(const struct record *record, uint32_t node, const struc
            (node == record->recovery.old_primary && timeline == record->timeline);
 }
 
-/* How far may @other have acknowledged commits under @rule? No further than where it was promoted since: the rest it has
- * written itself. Or where it was frozen. What it shows in quarantine compares with nothing (R10); but whoever was promoted
- * last held all that had been acknowledged until then. */
-static struct position find_heard(const struct record *record, const struct rule *rule, uint32_t other)
-{
-    const struct timeline *last = NULL;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        const struct timeline *timeline = &record->timelines[i];
-        bool is_later = timeline->epoch > rule->epoch;
-        if (is_later && timeline->node == other && rule->primary != other) {
-            return (struct position){timeline->parent, timeline->switch_lsn};
-        }
-        last = is_later && timeline->node != rule->primary ? timeline : NULL;
-    }
-    return last != NULL && record->nodes[other].duty == DUTY_RECLONE
-               ? (struct position){last->parent, last->switch_lsn}
-               : record->nodes[other].frozen;
-}
-
 /* Is @heard in the history of @node? */
 static bool contains_heard(const struct record *record, uint32_t node, struct position heard,
                            const struct observation *serving)
@@ -418,6 +399,27 @@ static bool was_left_behind(const struct record *record, const struct rule *rule
     return it->frozen.timeline != 0 && it->frozen.timeline < first && it->chosen_epoch <= rule->epoch;
 }
 
+/* Does @node hold all that @other may have acknowledged under @rule? That is no more than anybody held who was promoted since,
+ * whatever @other has written or fetched after that. Nor is it more than where @other was frozen; but what it shows in quarantine,
+ * or after a promotion of its own, compares with nothing (R10). */
+static bool is_vouched_for(const struct record *record, const struct rule *rule, uint32_t other,
+                           uint32_t node, const struct observation *serving)
+{
+    bool freeze_counts = true;
+    for (unsigned i = 0; i < record->n_timelines; i++) {
+        const struct timeline *later = &record->timelines[i];
+        if (later->epoch <= rule->epoch || later->node == rule->primary) {
+            continue;
+        }
+        if (contains_heard(record, node, (struct position){later->parent, later->switch_lsn}, serving)) {
+            return true;
+        }
+        freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;
+    }
+    return was_left_behind(record, rule, other) ||
+           (freeze_counts && contains_heard(record, node, record->nodes[other].frozen, serving));
+}
+
 /* Every commit that was acknowledged under a rule is on so many of its members that those which were frozen
  * and are in the history of @node cannot all have missed it (R5). So the most advanced one need not be there
  * when others suffice.
@@ -430,9 +432,8 @@ static bool holds_acknowledged(const struct core *core, uint32_t node, const str
         const struct rule *rule = &record->rules[r];
         nodeset frozen = record_frozen_since(record, rule->epoch), inside = 0;
         for (uint32_t i = 0; i < core->n_slots; i++) {
-            bool counts = i == node || ((frozen & NODE_BIT(i)) != 0 &&
-                                        (was_left_behind(record, rule, i) ||
-                                         contains_heard(record, node, find_heard(record, rule, i), serving)));
+            bool counts =
+                i == node || ((frozen & NODE_BIT(i)) != 0 && is_vouched_for(record, rule, i, node, serving));
             inside |= counts ? NODE_BIT(i) : 0;
         }
         bool is_its_own = rule->primary == node && holds_its_own(core, node, serving != NULL);
