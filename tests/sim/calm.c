@@ -14,7 +14,7 @@ enum {
     PASSES = 64,
 };
 
-static bool work_of_server(struct world *world, unsigned at)
+static bool work_of_server(struct world *world, unsigned at, bool lags)
 {
     if (!world->servers[at].up || world->servers[at].paused) {
         return false;
@@ -25,7 +25,7 @@ static bool work_of_server(struct world *world, unsigned at)
         busy |= postgres_reread_upstream(world, at);
         busy |= postgres_replay(world, at);
         busy |= postgres_connect(world, at);
-        busy |= postgres_stream(world, at, WAL_MAX);
+        busy |= !lags && postgres_stream(world, at, WAL_MAX);
     }
     for (unsigned i = 0; i < SENDERS; i++) {
         const struct walsender *sender = &world->servers[at].senders[i];
@@ -85,12 +85,12 @@ static void look_around(struct world *world, bool probes)
     }
 }
 
-/* Everybody takes one step. False: nobody had anything to do. */
-static bool take_turns(struct world *world)
+/* Everybody takes one step, but no WAL gets to those in @lagging. False: nobody had anything to do. */
+static bool take_turns(struct world *world, nodeset lagging)
 {
     bool busy = work_of_controllers(world);
     for (unsigned s = 0; s < world->options.servers; s++) {
-        busy |= work_of_server(world, s);
+        busy |= work_of_server(world, s, (lagging & NODE_BIT(s)) != 0);
     }
     check_world(world);
     return busy && world->violation[0] == '\0';
@@ -103,20 +103,31 @@ static void calm_tick(struct world *world, unsigned tick)
         tidy_up(world);
     }
     look_around(world, tick % LOOK_EVERY == 0);
-    for (unsigned pass = 0; pass < PASSES && take_turns(world); pass++) {
+    for (unsigned pass = 0; pass < PASSES && take_turns(world, 0); pass++) {
     }
 }
 
 bool calm_go_on(struct world *world, unsigned turns)
 {
-    if (!take_turns(world)) {
+    if (!take_turns(world, 0)) {
         for (unsigned tick = 0; tick < LOOK_EVERY; tick++) {
             (void)controllers_tick(world);
             (void)(world->options.engines != 0 && engine_work(world)); /* Their heartbeats. */
         }
         look_around(world, true);
     }
-    for (unsigned turn = 1; turn < turns * turns && take_turns(world); turn++) {
+    for (unsigned turn = 1; turn < turns * turns && take_turns(world, 0); turn++) {
+    }
+    return true;
+}
+
+bool calm_load(struct world *world, unsigned turns, unsigned lagging)
+{
+    for (unsigned turn = 0; turn < 2 * turns && world->violation[0] == '\0'; turn++) {
+        for (unsigned s = 0; s < world->options.servers; s++) {
+            (void)client_commit(world, s, 1);
+        }
+        (void)take_turns(world, lagging);
     }
     return true;
 }
@@ -181,7 +192,8 @@ static bool is_promotion_unrecorded(const struct world *world)
     return is_unrecorded;
 }
 
-/* Or it was the last of several that were promoted, and then nobody can tell whom a standby had followed (R10). */
+/* Or it is one of several that were promoted. After two nobody may be able to tell whom a standby had followed, and after three
+ * there may be none left that is not in quarantine (R10). */
 static bool is_lineage_unknown(const struct world *world)
 {
     const struct record *record = &world->truth;
@@ -193,7 +205,7 @@ static bool is_lineage_unknown(const struct world *world)
         is_unknown |= !is_gone(world, i) && server->in_recovery &&
                       command_is_on_another_timeline(record, server, server->disk.file.stamp_rule);
     }
-    return is_unknown && promoted > 1 && world->gone_server != NOBODY &&
+    return promoted > (is_unknown ? 1U : 2U) && world->gone_server != NOBODY &&
            record->nodes[world->gone_server].promoted_epoch != 0;
 }
 
@@ -206,14 +218,19 @@ static bool is_old_primary_fenced_off(const struct world *world)
 }
 
 /* Somebody created a server anew, of which no hook makes a standby. Or made a standby of one that may hold what no other
- * does: of the primary, when commits waited for nobody (R13), or of one that went on alone. */
+ * does: of the primary, when commits waited for nobody (R13), of one that went on alone, or of a candidate, which a late command
+ * has promoted once more (R10). */
 static bool is_changed_by_hand(const struct world *world)
 {
     bool is_changed = false;
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct files *disk = &world->servers[i].disk;
-        is_changed |= !is_gone(world, i) && (disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
-                                             (i == world->truth.primary && disk->standby_file));
+        const struct node *node = &world->truth.nodes[i];
+        bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 &&
+                           node->frozen_epoch == 0 && node->duty == DUTY_RECLONE;
+        is_changed |=
+            !is_gone(world, i) && (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
+                                   (i == world->truth.primary && disk->standby_file));
     }
     return is_changed;
 }

@@ -271,7 +271,8 @@ static void check_restraint(struct world *world, unsigned at)
     const struct node *node = &world->truth.nodes[at];
     bool goes_on = (file->upstream < SERVERS_MAX && is_from_before(file->name.epoch, node->frozen_epoch)) ||
                    (server->receiver != 0 && is_from_before(server->name.epoch, node->frozen_epoch));
-    server->disk.put_back = server->disk.put_back && goes_on; /* Until a controller has acted on it. */
+    server->disk.put_back =
+        server->disk.put_back && (goes_on || server->upstream != file->upstream); /* Until it is detached. */
     if (goes_on && !server->disk.put_back) {
         check_failed(world, "I7: pg%u was frozen in epoch %u, and goes on as %s", at + 1, node->frozen_epoch,
                      file->name.text);

@@ -116,14 +116,23 @@ bool fault_cut(struct world *world, unsigned from, unsigned to)
     return true;
 }
 
-bool fault_isolate(struct world *world, unsigned host)
+bool fault_split(struct world *world, unsigned a, unsigned b)
 {
     bool changed = false;
     for (unsigned other = 0; other < CONTROLLERS + world->options.servers; other++) {
-        changed |= fault_cut(world, host, other);
-        changed |= fault_cut(world, other, host);
+        if (other != a && other != b) {
+            changed |= fault_cut(world, a, other);
+            changed |= fault_cut(world, other, a);
+            changed |= fault_cut(world, b, other);
+            changed |= fault_cut(world, other, b);
+        }
     }
     return changed;
+}
+
+bool fault_isolate(struct world *world, unsigned host)
+{
+    return fault_split(world, host, host);
 }
 
 bool fault_connect_host(struct world *world, unsigned host)

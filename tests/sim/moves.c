@@ -53,10 +53,17 @@ static bool start_careless(struct world *world, unsigned at, unsigned upstream)
     if (server->disk.standby_file || server->disk.old_copy || at == upstream || !postgres_can_start(server)) {
         return false;
     }
-    server->disk.standby_file = server->disk.unchecked = true;
+    server->disk.standby_file = server->disk.unchecked = server->was_demoted = true;
     server->disk.file.upstream = (uint8_t)upstream;
     server->disk.file.name = (struct label){.server = (uint8_t)at, .text = "walreceiver"};
     return postgres_start(world, at);
+}
+
+/* --- Faults that are aimed. */
+
+static bool split(struct world *world, unsigned at, unsigned host)
+{
+    return fault_split(world, HOST_OF(at), host);
 }
 
 /* The server that is the primary, or is about to be, is lost in one of four ways. */
@@ -132,6 +139,7 @@ static const struct move {
     {"reread-flag", SYSTEM, 8, {SERVER}, .to = postgres_reread_flag},
     {"reread-list", SYSTEM, 30, {SERVER, SERVER}, .between = postgres_reread_list},
     {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on},
+    {"load", STRIDE, 20, {NUMBER, VALUE}, .between = calm_load},
     {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host},
     {"strike", STRIDE, 10, {NUMBER}, .to = strike},
     {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect, .log = MODEL},
@@ -156,11 +164,12 @@ static const struct move {
     {"resume-replay", REPAIR, 1, {SERVER}, .to = fault_resume_replay},
     {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless},
     {"back-up", SYSTEM, 1, {SERVER}, .to = files_back_up},
-    {"restore", OPERATOR, 1, {SERVER}, .to = files_restore},
+    {"restore", OPERATOR, 2, {SERVER}, .to = files_restore},
     {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild},
     {"initdb", OPERATOR, 1, {SERVER}, .to = files_create},
     {"cut", FAULT, 2, {HOST, HOST}, .between = fault_cut},
     {"isolate", FAULT, 1, {HOST}, .to = fault_isolate},
+    {"split", FAULT, 2, {SERVER, HOST}, .between = split},
     {"connect-host", REPAIR, 4, {HOST}, .to = fault_connect_host},
     {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop},
     {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start},
@@ -175,7 +184,7 @@ static const struct move {
     {"specify", OPERATOR, 1, {WISH, VALUE}, .between = operator_specify},
     {"cancel", OPERATOR, 1, {SERVER}, .to = postgres_cancel},
     {"empty-list", OPERATOR, 1, {SERVER}, .to = empty_list},
-    {"force", OPERATOR, 1, {SERVER}, .to = force},
+    {"force", OPERATOR, 2, {SERVER}, .to = force},
 };
 enum { MOVES = sizeof moves / sizeof moves[0] };
 _Static_assert(sizeof moves / sizeof moves[0] <= MOVES_MAX, "struct marks has a place for each");

@@ -26,6 +26,7 @@ static void init_servers(struct world *world)
         server->disk.standby_file = i > 0;
         server->disk.file.upstream = i > 0 ? 0 : NOBODY;
         (void)postgres_start(world, i);
+        (void)(world->options.hands != 0 && files_back_up(world, i));
     }
 }
 

@@ -185,8 +185,9 @@ struct server {
     struct waiter waiters[WAITERS];
     uint32_t session; /* The claimed session; 0: none. */
     uint64_t session_term;
-    uint32_t fenced; /* When a controller shut its clients out, as pids are counted; 0: they may come in. */
-    bool given_up;   /* An operator accepts that what it acknowledges may be lost (R14). */
+    uint32_t fenced;  /* When a controller shut its clients out, as pids are counted; 0: they may come in. */
+    bool given_up;    /* An operator accepts that what it acknowledges may be lost (R14). */
+    bool was_demoted; /* By hand, at some time. */
     bool was_left_free;  /* It was replaced under acks: 0, which stops nobody from acknowledging. */
     uint32_t host_epoch; /* The last one that a hook on its host has served. */
     struct files clone;  /* Written beside it, while the server still runs. */
@@ -443,6 +444,8 @@ bool fault_release_promotion(struct world *world, unsigned at);
 bool fault_break_hook(struct world *world, unsigned event);
 bool fault_mend_hook(struct world *world, unsigned event);
 bool fault_cut(struct world *world, unsigned from, unsigned to);
+/* The two hosts have nobody but each other. */
+bool fault_split(struct world *world, unsigned a, unsigned b);
 bool fault_isolate(struct world *world, unsigned host);
 bool fault_connect_host(struct world *world, unsigned host);
 /* Whatever is wrong with it. A server that a hook has stopped stays so. */
@@ -567,6 +570,8 @@ bool operator_specify(struct world *world, unsigned wish, unsigned value);
 /* Everybody gets on, as far as the faults that there are allow it, for the square of @turns steps at most. Where nobody has
  * anything to do, some time passes first. */
 bool calm_go_on(struct world *world, unsigned turns);
+/* For twice @turns steps, before each of which clients commit wherever they can. @lagging: a bit for each server that gets no WAL. */
+bool calm_load(struct world *world, unsigned turns, unsigned lagging);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
 void calm_watch(struct world *world);
