@@ -374,7 +374,9 @@ static bool apply_frozen(struct record *record, const struct entry *entry)
     }
     struct node *node = &record->nodes[entry->node];
     node->frozen_epoch = recovery->epoch;
-    node->frozen = node->floor = entry->position;
+    node->frozen = entry->position;
+    /* An operator may have named one that holds less than it did. Until its promotion that is held against it (R4, R14). */
+    node->floor = entry->position.timeline != 0 ? entry->position : node->floor;
     /* For `history`: one line a node, the last of its freezes. */
     unsigned i = 0;
     while (i < recovery->n_frozen && strcmp(recovery->frozen[i].node, node->spec.name) != 0) {
@@ -490,6 +492,7 @@ static const char *why_apart(const struct record *record, uint32_t candidate)
 static void accept_loss(struct record *record)
 {
     const uint32_t candidate = record->recovery.candidate;
+    record->nodes[candidate].floor = record->nodes[candidate].frozen;
     for (unsigned i = 0; i < record->n_rules; i++) {
         struct rule *rule = &record->rules[i];
         if (rule->primary == candidate) {
