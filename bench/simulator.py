@@ -15,7 +15,7 @@ SIMULATOR = pathlib.Path(__file__).resolve().parent.parent / "build/tests/sim/si
 def run(schedules):
     """Seconds of processor time, and events."""
     begin = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
-    output = subprocess.run([SIMULATOR, "--seeds", f"1-{schedules}", "--events", "560"], check=True, text=True,
+    output = subprocess.run([SIMULATOR, "--seeds", f"1-{schedules}", "--events", "600"], check=True, text=True,
                             stdout=subprocess.PIPE).stdout
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - begin, int(re.search(r"(\d+) events", output)[1])
 

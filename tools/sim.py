@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """Has the simulator go through schedules that nobody has seen yet, and keeps the books in tests/sim/campaign.json:
-which seeds each version of the core and the simulator has been through, and which marks (tests/sim/world.h) it reached.
+which seeds each version of the core and the simulator has been through, and which marks (tests/sim/world.h) the last one reached.
 
 Ends with 1 where an invariant was broken, and with 3, unknown, where a mark was never reached.
 """
 import argparse
+import collections
 import concurrent.futures
 import hashlib
 import json
@@ -29,19 +30,26 @@ UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run aga
 # Then a schedule ends, and its cluster has to get well: 1,000 in all. One chunk in four has longer ones, for what takes a
 # chain of accidents, and one explores: it goes on from what once broke an invariant, and then from whatever led to a new
 # situation. Where there was one defect the next is near.
-EVENTS, MORE_EVENTS, FURTHER_EVENTS = 560, 3000, 300
-KEPT = sorted((ROOT / "tests/sim/schedules").iterdir())
+EVENTS, MORE_EVENTS, FURTHER_EVENTS = 600, 3000, 300
+KEPT = ROOT / "tests/sim/schedules"
 
 
 def version():
     """Of the code under test, and of what it is tested with."""
-    sources = sorted(path for room in ("base", "controller/config", "controller/core", "health", "tests/sim")
-                     for path in (ROOT / room).glob("*.[ch]"))
+    rooms = ("base", "controller/config", "controller/core", "health", "raftlog", "tests/sim")
+    sources = sorted(path for room in rooms for path in (ROOT / room).glob("*.[ch]"))
     return hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
+def build(directory, *options):
+    """The books are about the sources, so the program has to be made of them."""
+    if not (directory / "build.ninja").exists():
+        subprocess.run(["meson", "setup", directory, *options], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(["ninja", "-C", directory, "tests/sim/sim"], stdout=subprocess.DEVNULL, check=True)
+
+
 def go_through(first):
-    sort = {0: ["--events", str(MORE_EVENTS)], 1: ["--events", str(FURTHER_EVENTS), "--explore", *KEPT]}
+    sort = {0: ["--events", str(MORE_EVENTS)], 1: ["--events", str(FURTHER_EVENTS), "--explore", KEPT]}
     return subprocess.run([SIMULATOR, "--seeds", f"{first}-{first + CHUNK - 1}",
                            *sort.get(first // CHUNK % 4, ["--events", str(EVENTS)])],
                           text=True, stdout=subprocess.PIPE, check=False)
@@ -59,17 +67,15 @@ def enter(entry, output):
 def find_unsaid():
     """The core has a sentence for whatever it refuses, waits for or gives up. Returns those that it never came to, by gcc's
     count of its lines, in some long schedules and those that are kept."""
-    build = ROOT / "build/coverage"
-    if not (build / "build.ninja").exists():
-        subprocess.run(["meson", "setup", build, "-Db_coverage=true"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
-    subprocess.run(["ninja", "-C", build, "tests/sim/sim"], stdout=subprocess.DEVNULL, check=True)
-    for counts in build.rglob("*.gcda"):
+    counted = ROOT / "build/coverage"
+    build(counted, "-Db_coverage=true")
+    for counts in counted.rglob("*.gcda"):
         counts.unlink()
-    for options in (["--seeds", "1-10000"], ["--replay", *KEPT]):
-        subprocess.run([build / "tests/sim/sim", *options], cwd=build, stdout=subprocess.DEVNULL, check=True)
+    for options in (["--seeds", "1-10000"], ["--replay", KEPT]):
+        subprocess.run([counted / "tests/sim/sim", *options], cwd=counted, stdout=subprocess.DEVNULL, check=True)
     unsaid = set()
-    for counts in (build / "controller/core").rglob("*.gcda"):
-        listing = subprocess.run(["gcov", "--stdout", "--branch-probabilities", counts], cwd=build, text=True,
+    for counts in (counted / "controller/core").rglob("*.gcda"):
+        listing = subprocess.run(["gcov", "--stdout", "--branch-probabilities", counts], cwd=counted, text=True,
                                  stdout=subprocess.PIPE, check=True).stdout
         for source in listing.split(":Source:"):  # All files are compiled as one.
             for statement in SAYING.findall(source) if "/status.c" not in source[:99] else []:  # That is for people who ask.
@@ -84,24 +90,43 @@ def count(entry):
     return entry["seeds"][1] - entry["seeds"][0] + 1
 
 
+def searches(first, goes_on):
+    """Chunk after chunk, in the order of their seeds, for as long as goes_on(its first seed). Enough of them wait for a core that
+    none is idle behind a long one."""
+    cores, queued = len(os.sched_getaffinity(0)), collections.deque()
+    pool = concurrent.futures.ThreadPoolExecutor(cores)
+    try:
+        while queued or goes_on(first):
+            if len(queued) < 3 * cores and goes_on(first):
+                queued.append(pool.submit(go_through, first))
+                first += CHUNK
+            else:
+                yield queued.popleft().result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def save(ledger):
+    """One line for each version. A campaign may be ended at any moment."""
+    draft = LEDGER.with_suffix(".new")
+    draft.write_text("[\n" + ",\n".join(map(json.dumps, ledger)) + "\n]\n")
+    draft.replace(LEDGER)
+
+
 def campaign(schedules, minutes):
     ledger = json.loads(LEDGER.read_text()) if LEDGER.exists() else []
     first = max((entry["seeds"][1] + 1 for entry in ledger), default=1)
     if not ledger or ledger[-1]["version"] != version():
+        ledger = [{key: entry[key] for key in ("version", "seeds", "events")} for entry in ledger]
         ledger.append({"version": version(), "seeds": [first, first - 1], "events": 0, "marks": {}})
     entry, end, done = ledger[-1], time.monotonic() + 60 * minutes, 0
-    cores = len(os.sched_getaffinity(0))
-    with concurrent.futures.ThreadPoolExecutor(cores) as pool:
-        while count(entry) < schedules if schedules else time.monotonic() < end:
-            # As many long chunks for each core: no core waits for another.
-            firsts = [entry["seeds"][1] + 1 + place * CHUNK for place in range(4 * cores)]
-            for search in pool.map(go_through, firsts):
-                if search.returncode:
-                    print(search.stdout, end="")
-                    return 1
-                enter(entry, search.stdout)
-                done += CHUNK
-            LEDGER.write_text(json.dumps(ledger, indent=1) + "\n")
+    for search in searches(first, lambda seed: seed - entry["seeds"][0] < schedules if schedules else time.monotonic() < end):
+        if search.returncode:
+            print(search.stdout, end="")
+            return 1
+        enter(entry, search.stdout)
+        save(ledger)
+        done += CHUNK
     never = entry.get("never", []) + [f'"{sentence}"' for sentence in find_unsaid()]
     print(f"{done} schedules clean, {count(entry)} with this version; "
           f"never reached: {' '.join(never) or 'nothing'}")
@@ -112,7 +137,7 @@ def search_until(end, first):
     """Returns how many schedules were clean, and what there is to say of the next one."""
     done = 0
     while time.monotonic() < end:
-        search = subprocess.run([SIMULATOR, "--seeds", f"{first + done}-{first + done + 499}", *(KEPT if done % 1000 else [])],
+        search = subprocess.run([SIMULATOR, "--seeds", f"{first + done}-{first + done + 499}", *([KEPT] if done % 1000 else [])],
                                 text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, cwd=ROOT / "build")
         if search.returncode:
             schedule = re.search(r"\S+\.schedule", search.stdout)[0]
@@ -141,6 +166,7 @@ def main():
     length.add_argument("--fresh", type=float, metavar="SECONDS",
                         help="on all cores, on seeds that belong to this version of the core; the books stay as they are")
     arguments = parser.parse_args()
+    build(ROOT / "build")
     if arguments.fresh:
         sys.exit(fresh(arguments.fresh))
     sys.exit(campaign(arguments.schedules, arguments.minutes))
