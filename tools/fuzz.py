@@ -14,7 +14,6 @@ import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BUILD, CORPUS = ROOT / "build/fuzz", ROOT / "tests/fuzz/corpus"
-SLOWER = {"hello": 2, "answers": 20}  # An input is a whole conversation: that many times fewer make as much work.
 HANGS_SECONDS = 300  # By the clock: a busy machine has let one input wait for two minutes.
 
 
@@ -31,9 +30,7 @@ def fuzz(target, seconds, same):
     found = BUILD / target
     found.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as empty:
-        limits = [f"-max_total_time={seconds}", found]
-        if same:
-            limits = [f"-runs={same // SLOWER.get(target, 1)}", "-seed=1", empty]
+        limits = [f"-max_total_time={seconds}", *(["-seed=1", empty] if same else [found])]
         done = subprocess.run([BUILD / "tests/fuzz/fuzz", f"-artifact_prefix={found}/", f"-timeout={HANGS_SECONDS}",
                                "-print_final_stats=1", *limits, CORPUS / target],
                               env={**os.environ, "PGREGENT_FUZZ": target}, stdout=subprocess.DEVNULL,
@@ -53,7 +50,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./dev verify fuzz", description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("targets", nargs="*", metavar="TARGET", help="default: all")
     parser.add_argument("--seconds", type=int, default=30, help="for each target; two run at a time")
-    parser.add_argument("--same", type=int, metavar="N", help="N inputs instead, the same in each run")
+    parser.add_argument("--same", action="store_true", help="from the same seed in each run, and from the corpus in the tree alone")
     options = parser.parse_args()
     build()
     targets = options.targets or sorted(path.name for path in CORPUS.iterdir())

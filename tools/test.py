@@ -93,8 +93,8 @@ def model(_options):
 
 
 @suite
-def fuzz(_options):  # About 30 s for each decoder.
-    return program(sys.executable, "tools/fuzz.py", "--same", "300000")
+def fuzz(_options):
+    return program(sys.executable, "tools/fuzz.py", "--same", "--seconds", "30")
 
 
 @suite
