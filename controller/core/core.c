@@ -66,7 +66,7 @@ static void note_stall(struct core *core)
         core->last_tick_ms = core->now_ms;
     }
     if ((is_new || core->now_ms > core->last_tick_ms + STALL_MS) && !MUTANT("r12-stall-unnoticed")) {
-        core->quiet_until_ms = core->now_ms + core->record.settings.down_after_ms;
+        core->awake_since_ms = core->now_ms;
     }
 }
 

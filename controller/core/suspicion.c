@@ -122,7 +122,7 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
 {
     const struct record *record = &core->record;
     char why[TEXT_SIZE];
-    if (core->now_ms < core->quiet_until_ms) {
+    if (core->now_ms < core->awake_since_ms + record->settings.down_after_ms) {
         return wait_because(core, "watching for a while after a stall or a change of leader");
     }
     if (failover_is_barred(core, view_standbys(core), why, sizeof why)) {
