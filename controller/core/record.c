@@ -64,18 +64,31 @@ unsigned record_proof_size(const struct record *record, const struct rule *rule)
     return size;
 }
 
+bool record_was_given_since(const struct record *record, uint32_t timeline, uint32_t epoch)
+{
+    bool was_given = false;
+    for (unsigned i = 0; i < record->n_timelines; i++) {
+        was_given |= record->timelines[i].number == timeline && record->timelines[i].epoch >= epoch;
+    }
+    return was_given;
+}
+
 bool record_contains(const struct record *record, uint32_t timeline, struct position position)
 {
     uint64_t limit = UINT64_MAX;
+    const struct timeline *child = NULL;
     /* Newest first: of two promotions to one number (R10) the later is the one that counts. */
     for (unsigned i = record->n_timelines; timeline != position.timeline && i > 0; i--) {
         const struct timeline *t = &record->timelines[i - 1];
         if (t->number == timeline) {
             limit = t->switch_lsn < limit ? t->switch_lsn : limit;
             timeline = t->parent;
+            child = t;
         }
     }
-    return timeline == position.timeline && position.lsn <= limit;
+    /* So it is for @position, while this history may lead through the earlier one. */
+    return timeline == position.timeline && position.lsn <= limit &&
+           (child == NULL || !record_was_given_since(record, timeline, child->epoch + 1));
 }
 
 int record_compare(const struct record *record, struct position a, struct position b)

@@ -126,12 +126,18 @@ static bool quarantine(struct core *core, struct commands *out, uint32_t node, c
     return true;
 }
 
-/* Is it before what it once held, or on a branch that was left before that? Its own promotion may have taken it
- * somewhere that nobody recorded. */
-static bool was_restored(const struct record *record, struct position floor, struct position now)
+/* Is it before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what it held
+ * of the settled primary's? Its own promotion may have taken it somewhere that nobody recorded. */
+static bool was_restored(const struct record *record, const struct node *it, struct position now)
 {
-    return record_contains(record, floor.timeline, (struct position){now.timeline, 0}) &&
-           record_compare(record, floor, now) > 0 && !MUTANT("r4-restored-unnoticed");
+    bool is_before = record_contains(record, it->floor.timeline, (struct position){now.timeline, 0}) &&
+                     record_compare(record, it->floor, now) > 0;
+    /* It may have been rewound to follow a candidate of this recovery. */
+    bool is_beside = it->promoted_epoch == 0 &&
+                     !record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
+                     record_contains(record, record->timeline, it->floor) &&
+                     record_compare(record, it->floor, now) == 2;
+    return (is_before || is_beside) && !MUTANT("r4-restored-unnoticed");
 }
 
 /* Was it promoted, and lost before that was recorded? Then its timeline is nobody else's, whatever its number, and what
@@ -149,7 +155,7 @@ static bool is_off_alone(const struct record *record, uint32_t node, struct posi
 static bool take_position(struct core *core, struct commands *out, uint32_t node, struct position position)
 {
     const struct node *it = &core->record.nodes[node];
-    if (it->floor.timeline != 0 && was_restored(&core->record, it->floor, position) &&
+    if (it->floor.timeline != 0 && was_restored(&core->record, it, position) &&
         !record_is_forced(&core->record, node)) {
         return it->duty == DUTY_NONE &&
                quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
@@ -377,8 +383,9 @@ static bool contains_heard(const struct record *record, uint32_t node, struct po
 {
     const struct node *it = &record->nodes[node];
     /* Out of recovery, it goes on from where it was frozen, on a timeline that perhaps nobody recorded. */
-    bool is_frozen =
-        it->frozen_epoch > record->committed_epoch && (serving == NULL || it->promoted_epoch != 0);
+    bool is_frozen = it->frozen_epoch > record->committed_epoch &&
+                     (serving == NULL || it->promoted_epoch != 0) &&
+                     !record_was_given_since(record, it->frozen.timeline, it->frozen_epoch);
     return (is_frozen && record_compare(record, heard, it->frozen) <= 0) ||
            (serving != NULL && is_on_record(record, node, serving) &&
             record_contains(record, serving->position.timeline, heard));
@@ -411,7 +418,11 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
         if (later->epoch <= rule->epoch || later->node == rule->primary) {
             continue;
         }
-        if (contains_heard(record, node, (struct position){later->parent, later->switch_lsn}, serving)) {
+        bool is_on_it = later->node == node && serving != NULL &&
+                        serving->position.timeline == later->number &&
+                        record_is_its_own(record, node, later->number);
+        if (is_on_it ||
+            contains_heard(record, node, (struct position){later->parent, later->switch_lsn}, serving)) {
             return true;
         }
         freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;

@@ -11,6 +11,22 @@
 #include "base/error.h"
 #include "tests/unit/core_world.h"
 
+/* Two candidates are lost, the second a standby of the first. Then one that had heard of neither is promoted. */
+static void test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number(void **state)
+{
+    (void)state;
+    struct record *record = &new_world()->core.record;
+    record->timelines[record->n_timelines++] =
+        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 100, .epoch = 2};
+    record->timelines[record->n_timelines++] =
+        (struct timeline){.number = 3, .parent = 2, .switch_lsn = 900, .epoch = 3};
+    assert_true(record_contains(record, 3, (struct position){2, 500}));
+    record->timelines[record->n_timelines++] =
+        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 100, .epoch = 4};
+    assert_false(record_contains(record, 3, (struct position){2, 500}));
+    assert_true(record_contains(record, 3, (struct position){1, 100}));
+}
+
 /* Among equal candidates: preference, then the old primary's site, then priority (R5). */
 static void test_r5_who_is_chosen_among_equals(void **state)
 {
@@ -704,6 +720,7 @@ int main(void)
         cmocka_unit_test(test_row_330_waits_for_whom_a_switchover_leads_to),
         cmocka_unit_test(test_row_330_waits_for_who_holds_more_than_may_be_lost),
         cmocka_unit_test(test_r14_a_forced_failover_passes_over_who_cannot_be_frozen),
+        cmocka_unit_test(test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number),
         cmocka_unit_test(test_r14_a_loss_is_accepted_when_the_candidate_is_promoted),
         cmocka_unit_test(test_row_330_does_not_wait_for_a_primary_that_died_in_a_switchover),
     };
