@@ -266,13 +266,14 @@ static void clone_by_hand(struct world *world, unsigned at, unsigned from)
 }
 
 /* What docs/operations.md tells them to do then. */
-static void help(struct world *world, unsigned round)
+static void help(struct world *world, unsigned *tries)
 {
     const struct record *record = &world->truth;
     uint32_t primary = 0;
     if (is_old_primary_fenced_off(world)) {
         world->servers[record->recovery.old_primary].stopped = false;
         (void)postgres_start(world, record->recovery.old_primary);
+        return; /* The controllers have to see it first. */
     }
     while (!record->adopted && primary < world->options.servers - 1 && !is_serving(world, primary)) {
         primary++;
@@ -288,7 +289,7 @@ static void help(struct world *world, unsigned round)
         }
     }
     if (record->adopted && (!serves || record_is_unsettled(record))) {
-        (void)operator_ask(world, REQUEST_FAILOVER, round % (world->options.servers + 1), true);
+        (void)operator_ask(world, REQUEST_FAILOVER, (*tries)++ % (world->options.servers + 1), true);
     }
 }
 
@@ -372,9 +373,10 @@ void calm_heal(struct world *world)
 static const char *wait_for_peace(struct world *world, bool helped)
 {
     const char *why = "";
+    unsigned tries = 0;
     for (unsigned tick = 0; why != NULL && tick < CALM_LIMIT && world->violation[0] == '\0'; tick++) {
         if (helped && tick % HELP_EVERY == 0) {
-            help(world, tick / HELP_EVERY);
+            help(world, &tries);
         }
         calm_tick(world, tick);
         why = unrest(world);

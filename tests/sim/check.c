@@ -175,10 +175,13 @@ void check_entry(struct world *world, const struct entry *entry)
         ledger->n = ledger->timeline = 0;
     }
     for (unsigned i = 0; (entry->kind == ENTRY_CHOSEN || is_paid) && i < world->options.servers; i++) {
-        /* Reports may be under way to it that nobody can recall. */
-        world->servers[i].given_up = i != recovery->candidate && (is_paid || world->servers[i].given_up);
-        world->servers[i].was_left_free =
-            i != recovery->candidate && (record->settings.acks == 0 || world->servers[i].was_left_free);
+        struct server *server = &world->servers[i];
+        if (i != recovery->candidate) {
+            server->given_up |= is_paid; /* Reports may be under way to it that nobody can recall. */
+            server->was_left_free |= record->settings.acks == 0;
+        } else if (is_paid || !recovery->accept_loss) { /* Who is forced counts from its promotion on. */
+            server->given_up = server->was_left_free = false;
+        }
     }
     if (entry->kind != ENTRY_PROMOTING && entry->kind != ENTRY_PROVEN && !is_paid) {
         return;

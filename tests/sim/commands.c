@@ -540,7 +540,7 @@ static int halt(struct world *world, struct run *run, struct server *server)
 
 static int lift(struct world *world, struct run *run, struct server *server)
 {
-    if (run->step == 1 && record_is_unsettled(record_of(world, run))) {
+    if (run->step == 1 && run->was_unsettled) {
         return ERR_OK; /* It only has to be there. */
     }
     switch (run->step) {

@@ -128,6 +128,7 @@ void executor_take(struct world *world, unsigned by, const struct command *comma
                         .term = core->term,
                         .began_ms = world->now_ms,
                         .needs_slot = record_needs_slots(&core->record),
+                        .was_unsettled = record_is_unsettled(&core->record),
                         .first_rule = record_first_rule(&core->record, command->position.timeline),
                         .command = *command};
     if (command->kind == COMMAND_HOOKS) { /* They are told who the primary is. */

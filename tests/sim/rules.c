@@ -55,9 +55,9 @@ void rules_check_forward(struct world *world, const struct run *run)
 {
     const struct server *server = &world->servers[run->server],
                         *upstream = &world->servers[run->command.upstream];
-    /* A promotion that was given up may have come to its end since. */
-    if (!run->orphan && is_informed(world, run->controller) && server->in_recovery && upstream->in_recovery &&
-        has_diverged(upstream, server)) {
+    /* A promotion that was given up may have come to its end since; and after another one the source may have been rewound. */
+    if (!run->orphan && world->truth.recovery.step < STEP_PROMOTED && is_informed(world, run->controller) &&
+        server->in_recovery && upstream->in_recovery && has_diverged(upstream, server)) {
         check_failed(world, "R5: pg%u is to fetch the rest from pg%u, which has diverged from it",
                      run->server + 1, run->command.upstream + 1);
     }

@@ -248,6 +248,7 @@ struct run {
     unsigned marker;     /* PROVE: end of the marker. */
     bool reloaded;       /* And the checkpoint is to come that a first list needs. */
     bool needs_slot;     /* FOLLOW: what the record said when the command was given. */
+    bool was_unsettled;  /* LIFT: likewise. */
     uint64_t first_rule; /* FORWARD: likewise, of the timeline that the node is to get onto. */
     uint64_t stamp;      /* The number of the rule in it: as found, or by which it gets its place. */
     struct command command;
