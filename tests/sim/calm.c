@@ -217,14 +217,7 @@ static bool is_old_primary_fenced_off(const struct world *world)
            world->servers[old_primary].stopped;
 }
 
-/* Somebody created it anew, or started an old copy of a primary that no controller looks after: no hook makes a standby of it. */
-static bool is_foreign(const struct world *world, unsigned at)
-{
-    const struct files *disk = &world->servers[at].disk;
-    return disk->identifier != SYSTEM_IDENTIFIER || (disk->old_copy && !world->truth.adopted);
-}
-
-/* There is such a server. Or somebody made a standby of one that may hold what no other
+/* Somebody created a server anew, of which no hook makes a standby. Or made a standby of one that may hold what no other
  * does: of the primary, when commits waited for nobody (R13), of one that went on alone, or of a candidate, which a late command
  * has promoted once more (R10). */
 static bool is_changed_by_hand(const struct world *world)
@@ -235,8 +228,9 @@ static bool is_changed_by_hand(const struct world *world)
         const struct node *node = &world->truth.nodes[i];
         bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 &&
                            node->frozen_epoch == 0 && node->duty == DUTY_RECLONE;
-        is_changed |= !is_gone(world, i) && (is_disowned || is_foreign(world, i) || disk->unchecked ||
-                                             (i == world->truth.primary && disk->standby_file));
+        is_changed |=
+            !is_gone(world, i) && (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
+                                   (i == world->truth.primary && disk->standby_file));
     }
     return is_changed;
 }
@@ -250,15 +244,16 @@ static bool needs_people(const struct world *world)
            is_old_primary_fenced_off(world);
 }
 
-static bool is_serving(const struct world *world, unsigned at)
+static bool is_serving(const struct server *server)
 {
-    return world->servers[at].up && !world->servers[at].in_recovery && !is_foreign(world, at);
+    return server->up && !server->in_recovery && server->disk.identifier == SYSTEM_IDENTIFIER;
 }
 
+/* No hook touches a server that is not of this cluster. */
 static void clone_by_hand(struct world *world, unsigned at, unsigned from)
 {
     struct server *server = &world->servers[at];
-    if (is_foreign(world, at)) {
+    if (server->disk.identifier != SYSTEM_IDENTIFIER) {
         files_clone_by_hand(world, at, from);
         server->stopped = false;
         (void)postgres_start(world, at);
@@ -275,11 +270,12 @@ static void help(struct world *world, unsigned *tries)
         (void)postgres_start(world, record->recovery.old_primary);
         return; /* The controllers have to see it first. */
     }
-    while (!record->adopted && primary < world->options.servers - 1 && !is_serving(world, primary)) {
+    while (!record->adopted && primary < world->options.servers - 1 &&
+           !is_serving(&world->servers[primary])) {
         primary++;
     }
     primary = record->adopted ? record_acting_primary(record) : primary;
-    bool serves = is_serving(world, primary);
+    bool serves = is_serving(&world->servers[primary]);
     for (unsigned i = 0; i < world->options.servers && serves; i++) {
         if (i != primary && !is_gone(world, i) &&
             (!postgres_receives(&world->servers[i], primary) || record->nodes[i].duty != DUTY_NONE)) {

@@ -103,7 +103,7 @@ bool files_restore(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
     if ((world->options.hands & 1) == 0 || !may_lose(world, at) || server->backup.len == 0 ||
-        undoes_freeze(world, &server->backup)) {
+        undoes_freeze(world, &server->backup) || (!server->backup.standby_file && operator_lets_go(world))) {
         return false;
     }
     put_in_place(world, at, &server->backup, sizeof server->backup);

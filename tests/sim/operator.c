@@ -146,7 +146,7 @@ static bool is_to_be_let_go(const struct world *world, bool release)
         const struct server *server = &world->servers[i];
         bool streams = server->up && server->receives_from == world->truth.primary;
         is_mended =
-            is_mended && operator_has(world, i) &&
+            is_mended && operator_has(world, i) && !server->disk.old_copy &&
             (release || (world->truth.nodes[i].duty == DUTY_NONE && (i == world->truth.primary || streams)));
     }
     return is_mended;
