@@ -412,6 +412,10 @@ static bool was_left_behind(const struct record *record, const struct rule *rule
 static bool is_vouched_for(const struct record *record, const struct rule *rule, uint32_t other,
                            uint32_t node, const struct observation *serving)
 {
+    const struct node *it = &record->nodes[node];
+    if (serving != NULL && it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE) {
+        return true; /* It was the last one itself, perhaps without a new timeline (R6). */
+    }
     bool freeze_counts = true;
     for (unsigned i = 0; i < record->n_timelines; i++) {
         const struct timeline *later = &record->timelines[i];
@@ -660,6 +664,7 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     if (best == NO_NODE) {
         char names[TEXT_SIZE / 2];
         nodeset missing = record_frozen_since(record, record->committed_epoch) & ~ready;
+        missing = missing != 0 ? missing : NODE_BIT(record_newest_rule(record)->primary);
         return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",
                             view_names(core, missing, names, sizeof names));
     }
