@@ -31,49 +31,49 @@ class Mutant:
     name: str  # Begins with the rule, as in docs/protocol.md.
     what: str  # What the code does then.
     model: str = ""  # The same change in tests/model/failover.pml.
-    seed: int = 0  # The first one with which the simulator finds it; 0: out of its reach.
+    simulator: bool = False  # It is in the core, where the simulator has to find it.
     # A command, given at the root of the tree, that fails with the mutant and passes without. Programs are those of
     # build/mutants: "build/mutants/tests/sim/raft_group 1 50", "python3 -m pytest tests/integration -k r11".
     run: str = ""
 
 
 MUTANTS = [
-    Mutant("r1-list-first", "a list is changed before the record says so", model="R1_RECORD_FIRST", seed=21),
-    Mutant("r1-decided-on-the-past", "what was decided on a state that has changed since takes effect", seed=1,
+    Mutant("r1-list-first", "a list is changed before the record says so", model="R1_RECORD_FIRST", simulator=True),
+    Mutant("r1-decided-on-the-past", "what was decided on a state that has changed since takes effect", simulator=True,
            run="build/mutants/tests/unit/test_core_recovery"),
-    Mutant("r2-old-rule-forgotten", "the record forgets the old rule as soon as there is a new one", seed=1),
-    Mutant("r2-not-installed", "a list counts as changed before the primary has read it", seed=24),
-    Mutant("r3-asked-is-frozen", "who was asked to detach counts as detached", model="R3_PROVE_FREEZE", seed=3),
-    Mutant("r3-one-less-frozen", "one standby less has to be frozen", seed=25),
-    Mutant("r4-seen-position", "the position that a probe saw counts, not that of the frozen standby", seed=3),
+    Mutant("r2-old-rule-forgotten", "the record forgets the old rule as soon as there is a new one", simulator=True),
+    Mutant("r2-not-installed", "a list counts as changed before the primary has read it", simulator=True),
+    Mutant("r3-asked-is-frozen", "who was asked to detach counts as detached", model="R3_PROVE_FREEZE", simulator=True),
+    Mutant("r3-one-less-frozen", "one standby less has to be frozen", simulator=True),
+    Mutant("r4-seen-position", "the position that a probe saw counts, not that of the frozen standby", simulator=True),
     Mutant("r4-restored-unnoticed", "a standby that holds less than it has acknowledged counts like any other",
-           seed=5065, run="build/mutants/tests/unit/test_core_recovery"),
+           simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r5-best-alive", "the best standby that answers will do, whatever those hold that do not",
-           model="R5_BEST_HEARD", seed=242),
+           model="R5_BEST_HEARD", simulator=True),
     Mutant("r5-greatest-number", "the standby with the greatest position is the best, whatever its timeline",
-           seed=1506, run="build/mutants/tests/unit/test_core_recovery"),
+           simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r6-whoever-is-back", "a primary that is back goes on, whatever the others hold",
-           model="R6_HOLDS_ALL_HEARD", seed=3841),
+           model="R6_HOLDS_ALL_HEARD", simulator=True),
     Mutant("r7-no-marker", "a rule replaces the others before its standbys hold what is written",
-           model="R2_PROVE", seed=290),
-    Mutant("r7-old-freeze-counts", "a freeze counts against later rules as well", model="R7_FREEZE_AGAIN", seed=266),
+           model="R2_PROVE", simulator=True),
+    Mutant("r7-old-freeze-counts", "a freeze counts against later rules as well", model="R7_FREEZE_AGAIN", simulator=True),
     Mutant("r10-candidate-forgiven", "who was promoted and never settled may just follow",
-           model="R10_QUARANTINE", seed=80),
+           model="R10_QUARANTINE", simulator=True),
     Mutant("r10-candidate-unchecked", "who was promoted is the candidate, whatever became of it since its freeze",
-           seed=22606, run="build/mutants/tests/unit/test_core_recovery"),
-    Mutant("r11-mended-while-listed", "a standby is cloned while commits may wait for it", seed=1,
+           simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
+    Mutant("r11-mended-while-listed", "a standby is cloned while commits may wait for it", simulator=True,
            run="build/mutants/tests/unit/test_core"),
-    Mutant("r12-one-says-so", "the primary is down when one controller says so", seed=3),
-    Mutant("r12-standbys-unheard", "nobody asks whether standbys hear from the primary", seed=1),
-    Mutant("r12-stall-unnoticed", "a controller that stood still believes what it sees first", seed=87,
+    Mutant("r12-one-says-so", "the primary is down when one controller says so", simulator=True),
+    Mutant("r12-standbys-unheard", "nobody asks whether standbys hear from the primary", simulator=True),
+    Mutant("r12-stall-unnoticed", "a controller that stood still believes what it sees first", simulator=True,
            run="build/mutants/tests/unit/test_core_recovery"),
-    Mutant("r13-degraded-fails-over", "a primary that waited for nobody is replaced as if it had", seed=9),
-    Mutant("r13-list-cleared", "the list is emptied as soon as the last standby has gone", seed=7),
-    Mutant("r13-list-comes-later", "a candidate is promoted before it has its list", model="R13_LIST_FIRST", seed=3,
+    Mutant("r13-degraded-fails-over", "a primary that waited for nobody is replaced as if it had", simulator=True),
+    Mutant("r13-list-cleared", "the list is emptied as soon as the last standby has gone", simulator=True),
+    Mutant("r13-list-comes-later", "a candidate is promoted before it has its list", model="R13_LIST_FIRST", simulator=True,
            run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r14-unrevoked-forgotten", "the rules that could not be blocked are forgotten",
-           model="R14_UNREVOKED", seed=25),
-    Mutant("r15-list-trusted", "an adopted primary is taken to wait for standbys already", model="R15_ADOPT", seed=1),
+           model="R14_UNREVOKED", simulator=True),
+    Mutant("r15-list-trusted", "an adopted primary is taken to wait for standbys already", model="R15_ADOPT", simulator=True),
     # Outside the core, where the simulator does not look.
     Mutant("r1-acknowledged-unsynced", "an entry counts before it is on disk",
            run="build/mutants/tests/disk/crash_points 6"),
@@ -144,11 +144,11 @@ def find_by_model(mutant, checker):
     return cost if errors else None
 
 
-def find_by_simulator(mutant, first=1):
-    """Schedule after schedule, from seed @first on. A schedule's number is its seed."""
+def find_by_simulator(mutant):
+    """Schedule after schedule, from seed 1 on. A schedule's number is its seed."""
     begin = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
     with tempfile.TemporaryDirectory() as directory, subprocess.Popen(
-            [BUILD / "tests/sim/sim", "--list", "--seeds", f"{first}-100000000"], cwd=directory, text=True,
+            [BUILD / "tests/sim/sim", "--list", "--seeds", "1-100000000"], cwd=directory, text=True,
             env={**os.environ, "PGREGENT_MUTANT": mutant.name}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CPU, (SIMULATOR_SECONDS,) * 2)) as simulator:
         found = re.search(r"seed (\d+): (\w+)", simulator.stdout.readline())
@@ -198,7 +198,7 @@ def check_sources():
     differ = in_code ^ {mutant.name for mutant in MUTANTS}
     if differ:
         sys.exit(f"in the code or in tools/mutants.py, but not in both: {', '.join(sorted(differ))}")
-    assert all(mutant.model or mutant.seed or mutant.run for mutant in MUTANTS)
+    assert all(mutant.model or mutant.simulator or mutant.run for mutant in MUTANTS)
 
 
 def main():
@@ -206,21 +206,21 @@ def main():
     parser.add_argument("names", nargs="*", metavar="NAME", help="only these")
     parser.add_argument("--finder", choices=FINDERS, action="append",
                         help="ask only this one, and keep what the table says of the others; the runs take longest")
-    parser.add_argument("--kept", action="store_true",
-                        help="only the simulator, from the seed on that found it last; the table stays as it is")
+    parser.add_argument("--check", action="store_true",
+                        help="only the simulator, and the table stays as it is")
     arguments = parser.parse_args()
     check_sources()
-    build(*(["tests/sim/sim"] if arguments.kept else []))
+    build(*(["tests/sim/sim"] if arguments.check else []))
     results, failed = read_table(), []
     chosen = [mutant for mutant in MUTANTS if not arguments.names or mutant.name in arguments.names]
-    finders = ["simulator"] if arguments.kept else arguments.finder or FINDERS
+    finders = ["simulator"] if arguments.check else arguments.finder or FINDERS
 
     def tell(mutant, finder, found):
         print(f"{'ok' if found else 'not ok'} - {mutant.name}, {finder}: {found or 'not found'}", flush=True)
         results.setdefault(mutant.name, {})[finder] = found or ""
         if not found:
             failed.append(mutant)
-        if not arguments.kept:
+        if not arguments.check:
             write_table(results)
 
     if "model" in finders:
@@ -229,8 +229,8 @@ def main():
             for mutant in filter(lambda mutant: mutant.model, chosen):
                 tell(mutant, "model", find_by_model(mutant, checker))
     if "simulator" in finders:
-        for mutant in filter(lambda mutant: mutant.seed, chosen):
-            tell(mutant, "simulator", find_by_simulator(mutant, mutant.seed if arguments.kept else 1))
+        for mutant in filter(lambda mutant: mutant.simulator, chosen):
+            tell(mutant, "simulator", find_by_simulator(mutant))
     if "run" in finders:
         commands = {mutant.run: [] for mutant in chosen if mutant.run}
         for mutant in filter(lambda mutant: mutant.run, chosen):

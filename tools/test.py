@@ -81,7 +81,7 @@ def program(*command):
 def sim(_options):
     """The simulator finds nothing in the core, and each rule that is left out."""
     code, count = meson(ROOT / "build", "sim")
-    for script in (("tools/sim.py", "--fresh", "60"), ("tools/mutants.py", "--kept")):
+    for script in (("tools/sim.py", "--fresh", "60"), ("tools/mutants.py", "--check")):
         script_code, script_count = program(sys.executable, *script)
         code, count = code or script_code, count + script_count
     return code, count
