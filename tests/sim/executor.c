@@ -159,8 +159,8 @@ static unsigned target_of(const struct run *run)
 /* Those in line take turns by age; the others are under way side by side. */
 static bool is_its_turn(const struct run *run, const struct run *other)
 {
-    return command_is_in_line(run) || run->turns == other->turns ? run->number < other->number
-                                                                 : run->turns < other->turns;
+    return command_is_in_line(run) || run->turn == other->turn ? run->number < other->number
+                                                               : run->turn < other->turn;
 }
 
 static struct run *find_run(struct world *world, unsigned by, enum command_kind kind, unsigned target,
@@ -199,7 +199,7 @@ bool executor_arrive(struct world *world, unsigned by, enum command_kind kind, u
     if (run == NULL || (server != NULL && server->paused)) {
         return false;
     }
-    run->turns++;
+    run->turn = ++world->turns;
     run->sent = false;
     bool on_host =
         run->command.kind == COMMAND_REJOIN || run->command.kind == COMMAND_HOOKS || server == NULL;
@@ -236,7 +236,7 @@ bool executor_run(struct world *world, unsigned by, enum command_kind kind, unsi
     if (!is_first_in_line(world, run) || (server != NULL && server->up && server->storage == STORAGE_HUNG)) {
         return false;
     }
-    run->turns++;
+    run->turn = ++world->turns;
     run->sent = false;
     bool is_cut_off = server != NULL && server->up && run->session != 0 && run->session != server->session;
     int next = is_cut_off ? command_fail(ERR_CLOSED, "the session was ended") : advance(world, run);

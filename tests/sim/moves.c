@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The first sort of moves is what a system does that works; the others are what goes wrong, what is mended,
- * and what operators ask for. */
+/* The first sort of moves is what a system does that works. Strides are many of those at once, and the faults and repairs that keep
+ * pace with them. The others are what goes wrong, what is mended, and what operators ask for. */
 
 enum domain {
     NOTHING,
@@ -296,9 +296,9 @@ void odds_draw(uint64_t *random, const struct options *options, struct odds *ret
                               ? 0
                               : 1 + random_below(random, 2 * moves[i].weight);
         weight *= can_go_wrong && random_below(random, 8) == 0 ? 8 : 1; /* Some defects need one twice. */
-        unsigned sort = moves[i].sort >= FAULT;
-        for (; weight > 0 && ret_odds->n[sort] < sizeof ret_odds->lots[0]; weight--) {
-            ret_odds->lots[sort][ret_odds->n[sort]++] = i;
+        unsigned urn = moves[i].sort >= FAULT;
+        for (; weight > 0 && ret_odds->n[urn] < sizeof ret_odds->lots[0]; weight--) {
+            ret_odds->lots[urn][ret_odds->n[urn]++] = i;
         }
     }
 }

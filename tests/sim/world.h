@@ -243,7 +243,7 @@ struct run {
     uint64_t term;
     uint64_t began_ms;
     unsigned step;
-    unsigned turns;
+    uint64_t turn; /* Its last one; 0: it had none. */
     unsigned polls;
     unsigned marker;     /* PROVE: end of the marker. */
     bool reloaded;       /* And the checkpoint is to come that a first list needs. */
@@ -335,6 +335,7 @@ struct world {
     piece last_piece;
     uint32_t last_pid;
     uint64_t last_request;
+    uint64_t turns; /* That commands have had. */
     unsigned moves;
     unsigned progress; /* Statements that did not just look again. */
     bool verbose;
