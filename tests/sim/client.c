@@ -84,8 +84,9 @@ bool client_hook(struct world *world, enum hook_event event, uint32_t epoch, uns
     struct pooler *pooler = &world->pooler;
     *ret_final = false;
     bool is_for_pooler = event == HOOK_PAUSE || event == HOOK_RESUME || event == HOOK_SWITCH;
-    if ((world->broken >> (is_for_pooler ? HOOK_SWITCH : event) & 1) != 0 || !is_for_pooler) {
-        return (world->broken >> event & 1) == 0;
+    bool is_broken = (world->broken >> (is_for_pooler ? HOOK_SWITCH : event) & 1) != 0;
+    if (is_broken || !is_for_pooler) {
+        return !is_broken;
     }
     if (epoch < pooler->epoch) {
         *ret_final = true;
