@@ -26,11 +26,14 @@ uint32_t record_find(const struct record *record, const char *name)
 
 bool record_is_its_own(const struct record *record, uint32_t node, uint32_t timeline)
 {
-    uint32_t last = NO_NODE;
+    const struct timeline *last = NULL;
     for (unsigned i = 0; i < record->n_timelines; i++) {
-        last = record->timelines[i].number == timeline ? record->timelines[i].node : last;
+        last = record->timelines[i].number == timeline ? &record->timelines[i] : last;
     }
-    return last == node;
+    /* Frozen below it since, it has other files, and its next promotion may make the number once more. */
+    const struct node *it = &record->nodes[node];
+    return last != NULL && last->node == node &&
+           (it->frozen_epoch <= last->epoch || it->frozen.timeline >= timeline);
 }
 
 bool record_knows(const struct record *record, uint32_t timeline)
