@@ -99,11 +99,22 @@ static bool undoes_freeze(const struct world *world, const struct files *backup)
     return backup->file.upstream < SERVERS_MAX && world->truth.nodes[backup->file.upstream].duty != DUTY_NONE;
 }
 
+static bool is_being_copied(const struct world *world, unsigned at)
+{
+    bool is_source = false;
+    for (const struct run *run = world->runs; run < world->runs + world->runs_end; run++) {
+        is_source |= run->used && run->command.kind == COMMAND_REJOIN && run->command.upstream == at;
+    }
+    return is_source;
+}
+
+/* An old copy of a primary is put back only where the controllers can find it out (docs/verification.md). */
 bool files_restore(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
     if ((world->options.hands & 1) == 0 || !may_lose(world, at) || server->backup.len == 0 ||
-        undoes_freeze(world, &server->backup) || (!server->backup.standby_file && operator_lets_go(world))) {
+        undoes_freeze(world, &server->backup) ||
+        (!server->backup.standby_file && (operator_lets_go(world) || is_being_copied(world, at)))) {
         return false;
     }
     put_in_place(world, at, &server->backup, sizeof server->backup);
