@@ -20,7 +20,7 @@ BOUNDS = {
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
 }
-# 2.1 GB, and four minutes of one processor for all.
+# 2.1 GB, and five minutes of one processor for all.
 LARGE = {
     "plain": {"numbers": 7, "writes": 3},
     "changes": {"numbers": 6, "writes": 3, "changes": 1},
