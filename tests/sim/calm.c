@@ -192,21 +192,25 @@ static bool is_promotion_unrecorded(const struct world *world)
     return is_unrecorded;
 }
 
-/* Or it is one of several that were promoted. After two nobody may be able to tell whom a standby had followed, and after three
- * there may be none left that is not in quarantine (R10). */
+/* Or it is one of several that were promoted. Then nobody may be able to tell whom a standby had followed, or its lists name
+ * another one of them, which cannot be frozen any more (R10). */
 static bool is_lineage_unknown(const struct world *world)
 {
     const struct record *record = &world->truth;
-    unsigned promoted = 0;
+    nodeset promoted = 0;
     bool is_unknown = false;
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
-        promoted += record->nodes[i].promoted_epoch != 0;
+        promoted |= record->nodes[i].promoted_epoch != 0 ? NODE_BIT(i) : 0;
         is_unknown |= !is_gone(world, i) && server->in_recovery &&
                       command_is_on_another_timeline(record, server, server->disk.file.stamp_rule);
     }
-    return promoted > (is_unknown ? 1U : 2U) && world->gone_server != NOBODY &&
-           record->nodes[world->gone_server].promoted_epoch != 0;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        is_unknown |=
+            is_gone(world, record->rules[i].primary) && (rule_members(&record->rules[i]) & promoted) != 0;
+    }
+    return is_unknown && nodeset_count(promoted) > 1 && world->gone_server != NOBODY &&
+           (promoted & NODE_BIT(world->gone_server)) != 0;
 }
 
 /* A required fence has stopped the old primary, and nobody else can go on. */
