@@ -238,8 +238,7 @@ struct core {
     uint64_t now_ms;
     int64_t wall_ms; /* To compare with the record's; nothing else may rest on it. */
     uint64_t last_tick_ms;
-    uint64_t
-        awake_since_ms; /* Its start, or the end of its last stall: then it only watches for a while (R12). */
+    uint64_t awake_since_ms; /* Its start or last stall, after which it only watches for a while (R12). */
     uint64_t next_id;
     uint64_t proposal_id;     /* 0: none under way. */
     uint64_t accepted_id;     /* Of the last entry that changed the record. */
