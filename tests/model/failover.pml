@@ -57,10 +57,9 @@ c_decl {
 #define ADD(x, by)  x = x | (by) << 3 * LENGTH(x)
 
 /* The nodes. A standby's name ends in an epoch, and so do the names in a primary's list (R9). */
-short wal[N] = 1;
+short wal[N] = 1; bit primary[N];
 byte upstream[N], name[N], list[N] = NOBODY, stamp[N];
 byte place[N]; /* The rule by which it got its upstream, or its list: the other number in its stamp (R10). */
-bit primary[N];
 bit told[N]; /* To detach: it does so when it reads its settings. */
 bit part[N]; /* Has received a part of one more record. */
 bit lax[N];  /* Its commits do not wait yet, although the list says so. */
@@ -73,7 +72,7 @@ byte leads, wanted = 6, marker;       /* Who is, or is to be, primary; its list;
 byte in_force[N * N]; /* [p * N + s]: the newest rule by which s acknowledges for p; p itself: nobody has to. */
 byte onto[N];         /* The first timeline that p wrote of those rules' time. */
 byte frozen[N]; short heard[N]; /* In which epoch, and its log then. */
-byte began[7];        /* The rule with which a timeline began. */
+byte began[7]; short base[7]; /* The rule with which a timeline began, and the log until there. */
 byte price;           /* R14: primaries whose rules the choice left unblocked; NOBODY: it only passed over a witness. */
 bit promoted[N], quarantined[N], unrevoked[N];
 
@@ -91,7 +90,9 @@ byte i, free, refused; /* Within one step. */
 #define HELD(n, r)    (frozen[n] > (WITH(R7_FREEZE_AGAIN) -> r : 0))
 #define RULE(p, s)    in_force[p * N + s]
 #define MAY_ACK(p, s) (RULE(p, s) && !unrevoked[p] && !HELD(s, RULE(p, s)) && !HELD(p, RULE(p, s)))
-#define VOUCHES(p, s) (RULE(p, s) && TIMELINE(heard[s]) >= onto[p]) /* R5: or it has acknowledged nothing there. */
+#define LATER(t, r)   (base[t] && began[t] > r && HOLDS(wal[me], base[t])) /* R5: who was promoted since held it all. */
+#define VOUCHES(p, s) (RULE(p, s) && TIMELINE(heard[s]) >= onto[p] /* R5: or it has acknowledged nothing there. */ && \
+                       !LATER(2, RULE(p, s)) && !LATER(3, RULE(p, s)))
 #define WITNESS(s)    (frozen[s] && (VOUCHES(0, s) || VOUCHES(1, s) || VOUCHES(2, s)))
 #define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
 #define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
@@ -117,7 +118,7 @@ inline enforce() {
 /* It is the only one from now on (R7). Freezes have served. */
 inline settle() {
     for (i : 0 .. N * N - 1) { in_force[i] = (unrevoked[i / N] -> in_force[i] : 0) }
-    for (i : 0 .. N - 1) { frozen[i] = 0; heard[i] = 0; onto[i] = 0 }
+    for (i : 0 .. N - 1) { frozen[i] = 0; heard[i] = 0; onto[i] = 0; base[i + 2] = 0 }
     enforce()
 }
 
@@ -180,8 +181,7 @@ proctype Node(byte me) {
                 (primary[me] || frozen[me] == epoch) ->
         for (i : 0 .. N * N - 1) {
             if :: MAY_ACK(i / N, i % N) && (!primary[me] || i / N != me && i % N != me && WITH(R6_OTHERS_BLOCKED)) ->
-                free = free | BIT(i / N)
-            :: else fi
+                free = free | BIT(i / N) :: else fi
         }
         for (i : 0 .. N - 1) {
             refused = refused || WITNESS(i) && (primary[me] -> !HOLDS(wal[me], heard[i]) && WITH(R6_HOLDS_ALL_HEARD) :
@@ -211,7 +211,8 @@ proctype Node(byte me) {
         step = PROMOTING; promoted[me] = true; price = 0; i = 0 }
     COMMAND(PROMOTE, 0, me == leads && step == PROMOTING && !primary[me]) /* R1: and not before it is recorded. */
     :: d_step { me == leads && step == PROMOTING && primary[me] -> step = PROMOTED; marker = LENGTH(wal[me]); enforce(); /* R9 */
-        if :: WRITER(wal[me]) != began[TIMELINE(wal[me])] -> began[TIMELINE(wal[me])] = rule :: else fi; /* R10 */
+        if :: WRITER(wal[me]) != began[TIMELINE(wal[me])] -> began[TIMELINE(wal[me])] = rule; /* R10 */
+            base[TIMELINE(wal[me])] = (WRITER(wal[me]) == rule -> heard[me] : 0) :: else fi;
         if :: WITH(R7_SETTLE) -> skip :: else -> settle() fi }
     /* R9: a standby that was verified gets its name. */
     COMMAND(FOLLOW, leads, (SERVING || !WITH(R9_NAMES_LATE) && step != BEGUN) && me != leads && !primary[me] &&
@@ -241,8 +242,7 @@ proctype Node(byte me) {
 init {
     d_step {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
-            late = option("late"); changes = option("changes"); partial = option("partial");
-            forced = option("forced"); };
+            late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced"); };
         /* R15: what the first primary waits for is not known until our first rule is proven. */
         primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)
     }
