@@ -234,6 +234,11 @@ def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
     command = ("failover", "main", "--to", old.name, "--accept-data-loss", "--yes")
     wait_for(lambda: cluster.group.run(*command).returncode == 0, "its return is noticed", every=POLL)
     begin = cluster.wait_write(old).begin
+    # A successor acknowledges a moment before it is settled. Killed then, its standby has no duty, and no hook starts it.
+    duties = {node["name"]: node["duty"] for node in cluster.group.status()["nodes"]}
+    for standby in standbys:
+        if duties[standby.name] == "none" and not standby.pids():
+            standby.start()
     cluster.wait_whole()
     assert cluster.primary is old
     verdict = check([operation for operation in cluster.operations() if operation.begin >= begin], old)
