@@ -581,6 +581,23 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     return true;
 }
 
+/* Timelines outside the history of the settled primary are given up for good, and their numbers free for the next promotion,
+ * which may never be recorded. Who is still on one of them has to be told by its stamp then (R10). */
+static void settle(struct record *record, const struct entry *entry)
+{
+    record->primary = record->recovery.candidate;
+    record->committed_epoch = record->recovery.epoch;
+    record->timeline = record->recovery.timeline;
+    record->nodes[record->primary].promoted_epoch = 0;
+    for (unsigned i = 0; i < record->n_timelines; i++) {
+        struct timeline *timeline = &record->timelines[i];
+        if (!record_contains(record, record->timeline, (struct position){timeline->number, 0})) {
+            timeline->rule_number = record->recovery.rule_number;
+        }
+    }
+    enter(record, STEP_COMMITTED, entry);
+}
+
 /* The newest rule alone is in force from now on. In a recovery this is what settles the new primary. */
 static bool apply_proven(struct record *record, const struct entry *entry)
 {
@@ -596,11 +613,7 @@ static bool apply_proven(struct record *record, const struct entry *entry)
         }
     }
     if (record->recovery.step == STEP_PROMOTED) {
-        record->primary = record->recovery.candidate;
-        record->committed_epoch = record->recovery.epoch;
-        record->timeline = record->recovery.timeline;
-        record->nodes[record->primary].promoted_epoch = 0;
-        enter(record, STEP_COMMITTED, entry);
+        settle(record, entry);
     }
     free_slots(record);
     return true;
