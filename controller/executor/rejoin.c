@@ -1,4 +1,6 @@
+#include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/mutant.h"
 #include "controller/executor/action.h"
@@ -18,6 +20,16 @@ static void set_done(struct result *result, bool done)
     }
 }
 
+/* Is a server with the stamp @text not the primary that this command means? It may have been succeeded since, or be an old
+ * backup; or its address leads to another one. The files that would be replaced may be the better ones then. */
+static bool is_another_source(const struct action *action, const char *text)
+{
+    struct stamp stamp;
+    return stamp_parse(text, &stamp) && stamp.epoch != 0 &&
+           (stamp.epoch != action->command.epoch || is_of_another_cluster(action, &stamp) ||
+            strcmp(stamp.node, action->record.nodes[action->command.upstream].spec.name) != 0);
+}
+
 void run_rejoin(struct action *action, int step)
 {
     enum { START, LOOK, CHECKPOINT, RUN, RAN, END, ENDED };
@@ -35,11 +47,17 @@ void run_rejoin(struct action *action, int step)
     case LOOK:
         action_ask(
             action, action->look, CHECKPOINT,
-            "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int"
-            " FROM pg_control_checkpoint()");
+            "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,"
+            " current_setting('pgregent.stamp', true) FROM pg_control_checkpoint()");
         return;
     case CHECKPOINT:
-        if (action_true(action, 0, 0) || MUTANT("r11-no-checkpoint")) {
+        if (is_another_source(action, action_text(action, 0, 1))) {
+            action_fail(
+                action, ERR_REFUSED,
+                "its files stay as they are: what answers as %s has the stamp %s, and is not the primary of epoch %" PRIu32
+                ". Check where that address leads",
+                action->record.nodes[command->upstream].spec.name, action_text(action, 0, 1), command->epoch);
+        } else if (action_true(action, 0, 0) || MUTANT("r11-no-checkpoint")) {
             action_go(action, RUN);
         } else {
             action_ask(action, action->look, RUN, "CHECKPOINT");

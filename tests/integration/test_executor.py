@@ -808,6 +808,18 @@ def test_r11_rejoin_has_the_new_primary_write_one_checkpoint(servers):
         assert written[0] == 2 and servers[PG2].sql(checkpoint) == [written]
 
 
+@pytest.mark.parametrize("stamp", ["group/main/pg1/e1/r1", "group/main/pg1/e3/r2", "group/main/pg2/e2/r2", "group/other/pg1/e2/r2"],
+                         ids=["old-backup", "succeeded", "another-node", "another-cluster"])
+def test_r11_files_are_replaced_from_the_primary_of_this_epoch_only(servers, stamp):
+    """What the node has now may be better than what answers at the primary's address."""
+    with Leader(servers, hooks=["/bin/true"]) as leader:
+        leader.record["rules"] = [rule(PG1, [PG2], number=2, epoch=2)]
+        servers[PG1].configure(**{"pgregent.stamp": stamp})
+        wait_for(lambda: servers[PG1].value("SHOW pgregent.stamp") == stamp, "it has read its stamp")
+        answer = leader.run("rejoin", PG3, epoch=2, upstream=PG1, hook="reclone")
+    assert answer["code"] == "REFUSED" and stamp in answer["result"]["text"] and not answer["result"].get("hooks")
+
+
 def test_r9_rejoin_ends_the_walsender_of_the_former_files(servers):
     """It has reported what the new ones may lack, and would count again."""
     pg1 = servers[PG1]

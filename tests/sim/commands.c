@@ -617,6 +617,9 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
         if (upstream->in_recovery) {
             return command_fail(ERR_REJECTED, "recovery is in progress");
         }
+        if (upstream->loaded.stamp_epoch != 0 && upstream->loaded.stamp_epoch != run->command.epoch) {
+            return command_fail(ERR_REFUSED, "its upstream is not the primary of this epoch");
+        }
         return checkpoint(world, run->command.upstream);
     case 1:
         return command_is_on_host(world, run->server, run)
