@@ -117,7 +117,14 @@ def pytest(directory, *options):
 
 @suite
 def integration(options):
-    return pytest("tests/integration", *options)
+    """Executor and hooks by themselves race no clock, so that three of their tests run at a time. Whole clusters get the
+    machine to themselves."""
+    if options:
+        return pytest("tests/integration", *options)
+    parts = ["tests/integration/executor", "tests/integration/hooks"]
+    code, count = pytest(*parts, "--numprocesses", "3")
+    rest_code, rest_count = pytest("tests/integration", *(f"--ignore={part}" for part in parts))
+    return code or rest_code, count + rest_count
 
 
 @suite

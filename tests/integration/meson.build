@@ -1,2 +1,2 @@
 # Programs that the tests here drive; pytest finds them in the build directory with sanitizers.
-executable('executor_driver', 'executor_driver.c', dependencies: [executor_dep, core_schema_dep])
+executable('executor_driver', 'executor/driver.c', dependencies: [executor_dep, core_schema_dep])

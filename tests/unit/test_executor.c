@@ -1,4 +1,4 @@
-/* The parts of the executor that need no server; the rest: tests/integration/test_executor.py. */
+/* The parts of the executor that need no server; the rest: tests/integration/executor. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

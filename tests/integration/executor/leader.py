@@ -1,4 +1,7 @@
-"""The executor's driver, with a test in the core's place."""
+"""The executor on real servers, with a test in the core's place: what a command leaves behind, and what it refuses.
+
+Each test starts from a running cluster: pg1 is the primary, pg2 and pg3 follow it.
+"""
 import itertools
 import json
 import subprocess

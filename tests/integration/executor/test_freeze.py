@@ -1,0 +1,134 @@
+"""Freeze: a standby acknowledges nothing any more, and its position is final (R3, R4)."""
+import contextlib
+import os
+import signal
+
+import pytest
+
+from lab import postgres
+from lab.hosts import wait_for
+from leader import PG1, PG2, PG3, Leader, number_of, rule
+from traffic import STREAMING, end_of_wal, waiting_commit
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("obstacle", ["RecoveryWalStream", "RecoveryPause", "RecoveryApplyDelay",
+                                      "RecoveryConflictSnapshot", "relation", "BufferPin"])
+def test_r3_freeze_ends_acknowledgement_whatever_holds_up_replay(servers, obstacle):
+    """And whoever reads there without holding anything up is left alone."""
+    pg1, pg2, _ = servers
+    wanted = "1h" if obstacle == "RecoveryApplyDelay" else "0"
+    pg1.sql("CREATE TABLE t AS SELECT 1 AS id")
+    pg1.sql("GRANT SELECT ON t TO app")
+    wait_for(lambda: pg2.value("SELECT count(*) FROM t") == 1, "the table is there")
+    with open(pg2.data / "postgresql.conf", "a", encoding="utf-8") as file:
+        file.write(f"recovery_min_apply_delay = {wanted}\n")
+    reader = postgres.hold_up_replay(obstacle, pg2, pg1)
+    bystander = pg2.connect(user="app", options="-c default_transaction_isolation=repeatable\\ read")
+    bystander.cursor().execute("BEGIN; SELECT 1")
+    with Leader(servers) as leader, contextlib.closing(reader), contextlib.closing(bystander):
+        end = end_of_wal(pg1)
+        positions = leader.freeze(PG2, PG3)
+        assert min(map(number_of, positions)) >= end
+        assert pg2.value("SELECT count(*) FROM t WHERE id = 2") == 1
+        with waiting_commit(pg1, "INSERT INTO t VALUES (3)"):
+            assert leader.freeze(PG2, PG3) == positions
+        leader.do("follow", PG2, upstream=PG1)
+        wait_for(lambda: pg2.value("SHOW recovery_min_apply_delay") == wanted, "replay is as the operator wants it")
+        bystander.cursor().execute("SELECT 1")
+
+
+@pytest.mark.since(15)
+def test_r3_freeze_also_cuts_the_archive(servers):
+    pg1, pg2, _ = servers
+    pg1.sql("GRANT ALTER SYSTEM ON PARAMETER restore_command TO pgregent")
+    with open(pg2.data / "postgresql.conf", "a", encoding="utf-8") as file:
+        file.write("restore_command = 'false'\n")
+    pg2.configure()
+    with Leader(servers) as leader:
+        leader.freeze(PG2)
+        assert pg2.value("SHOW restore_command") == ""
+        leader.do("follow", PG2, upstream=PG1)
+        wait_for(lambda: pg2.value("SHOW restore_command") == "false", "it may use the archive again")
+
+
+@pytest.mark.versions
+def test_r3_who_waits_for_another_timeline_is_not_detached(lab, servers):
+    """A receiver that has come to the end of one keeps its connection until replay has caught up, and goes on over it, wherever
+    replay is sent to by then. Whoever is at the other end would get its commits acknowledged after it was succeeded."""
+    pg1, pg2, pg3 = servers
+    startup = pg3.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'startup'")
+    pg1.sql("CREATE TABLE t AS SELECT 1 AS id")
+    pg1.sql("GRANT SELECT ON t TO app")
+    wait_for(lambda: pg3.value("SELECT count(*) FROM t") == 1, "the table is there")
+    pg3.configure(max_standby_streaming_delay=-1)
+    with Leader(servers) as leader, contextlib.closing(pg3.connect(user="app")) as reader:
+        reader.cursor().execute("BEGIN; SELECT count(*) FROM t")
+        leader.freeze(PG3)
+        pg1.sql("TRUNCATE t")
+        pg1.stop()
+        leader.freeze(PG2)
+        leader.do("install", PG2, rule=rule(PG2, [PG3]))
+        leader.do("promote", PG2)
+        pg2.sql("CHECKPOINT")  # The one after a promotion writes WAL at its end, of which only pg3 might get something below.
+        (pg1.data / "standby.signal").touch()
+        pg1.start()
+        leader.do("follow", PG1, upstream=PG2)
+
+        lab.cut(pg2.host, pg3.host)
+        pg3.configure(primary_conninfo=postgres.standby_source(lab, pg2, "pg3_e1"))
+        wait_for(lambda: pg3.value("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'walreceiver'"), "it connects")
+        os.kill(startup, signal.SIGSTOP)
+        lab.heal()
+        wait_for(lambda: pg3.value("SELECT status = 'waiting' FROM pg_stat_wal_receiver"), "the timeline ends")
+        assert pg2.value("SELECT state FROM pg_stat_replication WHERE application_name = 'pg3_e1'") == "startup", "it does not stream"
+        os.kill(startup, signal.SIGCONT)
+        wait_for(lambda: pg3.value("SELECT wait_event = 'relation' FROM pg_stat_activity WHERE pid = %s", [startup]),
+                 "replay is behind")
+        leader.freeze(PG1, PG3, epoch=2)
+        leader.do("install", PG1, epoch=2, rule=rule(PG1, [PG3], epoch=2))
+        leader.do("promote", PG1, epoch=2)
+        with waiting_commit(pg2, "CREATE TABLE from_the_past ()"):
+            leader.do("follow", PG3, epoch=2, upstream=PG1, deadline_ms=10000)
+            wait_for(lambda: pg1.value("SELECT count(*) FROM pg_stat_replication WHERE application_name = 'pg3_e2'"),
+                     "it follows the last primary")
+
+
+def test_r3_freeze_does_without_what_our_role_has_by_default(servers):
+    """A standby takes no serializable transaction, and every statement of ours is one. Nobody could take that back there."""
+    servers[PG1].sql("ALTER ROLE pgregent SET default_transaction_isolation = 'serializable'")
+    end = servers[PG1].value("SELECT pg_current_wal_lsn()")
+    wait_for(lambda: servers[PG2].value("SELECT pg_last_wal_replay_lsn() >= %s", [end]), "pg2 knows of it")
+    with Leader(servers) as leader:
+        leader.freeze(PG2)
+
+
+def test_r3_freeze_survives_restart(servers):
+    pg1, pg2, _ = servers
+    pg2.configure(synchronous_standby_names="ANY 1 (pg3)")  # It was the primary once.
+    with Leader(servers) as leader:
+        position = leader.freeze(PG2)
+        pg2.stop()
+        pg1.sql("CREATE TABLE after_the_freeze ()")
+        pg2.start()
+        assert not pg2.value("SELECT pg_is_wal_replay_paused()")
+        assert pg2.value(STREAMING) == 0
+        assert pg2.value("SHOW synchronous_standby_names") == postgres.NOBODY
+        assert leader.freeze(PG2) == position
+        leader.do("follow", PG2, upstream=PG1)  # A start leaves open what it needs next; it finds out.
+    wait_for(lambda: pg2.value("SELECT to_regclass('after_the_freeze') IS NOT NULL"), "it has the rest")
+
+
+def test_r4_position_is_the_end_of_the_last_whole_record(lab, servers):
+    """The primary dies inside a very large one, of which the standbys have got more and less."""
+    pg1, pg2, pg3 = servers
+    before = end_of_wal(pg1)
+    with Leader(servers) as leader:
+        with postgres.large_record(pg1) as write_until:
+            write_until(lambda: pg3.value(postgres.RECEIVED) > before + 20e6)
+            lab.cut(pg1.host, pg3.host)
+            write_until(lambda: pg2.value(postgres.RECEIVED) > pg3.value(postgres.RECEIVED) + 20e6)
+            pg1.host.kill()
+        positions = leader.freeze(PG2, PG3)
+    assert positions[0] == positions[1]
+    assert number_of(positions[0]) < before + 10e6
