@@ -293,6 +293,12 @@ static inline bool record_is_forced(const struct record *record, uint32_t node)
            record->nodes[node].duty == DUTY_RECLONE;
 }
 
+/* May the primary still have a stamp of @epoch from before the adoption? It keeps that until it is given a rule (R15). */
+static inline bool record_is_taken_over(const struct record *record, uint32_t epoch)
+{
+    return record->recovery.id == 0 && epoch < record->committed_epoch;
+}
+
 /* What the acting primary is told to enforce; NULL before the adoption. */
 static inline const struct rule *record_newest_rule(const struct record *record)
 {

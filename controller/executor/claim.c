@@ -132,7 +132,7 @@ static bool is_another_server(const struct action *action)
     const struct record *record = &action->record;
     uint32_t owner = record_find(record, action->stamp.node);
     enum command_kind kind = action->command.kind;
-    bool is_taken_over = record->recovery.id == 0 && action->stamp.epoch < record->committed_epoch;
+    bool is_taken_over = record_is_taken_over(record, action->stamp.epoch);
     return has_stamp_of_another(action) &&
            ((kind == COMMAND_INSTALL && !is_taken_over) || kind == COMMAND_PROMOTE ||
             (kind == COMMAND_FREEZE && owner != record->recovery.old_primary));

@@ -26,6 +26,7 @@ static bool is_another_source(const struct action *action, const char *text)
 {
     struct stamp stamp;
     return stamp_parse(text, &stamp) && stamp.epoch != 0 &&
+           !record_is_taken_over(&action->record, stamp.epoch) &&
            (stamp.epoch != action->command.epoch || is_of_another_cluster(action, &stamp) ||
             strcmp(stamp.node, action->record.nodes[action->command.upstream].spec.name) != 0);
 }

@@ -617,7 +617,8 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
         if (upstream->in_recovery) {
             return command_fail(ERR_REJECTED, "recovery is in progress");
         }
-        if (upstream->loaded.stamp_epoch != 0 && upstream->loaded.stamp_epoch != run->command.epoch) {
+        if (upstream->loaded.stamp_epoch != 0 && upstream->loaded.stamp_epoch != run->command.epoch &&
+            !record_is_taken_over(record_of(world, run), upstream->loaded.stamp_epoch)) {
             return command_fail(ERR_REFUSED, "its upstream is not the primary of this epoch");
         }
         return checkpoint(world, run->command.upstream);
