@@ -159,7 +159,9 @@ static bool still_fails(struct world *world, const struct schedule *schedule, un
     (void)memcpy(shorter.choices + from, schedule->choices + from + count,
                  (schedule->n - from - count) * sizeof shorter.choices[0]);
     schedule_replay(world, &shorter);
-    return strncmp(world->violation, violation, 2) == 0;
+    /* A cluster has many ways not to get well, and one defect must not give way to another. */
+    const char *how_long = violation[0] == 'L' ? strstr(violation, " for ") : NULL;
+    return strncmp(world->violation, violation, how_long == NULL ? 2 : (size_t)(how_long - violation)) == 0;
 }
 
 void schedule_shrink(struct world *world, struct schedule *schedule)
