@@ -243,7 +243,10 @@ static const char **compose_environment(const struct hook_job *job, const struct
         .replicas = replicas,
         .n_replicas = n_replicas,
         .primary_conninfo = conninfo,
-        .stamp = action->spec == NULL ? NULL : action_stamp(action, stamp, sizeof stamp),
+        .stamp = job->node == NULL ? NULL
+                                   : stamp_format(action->executor->options.group, record,
+                                                  record_find(record, job->node->name), action->command.epoch,
+                                                  action->command.rule_number, stamp, sizeof stamp),
         .timelines = record->timelines,
         .n_timelines = record->n_timelines,
         .configured = configured,

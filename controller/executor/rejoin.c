@@ -66,7 +66,6 @@ void run_rejoin(struct action *action, int step)
         return;
     case RUN: {
         char conninfo[CONNINFO_SIZE];
-        action_place(action);
         (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
         (void)conninfo_format(&action->record, command->upstream, name, conninfo, sizeof conninfo);
         action_hooks(action, command->hook, conninfo, RAN);

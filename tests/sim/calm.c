@@ -48,7 +48,7 @@ static bool work_of_controllers(struct world *world)
         enum command_kind kind;
         if (world->runs[i].used && executor_find(world, i, &by, &kind, &target)) {
             (void)executor_run(world, by, kind, target);
-            (void)executor_arrive(world, by, kind, target);
+            (void)(!world->runs[i].held && executor_arrive(world, by, kind, target));
         }
     }
     return busy || world->progress != progress;
@@ -350,6 +350,9 @@ void calm_heal(struct world *world)
 {
     (void)memset(world->cut, 0, sizeof world->cut);
     world->broken = 0;
+    for (unsigned i = 0; i < world->runs_end; i++) {
+        world->runs[i].held = false;
+    }
     operator_calm_down(world);
     unsigned lost = NOBODY;
     if (world->options.gone != 0 && world->truth.adopted && !world->was_deceived &&

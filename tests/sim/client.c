@@ -88,7 +88,7 @@ bool client_hook(struct world *world, enum hook_event event, uint32_t epoch, uns
     if (is_broken || !is_for_pooler) {
         return !is_broken;
     }
-    if (epoch < pooler->epoch) {
+    if (epoch < pooler->epoch || (event == HOOK_PAUSE && epoch == pooler->moved_epoch)) {
         *ret_final = true;
         return false;
     }
@@ -97,5 +97,6 @@ bool client_hook(struct world *world, enum hook_event event, uint32_t epoch, uns
         pooler->server = (uint8_t)primary;
     }
     pooler->paused = event == HOOK_PAUSE;
+    pooler->moved_epoch = pooler->paused ? pooler->moved_epoch : epoch;
     return true;
 }

@@ -77,6 +77,12 @@ static bool came_by_another_promotion(const struct world *world, const struct ru
            !record_is_forced(record, run->server);
 }
 
+static bool has_newer_orders(const struct run *run, const struct server *server)
+{
+    return server->disk.file.stamp_epoch > run->command.epoch ||
+           server->disk.file.stamp_rule > run->command.rule_number;
+}
+
 /* R8: end every acting session that is not newer, take the lock, read the stamp. */
 static int claim(struct world *world, struct run *run, struct server *server)
 {
@@ -95,8 +101,7 @@ static int claim(struct world *world, struct run *run, struct server *server)
         }
     }
     run->session = server->session;
-    if (server->disk.file.stamp_epoch > run->command.epoch ||
-        server->disk.file.stamp_rule > run->command.rule_number) {
+    if (has_newer_orders(run, server)) {
         return command_fail(ERR_DEPOSED, "it obeys a newer rule already");
     }
     run->stamp = server->disk.file.stamp_rule;
@@ -521,7 +526,8 @@ static int serve_epoch(const struct world *world, const struct run *run, enum ho
 static int halt(struct world *world, struct run *run, struct server *server)
 {
     if (world->options.stop_hook != 0) { /* A clean stop sends all there is to whoever is attached. */
-        int next = serve_epoch(world, run, HOOK_DEMOTE, server);
+        int next = has_newer_orders(run, server) ? give_up("it was given its place meanwhile")
+                                                 : serve_epoch(world, run, HOOK_DEMOTE, server);
         if (next == GO_ON) {
             server->n_waiters = 0;
             server->stopped = true;
@@ -674,7 +680,7 @@ static void cut_off(struct world *world, const struct run *run, unsigned at)
     struct server *server = &world->servers[at];
     bool is_standby = server->up && server->in_recovery;
     if (at == world->gone_server || server->paused || run->command.epoch < server->host_epoch ||
-        run->command.epoch < server->disk.file.stamp_epoch) {
+        has_newer_orders(run, server)) {
         return;
     }
     server->host_epoch = run->command.epoch;
@@ -688,9 +694,8 @@ static void cut_off(struct world *world, const struct run *run, unsigned at)
 
 static int hooks(struct world *world, struct run *run)
 {
-    uint32_t old_primary = record_of(world, run)->recovery.old_primary;
-    if (run->command.hook == HOOK_FENCE && world->options.stop_hook != 0 && old_primary < SERVERS_MAX) {
-        cut_off(world, run, old_primary);
+    if (run->command.hook == HOOK_FENCE && world->options.stop_hook != 0) {
+        cut_off(world, run, run->server);
     }
     struct hook_result *hook = &command_result.hooks[0];
     hook->done = client_hook(world, run->command.hook, run->command.epoch, run->server, &hook->final);

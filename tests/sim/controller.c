@@ -176,6 +176,18 @@ bool controller_pause(struct world *world, unsigned at)
     return true;
 }
 
+/* It is paused, and what it has sent is held up on the way, for as long as whole recoveries take. */
+bool controller_hold(struct world *world, unsigned at)
+{
+    if (!world->controllers[at].core.leads || !controller_pause(world, at)) {
+        return false;
+    }
+    for (struct run *run = world->runs; run < world->runs + world->runs_end; run++) {
+        run->held |= run->controller == at && run->sent;
+    }
+    return true;
+}
+
 bool controller_resume(struct world *world, unsigned at)
 {
     struct controller *controller = &world->controllers[at];

@@ -200,9 +200,10 @@ bool executor_arrive(struct world *world, unsigned by, enum command_kind kind, u
         return false;
     }
     run->turn = ++world->turns;
-    run->sent = false;
-    bool on_host =
-        run->command.kind == COMMAND_REJOIN || run->command.kind == COMMAND_HOOKS || server == NULL;
+    run->sent = run->held = false;
+    bool demotes = run->command.kind == COMMAND_HALT && world->options.stop_hook != 0 && run->step > 0;
+    bool on_host = demotes || run->command.kind == COMMAND_REJOIN || run->command.kind == COMMAND_HOOKS ||
+                   server == NULL;
     if (on_host || (server->up && server->storage != STORAGE_HUNG &&
                     (run->session == 0 || run->session == server->session))) {
         /* A script on a node's host goes on to its end, whoever started it, and waits for another one there. */
@@ -237,7 +238,7 @@ bool executor_run(struct world *world, unsigned by, enum command_kind kind, unsi
         return false;
     }
     run->turn = ++world->turns;
-    run->sent = false;
+    run->sent = run->held = false;
     bool is_cut_off = server != NULL && server->up && run->session != 0 && run->session != server->session;
     int next = is_cut_off ? command_fail(ERR_CLOSED, "the session was ended") : advance(world, run);
     world->progress += next != LOOK_AGAIN;

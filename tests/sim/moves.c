@@ -174,6 +174,7 @@ static const struct move {
     {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop},
     {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start},
     {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause},
+    {"hold-controller", FAULT, 4, {CONTROLLER}, .to = controller_hold},
     {"resume-controller", REPAIR, 4, {CONTROLLER}, .to = controller_resume},
     {"hold-promotion", FAULT, 1, {SERVER}, .to = fault_hold_promotion},
     {"release-promotion", REPAIR, 3, {SERVER}, .to = fault_release_promotion},

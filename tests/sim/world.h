@@ -235,6 +235,7 @@ struct run {
     bool used;
     bool orphan;     /* Nobody waits for it any more; one statement is still under way. */
     bool sent;       /* A statement is under way while its controller cannot go on. */
+    bool held;       /* That one does not arrive within a stride. */
     int code;        /* Not ERR_OK: it was ended so, and that is to be reported. */
     uint32_t number; /* In order of arrival. */
     uint8_t controller;
@@ -300,6 +301,7 @@ struct marks {
 struct pooler {
     uint8_t server;
     uint32_t epoch;
+    uint32_t moved_epoch; /* The last one in which clients were sent on. */
     bool paused;
 };
 
@@ -513,6 +515,7 @@ void controller_restore(struct world *world, unsigned at, const struct record *f
 bool controller_start(struct world *world, unsigned at);
 bool controller_stop(struct world *world, unsigned at);
 bool controller_pause(struct world *world, unsigned at);
+bool controller_hold(struct world *world, unsigned at);
 bool controller_resume(struct world *world, unsigned at);
 
 /* --- executor.c */

@@ -302,6 +302,12 @@ def test_required_fence_that_refused_stays_a_failure_until_it_is_to_run_again(ho
     assert hooked.run("hooks", hook="fence")["code"] == "REJECTED" and runs.read_text() == "run\nrun\n"
 
 
+def test_fence_tells_the_hook_by_which_rule_it_was_decided(hooked):
+    hooked.record["recovery"] = {"id": 1, "old_primary": PG1}
+    hooked.do("hooks", hook="fence", epoch=4, rule_number=7)
+    assert environment(hooked, "fence")["PGREGENT_STAMP"] == "group/main/pg1/e4/r7"
+
+
 def test_rejoin_tells_the_hook_where_the_node_belongs(hooked):
     hooked.record["timelines"] = [{"number": 2, "rule_number": 3}, {"number": 3, "rule_number": 4}]
     hooked.record["rules"] = [rule(PG1, [PG2])]

@@ -151,6 +151,16 @@ def test_pgbouncer_refuses_a_lower_epoch(trio, pooler):
     assert ask(connect(pooler)) == "pg2"
 
 
+@pytest.mark.parametrize("event", ["switch", "resume"])
+def test_pgbouncer_is_not_paused_for_a_move_that_is_over(trio, pooler, event):
+    """The leader stood still before its hook, and another one has finished the switchover. Nobody would let clients go on."""
+    pg1, pg2, _ = trio
+    assert run(pooler.host, pooler.hook(), event, 2, pg2) == 0
+    assert run(pooler.host, pooler.hook(), "pause", 2, pg1) == 2
+    assert ask(connect(pooler)) == "pg2"
+    assert run(pooler.host, pooler.hook(), "pause", 3, pg2) == 0
+
+
 def test_pgbouncer_down_during_the_switch_comes_back_right(trio, pooler):
     _, pg2, _ = trio
     pooler.stop()

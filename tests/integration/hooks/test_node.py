@@ -525,11 +525,12 @@ def test_a_clone_does_not_replace_a_server_that_was_given_its_place_meanwhile(se
     assert not pg1.data.with_name("data.pgregent").joinpath("clone").exists()
 
 
-@pytest.mark.parametrize("event", ["fence", "demote", "rejoin"])
-def test_what_comes_late_leaves_a_server_alone_that_obeys_a_newer_epoch(servers, event):
-    """The order waited on its way, or for another run. Since then the server became the primary again."""
+@pytest.mark.parametrize("event, stamp", [("fence", "e3/r1"), ("demote", "e3/r1"), ("rejoin", "e3/r1"),
+                                          ("fence", "e2/r2"), ("demote", "e2/r2")])
+def test_what_comes_late_leaves_a_server_alone_that_has_newer_orders(servers, event, stamp):
+    """The order waited on its way, or for another run. Since then the server became the primary again, even in that epoch (R6)."""
     pg1, pg2, _ = servers
-    pg1.configure(**{"pgregent.stamp": "lab/main/pg1/e3/r2"})
+    pg1.configure(**{"pgregent.stamp": f"lab/main/pg1/{stamp}"})
     before = pg1.postmaster
     assert act(pg1, event, 2, pg2) == 2
     assert pg1.postmaster == before and pg1.value("SELECT NOT pg_is_in_recovery()")
