@@ -157,7 +157,7 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
     const struct node *it = &core->record.nodes[node];
     if (it->floor.timeline != 0 && was_restored(&core->record, it, position) &&
         !record_is_forced(&core->record, node)) {
-        return it->duty == DUTY_NONE &&
+        return it->duty != DUTY_RECLONE &&
                quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
     }
     bool is_alone = is_off_alone(&core->record, node, position) || record_is_forced(&core->record, node);
