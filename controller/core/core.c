@@ -216,7 +216,8 @@ static bool has_taken_over(const struct core *core, uint32_t node)
     }
     const struct seen *primary = view_latest(core, record->primary);
     bool is_lost = primary == NULL || primary->observation.in_recovery;
-    return (is_lost && record->nodes[node].duty == DUTY_NONE) ||
+    bool was_repaired_since = view_asked_ms(seen) < core->tasks[COMMAND_REJOIN][node].ended_ms;
+    return (is_lost && record->nodes[node].duty == DUTY_NONE && !was_repaired_since) ||
            (stamp_parse(seen->observation.stamp, &stamp) && strcmp(stamp.cluster, core->cluster) == 0 &&
             (stamp.epoch > record->epoch || stamp.rule_number > record->rule_number));
 }

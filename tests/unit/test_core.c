@@ -446,6 +446,17 @@ static void test_row_110_a_primary_that_was_promoted_by_hand_is_left_alone(void 
     assert_non_null(strstr(w->core.reason, "pg2 was made the primary without these controllers"));
 }
 
+/* Nobody was probed since before the switchover, when pg1 was the primary and pg2 a standby. */
+static void test_row_110_what_a_server_was_before_its_repair_is_no_takeover(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    assert_int_equal(w->core.record.primary, PG2);
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_NONE);
+    assert_null(strstr(w->core.reason, "without these controllers"));
+}
+
 static void test_row_510_a_list_changed_by_hand_is_recorded_and_put_right(void **state)
 {
     (void)state;
@@ -660,6 +671,7 @@ int main(void)
         cmocka_unit_test(test_row_100_releases_all_nodes_or_none),
         cmocka_unit_test(test_row_100_releases_nobody_during_a_recovery),
         cmocka_unit_test(test_row_110_a_primary_that_was_promoted_by_hand_is_left_alone),
+        cmocka_unit_test(test_row_110_what_a_server_was_before_its_repair_is_no_takeover),
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_is_recorded_and_put_right),
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_while_it_is_being_proven),
         cmocka_unit_test(test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with),
