@@ -474,12 +474,13 @@ static bool shows_less(const struct record *record, uint32_t shown, const struct
     return false;
 }
 
-/* May a fence hook have stopped the old primary? Even one that failed may, and one whose leader fell before it could record
- * that. Where the hook is required the server stays as it is. */
+/* May a hook have stopped the old primary, to fence or to rewind it? Even one that failed may, and one whose leader fell before it
+ * could record that. Where the fence is required the server stays as it is. */
 static bool may_be_cut_off(const struct core *core)
 {
-    return core->hook_time_ms[HOOK_FENCE] != 0 && core->hooks[HOOK_FENCE].state != TASK_RUNNING &&
-           !core->fence_required;
+    const struct node *old = &core->record.nodes[core->record.recovery.old_primary];
+    return (core->hook_time_ms[HOOK_FENCE] != 0 || old->duty == DUTY_REJOIN) &&
+           core->hooks[HOOK_FENCE].state != TASK_RUNNING && !core->fence_required;
 }
 
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and
@@ -513,7 +514,7 @@ static bool go_back(struct core *core, struct commands *out)
             return quarantine(core, out, i, "holds less than a standby did before: restored from a backup?");
         }
     }
-    /* It was halted, or a fence hook has stopped it, and it has to be there to go on. */
+    /* It was halted, or a hook has stopped it, and it has to be there to go on. */
     if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) &&
         view_is_dead(core, recovery->old_primary)) {
         struct command *command;

@@ -193,7 +193,7 @@ static bool is_promotion_unrecorded(const struct world *world)
 }
 
 /* Or it is one of several that were promoted. Then nobody may be able to tell whom a standby had followed, or its lists name
- * another one of them, which cannot be frozen any more (R10). */
+ * another one of them, which cannot be frozen any more; or that other one is a standby by now, and in quarantine (R10). */
 static bool is_lineage_unknown(const struct world *world)
 {
     const struct record *record = &world->truth;
@@ -203,7 +203,8 @@ static bool is_lineage_unknown(const struct world *world)
         const struct server *server = &world->servers[i];
         promoted |= record->nodes[i].promoted_epoch != 0 ? NODE_BIT(i) : 0;
         is_unknown |= !is_gone(world, i) && server->in_recovery &&
-                      command_is_on_another_timeline(record, server, server->disk.file.stamp_rule);
+                      ((server->was_demoted && record->nodes[i].promoted_epoch != 0) ||
+                       command_is_on_another_timeline(record, server, server->disk.file.stamp_rule));
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
         is_unknown |=

@@ -636,6 +636,9 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
         if (!upstream->up || upstream->paused) {
             return command_fail(ERR_REJECTED, "the new primary does not answer");
         }
+        if (upstream->disk.identifier != server->disk.identifier) {
+            return give_up("they belong to different clusters");
+        }
         if (check_target(run, server) != GO_ON) {
             return ERR_REJECTED;
         }

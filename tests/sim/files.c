@@ -52,8 +52,7 @@ int files_rewind(struct world *world, unsigned at, unsigned from)
     const struct server *source = &world->servers[from];
     unsigned end;
     bool known = postgres_leads_on(source, server, &end);
-    if (server->disk.identifier != source->disk.identifier ||
-        (known && end == UINT32_MAX && (!server->disk.standby_file || server->disk.len > source->disk.len)) ||
+    if ((known && end == UINT32_MAX && (!server->disk.standby_file || server->disk.len > source->disk.len)) ||
         (known && end != UINT32_MAX && has_other_wal(&server->disk, &source->disk, end))) {
         return ERR_REFUSED;
     }

@@ -362,6 +362,22 @@ static void test_row_335_starts_what_a_fence_has_stopped_unless_that_was_require
     }
 }
 
+/* There is no fence hook. The candidate and its standby are lost when a rewind has just stopped the old primary. */
+static void test_row_335_starts_what_a_rewind_has_stopped(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROVE;
+    w->failing = COMMAND_REJOIN;
+    w->servers[PG1].alive = false;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.recovery.step, STEP_PROMOTED);
+    w->servers[PG1].is_stopped = true;
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 20000);
+    assert_true(w->servers[PG1].alive);
+}
+
 /* pg2 was left behind in an earlier failover, and waits for its rewind. */
 static void test_r14_a_forced_failover_keeps_what_the_last_primary_wrote(void **state)
 {
@@ -699,6 +715,7 @@ int main(void)
         cmocka_unit_test(test_r10_a_candidate_that_went_on_after_its_freeze_is_not_settled),
         cmocka_unit_test(test_row_340_takes_turns_when_promotions_fail),
         cmocka_unit_test(test_row_335_starts_what_a_fence_has_stopped_unless_that_was_required),
+        cmocka_unit_test(test_row_335_starts_what_a_rewind_has_stopped),
         cmocka_unit_test(test_r14_a_forced_failover_keeps_what_the_last_primary_wrote),
         cmocka_unit_test(test_row_340_the_best_again_if_nobody_can_be_brought_up_to_it),
         cmocka_unit_test(test_row_340_goes_without_what_was_not_acknowledged_if_nobody_can_fetch_it),

@@ -217,6 +217,15 @@ def test_rejoin_waits_for_the_checkpoint_of_the_new_primary(servers):
     assert_follows(pg1, pg2, 2)
 
 
+def test_r6_nobody_is_stopped_for_a_rewind_from_a_primary_that_is_gone(servers):
+    """The old one may be the way back then."""
+    pg1, pg2, _ = servers
+    pg2.kill()
+    before = pg1.postmaster
+    assert act(pg1, "rejoin", 2, pg2) == 1
+    assert pg1.pids() and pg1.postmaster == before
+
+
 def test_a_standby_that_cannot_be_mended_goes_on_as_one(servers):
     """Whoever asked for it may be deposed, and nobody else knows that it was stopped."""
     _, pg2, pg3 = servers
