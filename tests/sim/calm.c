@@ -289,6 +289,13 @@ static void help(struct world *world, unsigned *tries)
                    operator_ask(world, REQUEST_RECLONE, i, false));
         }
     }
+    for (unsigned i = 0; i < world->options.servers && !serves;
+         i++) { /* One that a hook has stopped may be all there is. */
+        if (!is_gone(world, i) && !command_is_on_host(world, i, NULL)) {
+            world->servers[i].stopped = false;
+            (void)postgres_start(world, i);
+        }
+    }
     if (record->adopted && (!serves || record_is_unsettled(record))) {
         (void)operator_ask(world, REQUEST_FAILOVER, (*tries)++ % (world->options.servers + 1), true);
     }
