@@ -219,6 +219,8 @@ static bool rejoin(struct core *core, struct commands *out)
             (void)task_propose(core, out, ENTRY_DUTY, &entry);
             entry->node = i;
             entry->duty = !is_mended && is_final ? DUTY_RECLONE : DUTY_NONE;
+            /* A deposed leader's hook for the same duty may still come, and must find a later number in the stamp (R11). */
+            entry->rule.number = record->rule_number + 1;
             (void)snprintf(entry->text, sizeof entry->text, "%s",
                            entry->duty == DUTY_NONE ? "" : outcome->output);
             return true;

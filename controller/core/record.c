@@ -673,6 +673,8 @@ static bool apply_to_node(struct record *record, const struct entry *entry)
     if (entry->kind == ENTRY_DUTY) {
         set_duty(record, node, entry->duty, entry->text);
         node->promoted_epoch = entry->duty == DUTY_NONE ? 0 : node->promoted_epoch; /* Cloned anew. */
+        record->rule_number =
+            entry->rule.number > record->rule_number ? entry->rule.number : record->rule_number;
     } else if (entry->kind == ENTRY_DRAIN) {
         node->drained = entry->flag;
     } else {

@@ -228,7 +228,7 @@ struct record {
     X(PROMOTING, "promoting") /* node */                                                                     \
     X(PROMOTED, "promoted")   /* position: new timeline and switch point; parent; flag: not as frozen */     \
     X(CLOSED, "closed")                                                                                      \
-    X(DUTY, "duty")   /* node, duty, text */                                                                 \
+    X(DUTY, "duty")   /* node, duty, text; rule.number: for the stamps from now on, where a repair ended */  \
     X(DRAIN, "drain") /* node, flag */                                                                       \
     X(FENCE, "fence") /* node, flag */                                                                       \
     X(HOOKS, "hooks") /* hooks[] */                                                                          \

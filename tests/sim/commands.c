@@ -603,8 +603,8 @@ static int check_target(const struct run *run, const struct server *server)
 {
     const struct settings_file *file = &server->disk.file;
     bool clones = run->command.hook == HOOK_RECLONE;
-    return server->disk.identifier != SYSTEM_IDENTIFIER        ? give_up("it belongs to another cluster")
-           : !clones && file->stamp_epoch > run->command.epoch ? give_up("it obeys a newer epoch already")
+    return server->disk.identifier != SYSTEM_IDENTIFIER ? give_up("it belongs to another cluster")
+           : !clones && has_newer_orders(run, server)   ? give_up("it has newer orders already")
            : clones && run->step == 3 && file->stamp_rule > run->command.rule_number
                ? give_up("it was given its place meanwhile")
                : GO_ON;
@@ -655,6 +655,7 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
             return ERR_REJECTED;
         }
         if (clones) {
+            rules_check_clone(world, run->server);
             files_replace(world, run->server);
         }
         (void)write_following(world, run, server, 0, false);

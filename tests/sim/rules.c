@@ -63,6 +63,19 @@ void rules_check_forward(struct world *world, const struct run *run)
     }
 }
 
+void rules_check_clone(struct world *world, unsigned at)
+{
+    const struct record *record = &world->truth;
+    const struct rule *rule = record_newest_rule(record);
+    const struct files *disk = &world->servers[at].disk;
+    if (rule != NULL && (rule_members(rule) & NODE_BIT(at)) != 0 && record->nodes[at].duty == DUTY_NONE &&
+        disk->file.name.epoch == rule->epoch && !disk->put_back) {
+        check_failed(world,
+                     "R11: pg%u may have acknowledged commits, and a copy takes the place of its files",
+                     at + 1);
+    }
+}
+
 /* Is the newest rule what @server would enforce, unless people have changed that? */
 static bool has_its_list(const struct world *world, const struct record *record, const struct server *server)
 {

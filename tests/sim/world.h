@@ -605,6 +605,7 @@ void check_follow(struct world *world, unsigned at, unsigned upstream);
 /* --- rules.c: what single rules forbid. */
 void rules_check_command(struct world *world, unsigned by, const struct command *command);
 /* Its node is about to fetch WAL. */
+void rules_check_clone(struct world *world, unsigned at);
 void rules_check_forward(struct world *world, const struct run *run);
 void rules_check_proposal(struct world *world, unsigned by, const struct entry *entry);
 

@@ -534,8 +534,8 @@ def test_a_clone_does_not_replace_a_server_that_was_given_its_place_meanwhile(se
     assert not pg1.data.with_name("data.pgregent").joinpath("clone").exists()
 
 
-@pytest.mark.parametrize("event, stamp", [("fence", "e3/r1"), ("demote", "e3/r1"), ("rejoin", "e3/r1"),
-                                          ("fence", "e2/r2"), ("demote", "e2/r2")])
+@pytest.mark.parametrize("stamp", ["e3/r1", "e2/r2"])
+@pytest.mark.parametrize("event", ["fence", "demote", "rejoin"])
 def test_what_comes_late_leaves_a_server_alone_that_has_newer_orders(servers, event, stamp):
     """The order waited on its way, or for another run. Since then the server became the primary again, even in that epoch (R6)."""
     pg1, pg2, _ = servers
