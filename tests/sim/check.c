@@ -147,6 +147,26 @@ void check_proposal(struct world *world, unsigned by, const struct entry *entry)
     }
 }
 
+/* I1, without waiting for the failover that would break it: under some rule in force so many standbys hold what was
+ * acknowledged that whoever blocks that rule has one of them. Files that people replace are found out later (R4). */
+static void check_copies(struct world *world)
+{
+    const struct record *record = &world->truth;
+    bool is_safe =
+        !record->adopted || record_is_unsettled(record) || world->options.hands != 0 || world->ledger.n == 0;
+    for (const struct rule *rule = record->rules; !is_safe && rule < record->rules + record->n_rules;
+         rule++) {
+        unsigned holders = 0;
+        for (unsigned i = 0; i < rule->n_names; i++) {
+            holders += check_holds(&world->servers[rule->names[i]], &world->ledger, world->ledger.n);
+        }
+        is_safe = holders >= rule->acks;
+    }
+    if (!is_safe) {
+        check_failed(world, "I1: an acknowledged commit is on fewer standbys than any rule in force says");
+    }
+}
+
 /* An entry took effect. */
 void check_entry(struct world *world, const struct entry *entry)
 {
@@ -174,6 +194,7 @@ void check_entry(struct world *world, const struct entry *entry)
         world->was_free = true;
         ledger->n = ledger->timeline = 0;
     }
+    check_copies(world);
     for (unsigned i = 0; (entry->kind == ENTRY_CHOSEN || is_paid) && i < world->options.servers; i++) {
         struct server *server = &world->servers[i];
         if (i != recovery->candidate) {
