@@ -460,14 +460,15 @@ static bool holds_acknowledged(const struct core *core, uint32_t node, const str
 }
 
 /* Does it show less than a standby had from it? That may still be about to change: it was asked before the
- * standby was frozen. */
+ * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */
 static bool shows_less(const struct record *record, uint32_t shown, const struct observation *serving)
 {
     nodeset frozen = record_frozen_since(record, record->committed_epoch);
     for (uint32_t i = 0; is_on_record(record, shown, serving) && i < NODES_MAX; i++) {
         const struct node *node = &record->nodes[i];
         if ((frozen & NODE_BIT(i)) != 0 && node->duty == DUTY_NONE &&
-            node->frozen.timeline == serving->position.timeline && node->frozen.lsn > serving->position.lsn) {
+            node->frozen.timeline == serving->position.timeline && node->frozen.lsn > serving->position.lsn &&
+            !record_was_given_since(record, node->frozen.timeline, node->frozen_epoch)) {
             return true;
         }
     }
