@@ -191,6 +191,7 @@ def test_rejoin_leaves_the_files_of_a_standby_that_only_lacks_wal(servers, progr
 def test_r9_rejoin_rewinds_who_has_the_first_part_of_a_record(servers):
     """The primary dies within a large one. Who has all of it that is in one segment would skip what took its place."""
     pg1, pg2, pg3 = servers
+    pg1.configure(wal_keep_size="0")  # It has written more than it keeps.
     with postgres.large_record(pg1) as write_until:
         write_until(lambda: pg3.value("SELECT pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn()") > 16 << 20)
         pg1.crash()
