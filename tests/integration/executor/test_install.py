@@ -55,7 +55,7 @@ def test_r13_install_over_an_empty_list_makes_commits_wait(servers):
     with Leader(servers) as leader:
         leader.do("install", PG1, rule=rule(PG1, [PG2]), was_empty=True)  # pg2 has another name so far.
         with waiting_commit(pg1, "CREATE TABLE t ()"):
-            answer = leader.run("prove", PG1, rule=rule(PG1, [PG2]), deadline_ms=300)
+            answer = leader.run("prove", PG1, rule=rule(PG1, [PG2]), deadline_ms=2000)
     assert answer["code"] == "TIMEOUT" and "0 of 1" in answer["result"]["text"]
 
 

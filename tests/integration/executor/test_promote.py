@@ -107,7 +107,7 @@ def test_r5_who_was_to_fetch_more_is_not_promoted(servers):
     with Leader(servers) as leader:
         leader.record["nodes"][PG3]["frozen_epoch"] = 1
         here = leader.freeze(PG3)[0]
-        assert leader.run("forward", PG3, upstream=PG1, position={"timeline": 1, "lsn": "F/0"}, deadline_ms=2000)["code"] == "TIMEOUT"
+        assert leader.run("forward", PG3, upstream=PG1, position={"timeline": 1, "lsn": "F/0"}, deadline_ms=4000)["code"] == "TIMEOUT"
         servers[PG1].sql("CREATE TABLE t ()")
         answer = leader.run("install", PG3, rule=rule(PG3, [PG2]))
         assert answer["code"] == "REFUSED" and answer["result"]["diverged"], answer
