@@ -90,7 +90,7 @@ struct command {
     uint32_t node;
     uint32_t upstream;        /* FOLLOW, REJOIN */
     struct position position; /* FORWARD: the goal. */
-    struct rule rule;         /* INSTALL, PROVE */
+    struct rule rule;         /* INSTALL, PROVE, RELEASE */
     enum hook_event hook;
     bool was_empty; /* INSTALL: the list before was empty, so a CHECKPOINT must prove the change (R2). */
     uint64_t deadline_ms; /* How long it may take. */
@@ -265,6 +265,7 @@ struct core {
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     struct request waiting;            /* Being worked on; id 0: none. */
     uint64_t waiting_entry_id;         /* Its entry, once proposed. */
+    uint64_t release_entry_id;         /* The entry that goes before a release, once proposed. */
     char reason[TEXT_SIZE];            /* Why nothing is done, or what is waited for: `explain`. */
     char next_reason[TEXT_SIZE];       /* The same, while the rows are gone through. */
     uint32_t reason_row;

@@ -163,6 +163,8 @@ bool wait_because(struct core *core, const char *format, ...) __attribute__((for
 /* A rule for @primary that lists @names by priority, as the policy wants it. */
 void rule_compose(const struct core *core, uint32_t primary, uint32_t epoch, nodeset names, uint32_t acks,
                   struct rule *ret_rule);
+/* The rule that a cluster is released with. Nobody changes it later, so it lists all who may acknowledge. */
+void rule_compose_last(const struct core *core, struct rule *ret_rule);
 /* INSTALL: the newest rule, and what its primary may have obeyed before. */
 void rule_tell(const struct record *record, struct command *command);
 

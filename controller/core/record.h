@@ -216,9 +216,9 @@ struct record {
 
 #define ENTRY_KIND_MAP(X)                                                                                    \
     X(NONE, "none")                                                                                          \
-    X(SPEC, "spec")     /* spec */                                                                           \
-    X(ADOPT, "adopt")   /* node, epoch, rule as enforced, position.timeline, system_identifier */            \
-    X(RULE, "rule")     /* rule: joins those in force (R2 step 1) */                                         \
+    X(SPEC, "spec")   /* spec */                                                                             \
+    X(ADOPT, "adopt") /* node, epoch, rule as enforced, position.timeline, system_identifier */              \
+    X(RULE, "rule")   /* rule: joins those in force (R2 step 1); flag: standbys are to leave their slots */  \
     X(PROVEN, "proven") /* rule.number; frozen[]: what each standby has flushed. COMMITTED in a recovery. */ \
     X(BEGIN, "begin") /* recovery: kind, cause, wanted, operator, accept_loss, loss; duty: the primary's */  \
     X(AGAIN, "again") /* a new epoch of it; text; node: wanted; flag: roll-back; duty: the candidate's */    \

@@ -213,7 +213,7 @@ void request_take(struct core *core, const struct request *request, struct comma
         return;
     }
     core->waiting = *request;
-    core->waiting_entry_id = 0;
+    core->waiting_entry_id = core->release_entry_id = 0;
     /* It is about the primary that there is now, not about whoever takes its place before the hooks have answered. */
     core->waiting.committed_epoch = core->record.committed_epoch;
 }
@@ -282,18 +282,36 @@ static bool end_dry_run(struct core *core, struct commands *out)
     return false;
 }
 
+static bool is_releasing(const struct core *core)
+{
+    return core->release_entry_id != 0 && core->accepted_id == core->release_entry_id;
+}
+
+/* A release changes the list, so it is recorded like any other change (R2). Where it breaks off, that rule is
+ * installed and proven, which takes the release back. */
 static bool release_is_done(struct core *core, struct commands *out)
 {
+    if (!core->waiting.flag || !core->record.adopted) {
+        return true; /* A cluster that was never adopted is as its operator left it. */
+    }
+    if (!is_releasing(core)) {
+        struct entry *entry;
+        (void)task_propose(core, out, ENTRY_RULE, &entry);
+        rule_compose_last(core, &entry->rule);
+        entry->flag = true;
+        core->release_entry_id = entry->id;
+        return false;
+    }
     bool done = true;
-    /* A cluster that was never adopted is as its operator left it. */
-    for (uint32_t i = 0; core->waiting.flag && core->record.adopted && i < NODES_MAX; i++) {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct command *command;
         if (!view_exists(core, i)) {
             continue;
         }
-        const struct task *task = task_run(core, out, COMMAND_RELEASE, i, core->waiting.id, &command);
+        const struct task *task = task_run(core, out, COMMAND_RELEASE, i, core->release_entry_id, &command);
         if (command != NULL) {
             command->upstream = core->record.primary;
+            command->rule = *record_newest_rule(&core->record);
         }
         if (task->state == TASK_FAILED) {
             return give_up(core, out, "a node could not be released", task->text);
@@ -364,7 +382,7 @@ bool request_continue(struct core *core, struct commands *out)
         return false;
     }
     /* What is being released looks like in need of repair. */
-    if (request->kind != REQUEST_FORGET && !is_still_acceptable(core, out)) {
+    if (!is_releasing(core) && !is_still_acceptable(core, out)) {
         return false;
     }
     if (request->kind == REQUEST_SWITCHOVER && !switchover_is_prepared(core, out)) {

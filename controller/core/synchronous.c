@@ -85,6 +85,19 @@ static nodeset able_standbys(const struct core *core)
     return able;
 }
 
+void rule_compose_last(const struct core *core, struct rule *ret_rule)
+{
+    const struct record *record = &core->record;
+    nodeset names = able_standbys(core);
+    uint32_t acks = record->settings.acks;
+    if (nodeset_count(names) < acks && record->settings.on_shortage == ON_SHORTAGE_DEGRADE) {
+        acks = nodeset_count(names);
+    } else if (nodeset_count(names) < acks) { /* Who is drained has kept its place. */
+        names |= rule_members(record_newest_rule(record));
+    }
+    rule_compose(core, record->primary, record->committed_epoch, names, acks, ret_rule);
+}
+
 static nodeset broken_nodes(const struct core *core)
 {
     nodeset broken = 0;

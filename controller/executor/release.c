@@ -6,19 +6,11 @@
  * as before, under the nodes' plain names. All else that was written on a node is taken back, so that whoever
  * promotes it later finds what its operator wants there. */
 
-/* Where nobody is listed at present, because all were away, it is all who may be: nobody will add them later. */
 static char *plain_list_format(const struct action *action, char *ret_text, size_t size)
 {
-    const struct record *record = &action->record;
-    struct rule rule = record->rules[record->n_rules - 1];
-    for (uint32_t i = 0; rule.n_names == 0 && i < NODES_MAX; i++) {
-        const struct node_spec *spec = &record->nodes[i].spec;
-        if (spec->name[0] != '\0' && spec->sync && i != rule.primary) {
-            rule.names[rule.n_names++] = i;
-        }
-    }
+    struct rule rule = action->command.rule;
     rule.epoch = 0;
-    return rule_format(record, &rule, ret_text, size);
+    return rule_format(&action->record, &rule, ret_text, size);
 }
 
 void run_release(struct action *action, int step)
@@ -29,7 +21,7 @@ void run_release(struct action *action, int step)
     char text[CONNINFO_SIZE];
     switch (step) {
     case START:
-        assert(record->n_rules > 0 && command->upstream < NODES_MAX); /* It was adopted. */
+        assert(command->upstream < NODES_MAX); /* It was adopted. */
         action_call(action, run_claim, ARCHIVE);
         return;
     case ARCHIVE: action_call(action, run_unfreeze_archive, WRITE); return;

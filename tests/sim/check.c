@@ -30,7 +30,9 @@ static bool is_weaker(const struct list *list, const struct rule *rule)
     if (rule->acks == 0) {
         return false;
     }
-    if (list->acks < rule->acks) {
+    bool is_released =
+        list->n > 0 && list->names[0].epoch == 0; /* Without slots one standby may do for all (R9). */
+    if ((is_released ? 1 : list->acks) < rule->acks) {
         return true;
     }
     for (unsigned i = 0; i < list->n; i++) {

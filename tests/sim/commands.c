@@ -718,7 +718,7 @@ static int release(struct world *world, struct run *run, struct server *server)
     if (record_newest_rule(record) == NULL) {
         return give_up("the cluster has been forgotten"); /* As executor_forget() ends it. */
     }
-    struct rule rule = *record_newest_rule(record);
+    struct rule rule = run->command.rule;
     switch (run->step) {
     case 1:
         rule.epoch = 0;

@@ -493,18 +493,10 @@ bool postgres_expel(struct server *server)
 bool postgres_is_deceived(const struct world *world, const struct server *server)
 {
     bool is_deceived = false;
-    nodeset released = 0;
     for (unsigned i = 0; i < SENDERS; i++) {
         const struct walsender *sender = &server->senders[i];
-        if (sender->pid == 0) {
-            continue;
-        }
-        if (sender->standby == NOBODY || world->servers[sender->standby].disk.unchecked) {
-            is_deceived = true;
-        } else if (sender->priority > 0 && sender->name.epoch == 0) { /* Released, and perhaps there twice. */
-            is_deceived |= (released & NODE_BIT(sender->standby)) != 0;
-            released |= NODE_BIT(sender->standby);
-        }
+        is_deceived |=
+            sender->pid != 0 && (sender->standby == NOBODY || world->servers[sender->standby].disk.unchecked);
     }
     return is_deceived;
 }

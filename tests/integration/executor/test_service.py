@@ -342,7 +342,7 @@ def test_release_leaves_a_cluster_that_works_by_itself(servers, leader):
         leader.do("follow", node, upstream=PG1)
     assert pg1.value("SELECT count(*) FROM pg_replication_slots") == 2
     for _ in range(2):  # A second leader goes on with it, and does not know how far the first one got.
-        for number in [leader.start("release", node, upstream=PG1) for node in (PG1, PG2, PG3)]:
+        for number in [leader.start("release", node, upstream=PG1, rule=ours) for node in (PG1, PG2, PG3)]:
             assert leader.result(number)["code"] == "OK"
     pg1.sql("CREATE TABLE acknowledged (); DROP TABLE acknowledged")
     assert pg1.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg2", "pg3")'
