@@ -57,6 +57,7 @@ MUTANTS = [
     Mutant("r7-no-marker", "a rule replaces the others before its standbys hold what is written",
            model="R2_PROVE", simulator=True),
     Mutant("r7-old-freeze-counts", "a freeze counts against later rules as well", model="R7_FREEZE_AGAIN", simulator=True),
+    Mutant("r9-released-counts-once", "a standby that a release has taken off its slot is taken to count once", simulator=True),
     Mutant("r10-candidate-forgiven", "who was promoted and never settled may just follow",
            model="R10_QUARANTINE", simulator=True),
     Mutant("r10-candidate-unchecked", "who was promoted is the candidate, whatever became of it since its freeze",

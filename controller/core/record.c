@@ -277,7 +277,7 @@ static bool apply_rule(struct record *record, const struct entry *entry)
     append_rule(record, &entry->rule);
     mix_newest(record);
     /* Off its slot a standby may count more than once, until this rule or a later one is proven (R9). */
-    if (entry->flag && record->rules[0].acks > 1) {
+    if (entry->flag && record->rules[0].acks > 1 && !MUTANT("r9-released-counts-once")) {
         record->rules[0].acks = 1;
     }
     return true;

@@ -49,6 +49,19 @@ def test_r1_leader_dies_of_each_record_and_the_next_goes_on(cluster):
     assert cluster.primary is not old
 
 
+def test_r2_release_that_breaks_off_is_taken_back():
+    """Commits wait for both standbys all the while, which get their slots again."""
+    with contextlib.closing(Cluster(durability={"acks": 2, "degrade_after": "60s"})) as cluster:
+        primary, leader = cluster.primary, cluster.lead("release.done:crash")
+        cluster.group.cli("forget", "main", "--release", expect=4)
+        assert leader.process.wait(10) == -signal.SIGKILL
+        leader.start()
+        cluster.judge()
+        assert primary.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg2_e1", "pg3_e1")'
+        assert primary.value("SELECT count(*) FROM pg_replication_slots WHERE active") == 2
+        assert "waits for: 0" not in cluster.group.run("events", "main").stdout
+
+
 def test_r7_candidate_is_kept_whom_a_far_controller_saw_as_a_standby():
     """What it saw before the promotion gets to the leader after it."""
     with contextlib.closing(Cluster(lab=Lab(wires=Switch))) as cluster:

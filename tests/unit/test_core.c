@@ -415,6 +415,23 @@ static void test_row_100_releases_all_nodes_or_none(void **state)
     assert_int_equal(w->ran[COMMAND_RELEASE], NODES);
 }
 
+static void test_row_100_releases_with_a_list_of_all_standbys(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 60000);
+    assert_string_equal(w->servers[PG1].list, "");
+    ask(w, REQUEST_PAUSE, "", false);
+    w->servers[PG2].alive = w->servers[PG3].alive = true;
+    pass(w, 1000);
+    ask(w, REQUEST_FORGET, "", true);
+    assert_int_equal(w->reply_code, ERR_OK);
+    const struct rule *rule = record_newest_rule(&w->core.record);
+    assert_int_equal(rule->acks, 1);
+    assert_int_equal(rule_members(rule), NODE_BIT(PG2) | NODE_BIT(PG3));
+}
+
 static void test_row_100_releases_nobody_during_a_recovery(void **state)
 {
     (void)state;
@@ -669,6 +686,7 @@ int main(void)
         cmocka_unit_test(test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_says_so),
         cmocka_unit_test(test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back),
         cmocka_unit_test(test_row_100_releases_all_nodes_or_none),
+        cmocka_unit_test(test_row_100_releases_with_a_list_of_all_standbys),
         cmocka_unit_test(test_row_100_releases_nobody_during_a_recovery),
         cmocka_unit_test(test_row_110_a_primary_that_was_promoted_by_hand_is_left_alone),
         cmocka_unit_test(test_row_110_what_a_server_was_before_its_repair_is_no_takeover),
