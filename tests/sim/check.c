@@ -117,11 +117,6 @@ void check_follow(struct world *world, unsigned at, unsigned upstream)
     }
 }
 
-static bool is_from_before(uint32_t name_epoch, uint32_t epoch)
-{
-    return name_epoch != 0 && name_epoch < epoch;
-}
-
 /* L3: nobody is replaced for being down whom a standby has just heard from, or a majority still reaches
  * (R12).
  */
@@ -140,9 +135,10 @@ void check_proposal(struct world *world, unsigned by, const struct entry *entry)
         check_failed(world, "L3: c%u replaces the primary, although %u controllers reach it", by + 1, votes);
     }
     for (unsigned i = 0; is_down && i < world->options.servers; i++) {
-        /* It may still follow the one before. */
+        /* It may still follow the one before, or one that this controller does not know of yet. */
+        uint32_t epoch = controller->hearing[i].epoch;
         if (i != primary && controller->core.seen[i].at_ms != 0 &&
-            !is_from_before(controller->hearing[i].epoch, controller->core.record.committed_epoch) &&
+            (epoch == 0 || epoch == controller->core.record.committed_epoch) &&
             world->now_ms < controller->hearing[i].heard_ms + world->truth.settings.down_after_ms) {
             check_failed(world, "L3: c%u replaces the primary, although pg%u hears from it", by + 1, i + 1);
         }
@@ -286,6 +282,11 @@ bool check_is_by_hand(const struct server *server)
         is_by_hand |= server->senders[i].pid != 0 && server->senders[i].list == LIST_BY_HAND;
     }
     return is_by_hand;
+}
+
+static bool is_from_before(uint32_t name_epoch, uint32_t epoch)
+{
+    return name_epoch != 0 && name_epoch < epoch;
 }
 
 /* I7: who was frozen uses no name from before, and a primary that was fenced lets no client in, whatever restarts.
