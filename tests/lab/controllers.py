@@ -170,7 +170,9 @@ class Controllers:
     def replay(self):
         """Have the core decide everything once more that is in the journals. An error if it decides otherwise."""
         journals = [member.journal for member in self.members if member.journal]
-        if journals:
+        # An empty journal is an error, unless the group has never had a cluster.
+        if any(member.journal and (" entry.applied " in member.log or member.journal.read_bytes().strip())
+               for member in self.members):
             done = self.operator.run([BUILD / "tests/sim/replay", *journals], timeout=600)
             if done.returncode != 0:
                 raise RuntimeError(f"the core decides otherwise when it is asked again: {done.stdout[-2000:]}{done.stderr}")
