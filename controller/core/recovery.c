@@ -298,7 +298,7 @@ static char *freeze_trouble(const struct core *core, char *ret_text, size_t size
     ret_text[0] = '\0';
     for (uint32_t i = 0; i < core->n_slots && ret_text[0] == '\0'; i++) {
         const struct task *task = &core->tasks[COMMAND_FREEZE][i];
-        if (task->text[0] != '\0' && task->code != ERR_OK) {
+        if (task->key == core->record.recovery.epoch && task->text[0] != '\0' && task->code != ERR_OK) {
             (void)snprintf(ret_text, size, "; %s: %.200s", view_name(core, i), task->text);
         }
     }

@@ -47,6 +47,7 @@ static int carry_out(struct world *w, const struct command *command, struct resu
 {
     struct server *server = command->node < NODES ? &w->servers[command->node] : NULL;
     if (command->kind == w->failing || (server != NULL && server->is_deaf)) {
+        (void)snprintf(ret_result->text, sizeof ret_result->text, "it refuses");
         return ERR_REFUSED;
     }
     if (server != NULL && !server->alive && command->kind != COMMAND_REJOIN &&

@@ -700,6 +700,21 @@ static void test_r6_a_primary_that_was_to_go_on_and_died_first(void **state)
     }
 }
 
+static void test_row_330_names_no_trouble_of_an_earlier_epoch(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].is_deaf = w->servers[PG3].is_deaf = true;
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_non_null(strstr(w->core.reason, "; pg2: "));
+    w->servers[PG2].alive = false;
+    pass(w, 5000);
+    ask(w, REQUEST_FAILOVER, "", true);
+    pass(w, 1000);
+    assert_non_null(strstr(w->core.reason, "; pg3: "));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -740,6 +755,7 @@ int main(void)
         cmocka_unit_test(test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number),
         cmocka_unit_test(test_r14_a_loss_is_accepted_when_the_candidate_is_promoted),
         cmocka_unit_test(test_row_330_does_not_wait_for_a_primary_that_died_in_a_switchover),
+        cmocka_unit_test(test_row_330_names_no_trouble_of_an_earlier_epoch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
