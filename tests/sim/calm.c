@@ -214,6 +214,15 @@ static bool is_lineage_unknown(const struct world *world)
            (promoted & NODE_BIT(world->gone_server)) != 0;
 }
 
+/* Or somebody had made a standby of it, and it went on all the same, for which all others are in quarantine (R10). */
+static bool is_lost_after_demotion(const struct world *world)
+{
+    unsigned gone = world->gone_server;
+    return gone != NOBODY && world->servers[gone].was_demoted &&
+           world->truth.nodes[gone].promoted_epoch != 0 &&
+           world->truth.nodes[world->truth.primary].duty == DUTY_RECLONE;
+}
+
 /* A required fence has stopped the old primary, and nobody else can go on. */
 static bool is_old_primary_fenced_off(const struct world *world)
 {
@@ -246,7 +255,7 @@ static bool needs_people(const struct world *world)
 {
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
-           is_old_primary_fenced_off(world);
+           is_lost_after_demotion(world) || is_old_primary_fenced_off(world);
 }
 
 static bool is_serving(const struct server *server)
