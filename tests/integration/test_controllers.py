@@ -27,7 +27,7 @@ def test_leader_that_stops_hands_over_before_it_ends_its_hooks(lab):
     script.write_text(ENDLESS)
     script.chmod(0o755)
     hook = {"name": "endless", "command": str(script), "events": ["check"], "timeout": "1min", "env": {"OUTPUT": str(output)}}
-    group = Controllers(lab, hooks=[hook], keeps_journal=False)
+    group = Controllers(lab, hooks=[hook])
     group.start()
     leader = group.leader()
     specification = lab.directory / "main.yaml"
@@ -44,7 +44,7 @@ def test_leader_that_stops_hands_over_before_it_ends_its_hooks(lab):
 
 def test_request_to_a_leader_that_fell_silent_ends_when_another_leads(lab):
     """A follower has passed it on, and nobody else knows of it: its operator has to look, and to ask again."""
-    group = Controllers(lab, keeps_journal=False, raft={"election_timeout": "5s"})
+    group = Controllers(lab, raft={"election_timeout": "5s"})
     group.start()
     leader = group.leader()
     follower = next(member for member in group if member is not leader)
@@ -55,7 +55,7 @@ def test_request_to_a_leader_that_fell_silent_ends_when_another_leads(lab):
 
 def test_leader_that_was_asked_to_hand_over_may_say_that_it_did(lab):
     """Although there is another leader by then."""
-    group = Controllers(lab, keeps_journal=False)
+    group = Controllers(lab)
     group.start()
     for _ in range(6):
         leader = group.leader()

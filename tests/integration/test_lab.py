@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from lab import guard
+from lab import guard, postgres
 from lab.controllers import Controllers
 from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, pairs_of, wait_for
@@ -160,6 +160,22 @@ def test_controller_that_crashed_is_found_although_it_was_started_again(lab):
     member.start()
     with pytest.raises(RuntimeError, match="c1: pgregentd ended with -6"):
         group.stop()
+
+
+@pytest.mark.parametrize("was, forged, complaint", [
+    ('"kind":"adopt"', '"kind":"forget"', "the core commands something else"),
+    ('"leads":true', '"leads":false', "the core commands something else"),
+    ('"event":{"kind":"role"', '"event":"kind":"role"', "the line before this one is damaged"),
+], ids=["command", "event", "line"])
+def test_journal_that_the_core_does_not_repeat_is_found_at_the_end_of_the_lab(was, forged, complaint):
+    with pytest.raises(RuntimeError, match=rf"c1/journal:\d+: {complaint}"), Lab() as lab:
+        group = Controllers(lab, count=1)
+        group.start()
+        group.apply(*postgres.cluster(lab, 2))
+        member = group["c1"]
+        member.replay()
+        member.stop()
+        member.journal.write_text(member.journal.read_text().replace(was, forged, 1))
 
 
 def test_writers_reach_the_primary_through_pooler_and_balancer(lab, servers):

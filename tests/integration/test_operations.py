@@ -143,7 +143,7 @@ def test_controller_that_was_away_for_long(group, servers):
     wait_for(lambda: stories(away) == before + 2, "one of its disk's, and one of the leader's snapshot")
     group.cli("controller", "transfer", away.name)
     group.apply(*servers)
-    group.replay()
+    away.replay()
 
 
 def test_lost_majority(group):

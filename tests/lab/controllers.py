@@ -14,6 +14,7 @@ import os
 import pathlib
 import re
 import signal
+import subprocess
 
 import yaml
 
@@ -54,6 +55,8 @@ class Controller:
         self.process = None
         self.crashes = []  # How processes of it ended that should not have.
         self._looked_at = None
+        self._replayed_bytes = None
+        host.lab.last_checks.append(self.replay)
 
     @property
     def log(self):
@@ -115,13 +118,26 @@ class Controller:
         self.process.wait(timeout)
         self.look_back()
 
+    def replay(self):
+        """Have the core decide everything once more that is in its journal. An error if it decides otherwise."""
+        if self.journal is None or self.process is None:
+            return
+        written = self.journal.read_bytes() if self.journal.exists() else b""
+        has_had_cluster = b'"event":' in written or " entry.applied " in self.log  # Then an empty journal is an error.
+        if not has_had_cluster or len(written) == self._replayed_bytes:
+            return
+        self._replayed_bytes = len(written)
+        done = subprocess.run([BUILD / "tests/sim/replay", self.journal], capture_output=True, text=True, timeout=600, check=False)
+        if done.returncode != 0:
+            raise RuntimeError(f"the core decides otherwise when it is asked again: {done.stdout[-2000:]}{done.stderr}")
+
 
 class Controllers:
     """c1, c2, … and an operator, who has a host too."""
 
     def __init__(self, lab, count=3, hooks=(), keeps_journal=True, **config):
-        """@keeps_journal: what stop() judges; it costs half as much as all the rest. @config: further keys of
-        pgregent.yaml."""
+        """@keeps_journal: for stop() to judge, or else the end of the lab; it costs half as much as all the rest. @config: further
+        keys of pgregent.yaml."""
         hosts = [lab.host(f"c{number}", f"10.0.0.{10 + number}") for number in range(1, count + 1)]
         self.lab = lab
         self.operator = lab.host("operator", "10.0.0.10")
@@ -165,17 +181,8 @@ class Controllers:
         crashes = [crash for member in self.members for crash in member.crashes]
         if crashes:
             raise RuntimeError("\n".join(crashes))
-        self.replay()
-
-    def replay(self):
-        """Have the core decide everything once more that is in the journals. An error if it decides otherwise."""
-        journals = [member.journal for member in self.members if member.journal]
-        # An empty journal is an error, unless the group has never had a cluster.
-        if any(member.journal and (" entry.applied " in member.log or member.journal.read_bytes().strip())
-               for member in self.members):
-            done = self.operator.run([BUILD / "tests/sim/replay", *journals], timeout=600)
-            if done.returncode != 0:
-                raise RuntimeError(f"the core decides otherwise when it is asked again: {done.stdout[-2000:]}{done.stderr}")
+        for member in self.members:
+            member.replay()
 
     def _environment(self):
         endpoints = ",".join(member.config["api"]["listen"] for member in getattr(self, "members", []))

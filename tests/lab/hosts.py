@@ -207,6 +207,7 @@ class Lab:
         self.disks, self.clocks = disks, clocks
         self.names = Names() if names else None
         self.hosts = {}
+        self.last_checks = []  # Called before it is closed, whatever the test was about.
         self._guard = subprocess.Popen(
             [sys.executable, guard.__file__, self.name, *(["--keep"] if keep_files else [])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
@@ -222,7 +223,14 @@ class Lab:
         self.close()
 
     def close(self):
-        """End every process and remove every trace; an error when something resists."""
+        """End every process and remove every trace; an error when one of the last checks fails, or something resists."""
+        try:
+            for check in self.last_checks:
+                check()
+        finally:
+            self._remove()
+
+    def _remove(self):
         self.open.remove(self)
         self._guard.stdin.close()
         gone = self._guard.stdout.read() == "gone\n"
