@@ -7,6 +7,9 @@ world = static_library('world', 'calm.c', 'check.c', 'client.c', 'commands.c', '
 sim = executable('sim', 'main.c', link_with: world, dependencies: [core_dep, base_dep, config_dep, raftlog_dep])
 test('sim', sim, args: ['--complete', '--seeds', '1-6000'], suite: 'sim', timeout: 600)
 
+# So long that many come to the end of their world's room.
+test('long', sim, args: ['--seeds', '1-200', '--events', '40000', '--set', 'settle=1'], suite: 'sim', timeout: 600)
+
 # Some more with sanitizers, under which the suite `unit` is run, and so are the next.
 test('seeds', sim, args: ['--seeds', '1-500'], suite: 'unit', timeout: 120)
 

@@ -77,6 +77,16 @@ static void draw_options(uint64_t *random, struct options *options)
     options->engines = random_below(random, 16) == 0;
 }
 
+/* A world has only so many entries, lists and timelines. A third of them is kept for the end: without any no cluster gets well. */
+static bool has_room(const struct world *world)
+{
+    bool has_timelines = true;
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        has_timelines &= world->servers[i].disk.history.n < PARTS_MAX * 2 / 3;
+    }
+    return has_timelines && world->raft.n_proposed < LOG_MAX * 2 / 3 && world->n_lists < LISTS_MAX * 2 / 3;
+}
+
 /* Begins as @earlier did, which may have been left at any move. Returns the events until there. */
 static unsigned begin_like(struct world *world, const struct schedule *earlier, uint64_t *random,
                            struct schedule *ret_schedule)
@@ -111,11 +121,14 @@ unsigned schedule_draw(struct world *world, uint64_t seed, const struct plan *pl
     }
     odds_draw(&random, &ret_schedule->options, &odds);
     uint64_t version = world->truth.version;
-    while (world->events < events && ret_schedule->n < SCHEDULE_MAX && world->violation[0] == '\0') {
+    bool is_spent = !has_room(world);
+    while (world->events < events && ret_schedule->n < SCHEDULE_MAX && !is_spent &&
+           world->violation[0] == '\0') {
         struct choice choice = move_draw(world, &odds, world->truth.version != version, &random);
         version = world->truth.version;
         ret_schedule->choices[ret_schedule->n] = choice; /* Before it is made: it may end in an assertion. */
         ret_schedule->n += move_make(world, &choice);
+        is_spent = world->truth.version != version && !has_room(world);
         if (plan->situations != NULL && world->truth.version != version &&
             situation_is_new(plan->situations, world)) {
             n_new = ret_schedule->n;
