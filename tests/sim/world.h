@@ -30,7 +30,7 @@ enum {
     WAITERS = 16,
     LISTS_MAX = 192,  /* Values of synchronous_standby_names in one schedule. */
     RUNS_MAX = 96,    /* Commands being carried out, by all controllers. */
-    LOG_MAX = 640,    /* Entries that are proposed. */
+    LOG_MAX = 1536,   /* Entries that are proposed. */
     LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
