@@ -210,6 +210,10 @@ static bool is_lineage_unknown(const struct world *world)
         is_unknown |=
             is_gone(world, record->rules[i].primary) && (rule_members(&record->rules[i]) & promoted) != 0;
     }
+    for (unsigned i = 0; i < record->n_timelines; i++) { /* Also who has been cloned since. */
+        const struct timeline *timeline = &record->timelines[i];
+        promoted |= timeline->epoch > record->committed_epoch ? NODE_BIT(timeline->node) : 0;
+    }
     return is_unknown && nodeset_count(promoted) > 1 && world->gone_server != NOBODY &&
            (promoted & NODE_BIT(world->gone_server)) != 0;
 }
