@@ -51,7 +51,7 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline)
     for (unsigned i = 0; i < record->n_timelines; i++) {
         number = record->timelines[i].number == timeline ? record->timelines[i].rule_number : number;
     }
-    return number;
+    return number > record->least_rule_number ? number : record->least_rule_number;
 }
 
 unsigned record_proof_size(const struct record *record, const struct rule *rule)
@@ -435,14 +435,14 @@ static bool are_numbers_void(const struct record *record)
 }
 
 /* Nor does the stamp of a server that was out of reach, or had been told to follow one candidate, and fetched WAL from
- * another one; or of a backup that somebody restores. From now on all that lead to a timeline begun after
- * @epoch are too old. */
-static void void_stamps(struct record *record, uint32_t epoch)
+ * another one; or of a backup that somebody restores. From now on all that lead to a timeline of this
+ * recovery are too old. */
+static void void_stamps(struct record *record)
 {
     for (unsigned i = 0; i < record->n_timelines; i++) {
         struct timeline *timeline = &record->timelines[i];
         timeline->rule_number =
-            timeline->epoch > epoch ? record->recovery.rule_number : timeline->rule_number;
+            timeline->epoch > record->committed_epoch ? record->recovery.rule_number : timeline->rule_number;
     }
 }
 
@@ -459,7 +459,8 @@ static bool is_left_behind(const struct record *record, const struct node *node,
             !record_contains(record, candidate->frozen.timeline, node->frozen));
 }
 
-/* The candidate is on a history of its own: what numbers say of the others means nothing (R10). */
+/* The candidate is on a history of its own: what numbers say of the others means nothing (R10). Nor of a server that is not
+ * specified now, or a backup, on whichever timeline: that history may have some that nobody recorded. */
 static void quarantine_others(struct record *record, const char *why)
 {
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -467,7 +468,7 @@ static void quarantine_others(struct record *record, const char *why)
             set_duty(record, &record->nodes[i], DUTY_RECLONE, why);
         }
     }
-    void_stamps(record, 0);
+    record->least_rule_number = record->recovery.rule_number;
 }
 
 /* Did another candidate begin a timeline later that got the number of one of @candidate's own? Then the stamp of a server
@@ -503,6 +504,11 @@ static const char *why_apart(const struct record *record, uint32_t candidate)
     if (lacks_timeline || is_number_taken(record, candidate)) {
         return "two primaries had a timeline of the same number (R10)";
     }
+    /* It had followed a lost candidate. Who is on that number, and out of reach now, may have followed another one. */
+    if (was_frozen_now && its->frozen.timeline > record->timeline &&
+        !record_was_given_since(record, its->frozen.timeline, record->committed_epoch + 1)) {
+        return "the primary had followed a promotion that nobody recorded (R10)";
+    }
     return NULL;
 }
 
@@ -536,7 +542,7 @@ static bool apply_promoting(struct record *record, const struct entry *entry)
         accept_loss(record);
     }
     if (are_numbers_void(record)) {
-        void_stamps(record, record->committed_epoch);
+        void_stamps(record);
     }
     set_duty(record, &record->nodes[candidate], DUTY_NONE, "");
     for (uint32_t i = 0; i < NODES_MAX; i++) {

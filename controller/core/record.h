@@ -198,6 +198,7 @@ struct record {
     struct rule unrevoked[RULES_MAX];
     unsigned n_timelines;
     struct timeline timelines[TIMELINES_MAX]; /* Oldest first. */
+    uint64_t least_rule_number;               /* A stamp with a lower one counts on no timeline (R10). */
     struct recovery recovery;                 /* The one in progress, or the last. */
     int64_t
         short_since_ms; /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
@@ -333,7 +334,7 @@ bool record_is_its_own(const struct record *record, uint32_t node, uint32_t time
 bool record_knows(const struct record *record, uint32_t timeline);
 
 /* Number of the first rule after the last recorded promotion to that number: who got there with it has that one in its
- * stamp, or a later one. 0: none was recorded. */
+ * stamp, or a later one. Never less than least_rule_number; 0: any stamp will do. */
 uint64_t record_first_rule(const struct record *record, uint32_t timeline);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further

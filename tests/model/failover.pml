@@ -205,7 +205,7 @@ proctype Node(byte me) {
         assert(HAS_ACKED(me)); /* I6 */
         for (i : 0 .. N - 1) {
             unrevoked[i] = i != me && (unrevoked[i] || (price & BIT(i)) && WITH(R14_UNREVOKED));
-            quarantined[i] = quarantined[i] || i != me && (promoted[i] ||
+            quarantined[i] = quarantined[i] || i != me && (promoted[i] || !primary[me] && !began[TIMELINE(wal[me])] ||
                 frozen[i] && TIMELINE(heard[i]) != TIMELINE(wal[me]) && !HOLDS(wal[me], heard[i]))
         }
         step = PROMOTING; promoted[me] = true; price = 0; i = 0 }

@@ -92,6 +92,20 @@ static bool is_what_was_frozen(const struct record *record, const struct node *n
            began.timeline == node->frozen.timeline || began.lsn == node->frozen.lsn;
 }
 
+/* Has its history a timeline that nobody recorded, on which a stamp of the settled primary's time would do? Another promotion may
+ * have made the same number, and whoever is on that one would pass. */
+static bool lets_strangers_in(const struct record *record, const struct server *server)
+{
+    const struct timeline_history *history = &server->disk.history;
+    bool lets_in = false;
+    for (const struct part *part = history->parts; part < history->parts + history->n - 1; part++) {
+        lets_in |= part->timeline > record->timeline &&
+                   !record_was_given_since(record, part->timeline, record->committed_epoch + 1) &&
+                   record_first_rule(record, part->timeline) <= record->rules[0].number;
+    }
+    return lets_in && !server->in_recovery;
+}
+
 void rules_check_proposal(struct world *world, unsigned by, const struct entry *entry)
 {
     const struct controller *controller = &world->controllers[by];
@@ -116,6 +130,13 @@ void rules_check_proposal(struct world *world, unsigned by, const struct entry *
     if (entry->kind == ENTRY_PROMOTED &&
         !is_what_was_frozen(record, &record->nodes[candidate], entry->position)) {
         check_failed(world, "R10: pg%u was promoted, and is not what was frozen", candidate + 1);
+    }
+    if (entry->kind == ENTRY_PROVEN && record->recovery.step == STEP_PROMOTED &&
+        lets_strangers_in(record, &world->servers[candidate])) {
+        check_failed(
+            world,
+            "R10: pg%u is to be settled after a promotion that nobody recorded, and old stamps still count",
+            candidate + 1);
     }
     /* Row 510 only writes down what somebody else has done. */
     if (entry->kind == ENTRY_RULE && entry->row != 510 && settings->on_shortage == ON_SHORTAGE_BLOCK &&
