@@ -77,14 +77,15 @@ static void draw_options(uint64_t *random, struct options *options)
     options->engines = random_below(random, 16) == 0;
 }
 
-/* A world has only so many entries, lists and timelines. A third of them is kept for the end: without any no cluster gets well. */
+/* A world has only so much WAL, and so many timelines, entries and lists. A third of them is kept for the end: without any no cluster gets well. */
 static bool has_room(const struct world *world)
 {
-    bool has_timelines = true;
+    bool is_free = true;
     for (unsigned i = 0; i < world->options.servers; i++) {
-        has_timelines &= world->servers[i].disk.history.n < PARTS_MAX * 2 / 3;
+        const struct files *disk = &world->servers[i].disk;
+        is_free &= disk->len < WAL_MAX * 2 / 3 && disk->history.n < PARTS_MAX * 2 / 3;
     }
-    return has_timelines && world->raft.n_proposed < LOG_MAX * 2 / 3 && world->n_lists < LISTS_MAX * 2 / 3;
+    return is_free && world->raft.n_proposed < LOG_MAX * 2 / 3 && world->n_lists < LISTS_MAX * 2 / 3;
 }
 
 /* Begins as @earlier did, which may have been left at any move. Returns the events until there. */
@@ -127,8 +128,10 @@ unsigned schedule_draw(struct world *world, uint64_t seed, const struct plan *pl
         struct choice choice = move_draw(world, &odds, world->truth.version != version, &random);
         version = world->truth.version;
         ret_schedule->choices[ret_schedule->n] = choice; /* Before it is made: it may end in an assertion. */
-        ret_schedule->n += move_make(world, &choice);
-        is_spent = world->truth.version != version && !has_room(world);
+        if (move_make(world, &choice)) {
+            ret_schedule->n++;
+            is_spent = !has_room(world);
+        }
         if (plan->situations != NULL && world->truth.version != version &&
             situation_is_new(plan->situations, world)) {
             n_new = ret_schedule->n;
