@@ -1,20 +1,26 @@
 #!/usr/bin/python3
-"""Runs the test suites one after the other, lets their output through, and ends with one line of counts.
+"""Runs the test suites, lets their output through, and ends with one line of counts.
 
 A suite that ran no test, or that ended badly without naming a failed one, counts as a failure of its own.
 """
 import argparse
 import collections
+import contextlib
 import json
 import os
 import pathlib
+import re
+import signal
 import subprocess
 import sys
+import tempfile
 import xml.etree.ElementTree
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 SUITES = {}
 ON_REQUEST = ("versions",)  # It fetches several hundred megabytes of packages.
+# They go by a processor's seconds and by no clock. In a whole run they get those that the tests of integration spend waiting.
+BESIDE_INTEGRATION = ("model", "fuzz")
 OTHER_VERSIONS = (13, 14, 16, 17, 18)
 # Under valgrind everything is twenty times slower: who races a clock loses, and some take too long. Failpoints are in no build
 # without sanitizers.
@@ -153,6 +159,48 @@ def versions(options):
     return code, total
 
 
+def run_suite(name, options):
+    print(f"\n== {name}", flush=True)
+    code, count = SUITES[name](options)
+    if not count["failed"] and (code or not count["passed"]):
+        print(f"== {name}: ended with {code} after {count['passed']} tests")
+        count["failed"] += 1
+    return count
+
+
+def give_way():
+    """To every other process. Linux may share processors among sessions first, and each server of the lab has its own: sched(7)."""
+    os.setsid()
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text("19")
+
+
+def run_beside(name, others):
+    """The suite @name, and @others whenever it leaves a processor idle. What those say comes afterwards."""
+    with tempfile.TemporaryFile("w+") as output, subprocess.Popen(
+            [sys.executable, __file__, *others], stdout=output, stderr=subprocess.STDOUT, preexec_fn=give_way) as beside:
+        try:
+            count = run_suite(name, [])
+            beside.wait()
+        finally:
+            if beside.poll() is None:
+                os.killpg(beside.pid, signal.SIGKILL)
+        output.seek(0)
+        text = output.read()
+    last = re.search(r"\n(?P<passed>\d+) passed, (?P<failed>\d+) failed, (?P<skipped>\d+) skipped\n\Z", text)
+    print(text[:last.start()] if last else text, end="", flush=True)
+    return count + collections.Counter({word: int(n) for word, n in last.groupdict().items()} if last else {"failed": 1})
+
+
+def run_all():
+    total = collections.Counter()
+    for name in SUITES:
+        if name not in ON_REQUEST + BESIDE_INTEGRATION:
+            total += run_beside(name, BESIDE_INTEGRATION) if name == "integration" else run_suite(name, [])
+    return total
+
+
 def main():
     parser = argparse.ArgumentParser(prog="./dev test", description=__doc__.split("\n")[0])
     parser.add_argument("suites", nargs="*", metavar="SUITE",
@@ -163,15 +211,8 @@ def main():
         if name not in SUITES:
             parser.error(f"no suite is called '{name}'")
     options = ["-k", arguments.k] if arguments.k else []
-    total = collections.Counter()
-    default = ["integration"] if options else [name for name in SUITES if name not in ON_REQUEST]
-    for name in arguments.suites or default:
-        print(f"\n== {name}", flush=True)
-        code, count = SUITES[name](options)
-        if not count["failed"] and (code or not count["passed"]):
-            print(f"== {name}: ended with {code} after {count['passed']} tests")
-            count["failed"] += 1
-        total += count
+    names = arguments.suites or (["integration"] if options else [])
+    total = sum((run_suite(name, options) for name in names), collections.Counter()) if names else run_all()
     print(f"\n{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
     sys.exit(1 if total["failed"] else 0)
 
