@@ -436,9 +436,12 @@ static bool are_numbers_void(const struct record *record)
 
 /* Nor does the stamp of a server that was out of reach, or had been told to follow one candidate, and fetched WAL from
  * another one; or of a backup that somebody restores. From now on all that lead to a timeline of this
- * recovery are too old. */
+ * recovery are too old; and all others, where one of its candidates had a history of its own, with older numbers. */
 static void void_stamps(struct record *record)
 {
+    if (record->least_rule_number > record->rules[0].number) {
+        record->least_rule_number = record->recovery.rule_number;
+    }
     for (unsigned i = 0; i < record->n_timelines; i++) {
         struct timeline *timeline = &record->timelines[i];
         timeline->rule_number =
