@@ -204,7 +204,7 @@ static bool is_lineage_unknown(const struct world *world)
         promoted |= record->nodes[i].promoted_epoch != 0 ? NODE_BIT(i) : 0;
         is_unknown |= !is_gone(world, i) && server->in_recovery &&
                       ((server->was_demoted && record->nodes[i].promoted_epoch != 0) ||
-                       command_is_on_another_timeline(record, server, server->disk.file.stamp_rule));
+                       command_is_on_another_timeline(record, &server->disk, server->disk.file.stamp_rule));
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
         is_unknown |=

@@ -20,7 +20,7 @@ void check_failed(struct world *world, const char *format, ...)
 
 bool check_holds(const struct server *server, const struct ledger *ledger, unsigned len)
 {
-    return postgres_whole(server, server->disk.len) >= len &&
+    return postgres_whole(&server->disk, server->disk.len) >= len &&
            memcmp(server->disk.wal, ledger->wal, len * sizeof ledger->wal[0]) == 0;
 }
 
@@ -165,6 +165,35 @@ static void check_copies(struct world *world)
     }
 }
 
+/* Have these files diverged from the primary, and would get a name there all the same, were they started as a standby's? */
+static bool would_pass(const struct record *record, const struct server *primary, const struct files *files)
+{
+    unsigned end;
+    return files->identifier == primary->disk.identifier && files_have_diverged(files, &primary->disk) &&
+           postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end &&
+           !command_is_on_another_timeline(record, files, files->file.stamp_rule) &&
+           !command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
+}
+
+/* I7, without waiting for the server that comes back, or the backup that is restored. */
+static void check_strangers(struct world *world)
+{
+    const struct record *record = &world->truth;
+    const struct server *primary = &world->servers[record_acting_primary(record) % SERVERS_MAX];
+    bool gives_names = record->adopted && !primary->disk.standby_file &&
+                       (!record_is_unsettled(record) || record->recovery.step == STEP_PROMOTED);
+    for (unsigned i = 0; gives_names && i < world->options.servers; i++) {
+        const struct server *server = &world->servers[i];
+        if (record->nodes[i].duty != DUTY_RECLONE && !server->disk.old_copy &&
+            would_pass(record, primary, &server->disk)) {
+            check_failed(world, "I7: pg%u has diverged, and nothing tells", i + 1);
+        }
+        if (server->backup.standby_file && would_pass(record, primary, &server->backup)) {
+            check_failed(world, "I7: a backup of pg%u has diverged, and nothing tells", i + 1);
+        }
+    }
+}
+
 /* An entry took effect. */
 void check_entry(struct world *world, const struct entry *entry)
 {
@@ -193,6 +222,7 @@ void check_entry(struct world *world, const struct entry *entry)
         ledger->n = ledger->timeline = 0;
     }
     check_copies(world);
+    check_strangers(world);
     for (unsigned i = 0; (entry->kind == ENTRY_CHOSEN || is_paid) && i < world->options.servers; i++) {
         struct server *server = &world->servers[i];
         if (i != recovery->candidate) {

@@ -64,16 +64,22 @@ static const struct record *record_of(const struct world *world, const struct ru
 
 /* R10: two promotions may have led to one number. Who is on it with a stamp from before it began took the
  * other one. */
-bool command_is_on_another_timeline(const struct record *record, const struct server *server, uint64_t stamp)
+bool command_is_on_another_timeline(const struct record *record, const struct files *files, uint64_t stamp)
 {
-    return stamp < record_first_rule(record, server->disk.history.parts[server->disk.history.n - 1].timeline);
+    return stamp < record_first_rule(record, files->history.parts[files->history.n - 1].timeline);
+}
+
+bool command_is_on_unknown_timeline(const struct record *record, const struct files *files, uint64_t stamp)
+{
+    return !record_knows(record, files->history.parts[files->history.n - 1].timeline) &&
+           stamp < record->recovery.rule_number;
 }
 
 static bool came_by_another_promotion(const struct world *world, const struct run *run,
                                       const struct server *server)
 {
     const struct record *record = record_of(world, run);
-    return command_is_on_another_timeline(record, server, run->stamp) &&
+    return command_is_on_another_timeline(record, &server->disk, run->stamp) &&
            !record_is_forced(record, run->server);
 }
 
@@ -203,7 +209,7 @@ static int write_following(const struct world *world, const struct run *run, str
 
 static bool is_idle(const struct server *server)
 {
-    return server->replayed == postgres_whole(server, server->disk.len);
+    return server->replayed == postgres_whole(&server->disk, server->disk.len);
 }
 
 /* --- Commands. Each function takes one step of it, the first being the claim. */
@@ -304,12 +310,10 @@ static int follow(struct world *world, struct run *run, struct server *server)
         if (!upstream->up || upstream->paused) {
             return command_fail(ERR_UNREACHABLE, "its upstream does not answer");
         }
-        if (!postgres_leads_on(upstream, server, &end) || server->replayed > end) {
+        if (!postgres_leads_on(upstream, &server->disk, &end) || server->replayed > end) {
             return refuse_diverged(server, "its new primary never had that");
         }
-        command_result.needs_clone =
-            !record_knows(record, server->disk.history.parts[server->disk.history.n - 1].timeline) &&
-            run->stamp < record->recovery.rule_number;
+        command_result.needs_clone = command_is_on_unknown_timeline(record, &server->disk, run->stamp);
         if (command_result.needs_clone) {
             return refuse_diverged(server, "it is on a timeline that began with an unknown promotion");
         }
@@ -580,7 +584,7 @@ static int rewind_files(struct world *world, struct run *run, struct server *ser
 {
     bool was_standby = server->up && server->in_recovery;
     bool is_untouched =
-        command_is_on_another_timeline(record_of(world, run), server, server->disk.file.stamp_rule);
+        command_is_on_another_timeline(record_of(world, run), &server->disk, server->disk.file.stamp_rule);
     server->stopped = true;
     (void)postgres_stop(world, run->server);
     int code = is_untouched ? ERR_REFUSED : files_rewind(world, run->server, run->command.upstream);

@@ -10,7 +10,7 @@
 static void copy_data(struct files *to, const struct server *from)
 {
     (void)memcpy(to, &from->disk, offsetof(struct files, file));
-    to->len = to->flushed = postgres_whole(from, from->disk.flushed);
+    to->len = to->flushed = postgres_whole(&from->disk, from->disk.flushed);
     to->standby_file = true;
     to->unchecked = to->old_copy = false;
 }
@@ -51,12 +51,12 @@ int files_rewind(struct world *world, unsigned at, unsigned from)
     struct server *server = &world->servers[at];
     const struct server *source = &world->servers[from];
     unsigned end;
-    bool known = postgres_leads_on(source, server, &end);
+    bool known = postgres_leads_on(source, &server->disk, &end);
     if ((known && end == UINT32_MAX && (!server->disk.standby_file || server->disk.len > source->disk.len)) ||
         (known && end != UINT32_MAX && has_other_wal(&server->disk, &source->disk, end))) {
         return ERR_REFUSED;
     }
-    if (!known || postgres_whole(server, server->disk.len) > end) {
+    if (!known || postgres_whole(&server->disk, server->disk.len) > end) {
         if (source->disk.checkpoint_timeline != postgres_timeline(source)) {
             return ERR_REJECTED; /* It would find nothing to do. */
         }
@@ -88,8 +88,24 @@ bool files_back_up(struct world *world, unsigned at)
         return false;
     }
     server->backup = server->disk;
-    server->backup.len = server->backup.flushed = postgres_whole(server, server->disk.flushed);
+    server->backup.len = server->backup.flushed = postgres_whole(&server->disk, server->disk.flushed);
     return true;
+}
+
+bool files_have_diverged(const struct files *files, const struct files *from)
+{
+    unsigned len = postgres_whole(files, files->len);
+    return len > from->len || memcmp(files->wal, from->wal, len * sizeof files->wal[0]) != 0;
+}
+
+/* With the record goes what tells a timeline that was given up from one of the same number (docs/operations.md). */
+void files_discard_backups(struct world *world)
+{
+    const struct files *primary = &world->servers[world->truth.primary % SERVERS_MAX].disk;
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        struct files *backup = &world->servers[i].backup;
+        backup->len = world->truth.adopted && files_have_diverged(backup, primary) ? 0 : backup->len;
+    }
 }
 
 /* From before it was frozen, its settings would lead it back to a former primary, which nobody has repaired yet. */

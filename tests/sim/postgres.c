@@ -17,9 +17,9 @@ static bool is_alive(const struct server *server)
     return server->up && !server->paused;
 }
 
-unsigned postgres_whole(const struct server *server, unsigned len)
+unsigned postgres_whole(const struct files *files, unsigned len)
 {
-    while (len > 0 && (server->disk.wal[len - 1] & RECORD_END) == 0) {
+    while (len > 0 && (files->wal[len - 1] & RECORD_END) == 0) {
         len--;
     }
     return len;
@@ -248,11 +248,10 @@ static bool may_attach(const struct server *upstream, unsigned at)
     return (upstream->slots >> at & 1) != 0 && sender == upstream->senders + SENDERS;
 }
 
-bool postgres_leads_on(const struct server *upstream, const struct server *standby, unsigned *ret_end)
+bool postgres_leads_on(const struct server *upstream, const struct files *standby, unsigned *ret_end)
 {
     const struct timeline_history *history = &upstream->disk.history;
-    uint32_t timeline =
-        standby->disk.history.parts[part_at(&standby->disk.history, standby->disk.len)].timeline;
+    uint32_t timeline = standby->history.parts[part_at(&standby->history, standby->len)].timeline;
     for (unsigned i = 0; i < history->n; i++) {
         if (history->parts[i].timeline == timeline) {
             *ret_end = i + 1 < history->n ? history->parts[i + 1].begin : UINT32_MAX;
@@ -291,7 +290,7 @@ bool postgres_connect(struct world *world, unsigned at)
     if (!is_alive(server) || !server->in_recovery || server->promoting || server->replay_paused ||
         server->storage == STORAGE_HUNG || server->deaf || server->upstream >= SERVERS_MAX ||
         server->receiver != 0 || server->loaded.impatient ||
-        server->replayed != postgres_whole(server, server->disk.len)) {
+        server->replayed != postgres_whole(&server->disk, server->disk.len)) {
         return false;
     }
     struct server *upstream = &world->servers[server->upstream];
@@ -300,8 +299,8 @@ bool postgres_connect(struct world *world, unsigned at)
     if (!is_alive(upstream) || upstream->deaf || upstream->loaded.closed || /* Before PostgreSQL 15. */
         !network_open(world, HOST_OF(at), HOST_OF(server->upstream)) || sender == NULL ||
         (server->has_slot && !may_attach(upstream, at)) ||
-        upstream->disk.identifier != server->disk.identifier || !postgres_leads_on(upstream, server, &end) ||
-        leads_astray(world, server)) {
+        upstream->disk.identifier != server->disk.identifier ||
+        !postgres_leads_on(upstream, &server->disk, &end) || leads_astray(world, server)) {
         return false;
     }
     if (postgres_waits_for_another(upstream, server)) {
@@ -386,12 +385,13 @@ bool postgres_stream(struct world *world, unsigned at, unsigned pieces)
     unsigned end;
     if (!is_alive(upstream) || sender == NULL ||
         network_is_cut(world, HOST_OF(server->receives_from), HOST_OF(at)) ||
-        !postgres_leads_on(upstream, server, &end)) {
+        !postgres_leads_on(upstream, &server->disk, &end)) {
         return false;
     }
     /* Past the end there may be the first pieces of a record that was never finished; more than that is a
      * fork. */
-    unsigned from = server->disk.len <= end ? server->disk.len : postgres_whole(server, server->disk.len);
+    unsigned from =
+        server->disk.len <= end ? server->disk.len : postgres_whole(&server->disk, server->disk.len);
     if (from > end) {
         return false;
     }
@@ -511,8 +511,8 @@ static bool is_linked(const struct world *world, const struct server *server, un
     for (unsigned i = 0; i < SENDERS; i++) {
         if (upstream->senders[i].pid == server->receiver) {
             unsigned end;
-            return postgres_leads_on(upstream, server, &end) &&
-                   postgres_whole(server, server->disk.len) <= end;
+            return postgres_leads_on(upstream, &server->disk, &end) &&
+                   postgres_whole(&server->disk, server->disk.len) <= end;
         }
     }
     return false;
@@ -552,7 +552,7 @@ bool postgres_replay(struct world *world, unsigned at)
         (server->replay_paused && !server->promoting)) {
         return false;
     }
-    unsigned whole = postgres_whole(server, server->disk.len);
+    unsigned whole = postgres_whole(&server->disk, server->disk.len);
     if (server->replayed < whole) {
         server->replayed = whole;
         return true;
@@ -676,9 +676,9 @@ bool postgres_start(struct world *world, unsigned at)
     server->disk.flushed = server->disk.len; /* SyncDataDirectory() in StartupXLOG() */
     if (server->in_recovery) { /* It begins at its last restart point, and shows an older position until it is
                                   done. */
-        server->replayed = postgres_whole(server, server->replayed & ~7U);
+        server->replayed = postgres_whole(&server->disk, server->replayed & ~7U);
     } else { /* Crash recovery ends with a checkpoint: another record that nobody else has. */
-        set_end(server, postgres_whole(server, server->disk.len));
+        set_end(server, postgres_whole(&server->disk, server->disk.len));
         if (server->disk.len < WAL_MAX - 64) {
             append(world, server, 1);
         }

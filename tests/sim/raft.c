@@ -108,6 +108,7 @@ static void commit_next(struct world *world)
         check_entry(world, entry);
     }
     if (world->truth.forgotten) {
+        files_discard_backups(world);
         let_go(&world->truth);
     }
 }

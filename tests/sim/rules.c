@@ -16,7 +16,7 @@ static bool is_informed(const struct world *world, unsigned by)
 /* One of them may have more than the other, but nothing else. */
 static bool has_diverged(const struct server *a, const struct server *b)
 {
-    unsigned a_len = postgres_whole(a, a->disk.len), b_len = postgres_whole(b, b->disk.len);
+    unsigned a_len = postgres_whole(&a->disk, a->disk.len), b_len = postgres_whole(&b->disk, b->disk.len);
     return memcmp(a->disk.wal, b->disk.wal, (a_len < b_len ? a_len : b_len) * sizeof a->disk.wal[0]) != 0;
 }
 

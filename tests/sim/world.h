@@ -405,13 +405,13 @@ bool postgres_checkpoint(struct world *world, unsigned at);
 bool postgres_reread_list(struct world *world, unsigned at, unsigned standby);
 bool postgres_replay(struct world *world, unsigned at);
 /* End of the last whole record within @len pieces. */
-unsigned postgres_whole(const struct server *server, unsigned len);
+unsigned postgres_whole(const struct files *files, unsigned len);
 uint32_t postgres_timeline(const struct server *server);
 struct position postgres_position(const struct server *server);
 /* Does the history that @upstream knows lead on from where @standby is? It goes by numbers, not by contents:
  * two promotions to one number pass (R10). Up to *ret_end they are the same; UINT32_MAX: it is the same
  * timeline. */
-bool postgres_leads_on(const struct server *upstream, const struct server *standby, unsigned *ret_end);
+bool postgres_leads_on(const struct server *upstream, const struct files *standby, unsigned *ret_end);
 
 /* Does it wait for ever for a timeline of which it has only heard, and which is not the one that @upstream is on? That one may
  * even have the same number (R10). */
@@ -426,6 +426,10 @@ void files_replace(struct world *world, unsigned at);
 /* It is stopped. ERR_REFUSED: it needs a clone. ERR_REJECTED: later, after a checkpoint of @from. */
 int files_rewind(struct world *world, unsigned at, unsigned from);
 bool files_back_up(struct world *world, unsigned at);
+/* Do they hold a record that @from has not? */
+bool files_have_diverged(const struct files *files, const struct files *from);
+/* The cluster is forgotten. */
+void files_discard_backups(struct world *world);
 bool files_restore(struct world *world, unsigned at);
 bool files_rebuild(struct world *world, unsigned at, unsigned from);
 /* As docs/operations.md has it: pg_basebackup --write-recovery-conf. The configuration of @from comes with it. */
@@ -531,7 +535,9 @@ void executor_let_go(struct world *world, unsigned by, bool for_good);
 void executor_lose_sight(struct world *world, unsigned by, unsigned at);
 
 /* --- commands.c: has it the number of a timeline that began with another promotion (R10)? */
-bool command_is_on_another_timeline(const struct record *record, const struct server *server, uint64_t stamp);
+bool command_is_on_another_timeline(const struct record *record, const struct files *files, uint64_t stamp);
+/* Or that of one whose promotion nobody recorded? */
+bool command_is_on_unknown_timeline(const struct record *record, const struct files *files, uint64_t stamp);
 /* Does a hook replace its files? @run: NULL, or one that does not count. */
 bool command_is_on_host(const struct world *world, unsigned at, const struct run *run);
 
