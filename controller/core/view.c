@@ -85,13 +85,15 @@ bool view_is_up(const struct core *core, uint32_t node)
     return view_exists(core, node) && view_verdict(core, node) == VERDICT_UP;
 }
 
-/* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. */
+/* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. So may one
+ * without a name that is quarantined or fenced: nobody points it at the primary. */
 static bool follows_another(const struct core *core, uint32_t node, const char *name)
 {
     const struct rule *rule = record_newest_rule(&core->record);
-    size_t length = strlen(view_name(core, node));
-    return rule != NULL && strncmp(name, view_name(core, node), length) == 0 &&
-           strncmp(name + length, "_e", 2) == 0 &&
+    const struct node *it = &core->record.nodes[node];
+    size_t length = strlen(it->spec.name);
+    bool has_name = strncmp(name, it->spec.name, length) == 0 && strncmp(name + length, "_e", 2) == 0;
+    return rule != NULL && (has_name || it->duty == DUTY_RECLONE || it->fenced) &&
            !standby_name_matches(&core->record, node, rule->epoch, name);
 }
 
