@@ -102,6 +102,9 @@ static void calm_tick(struct world *world, unsigned tick)
     if (tick % LOOK_EVERY == 0) {
         tidy_up(world);
     }
+    for (unsigned s = 0; world->is_healed && tick % LOOK_EVERY == 0 && s < world->options.servers; s++) {
+        postgres_ping(world, s);
+    }
     look_around(world, tick % LOOK_EVERY == 0);
     for (unsigned pass = 0; pass < PASSES && take_turns(world, 0); pass++) {
     }
@@ -371,6 +374,7 @@ void calm_heal(struct world *world)
 {
     (void)memset(world->cut, 0, sizeof world->cut);
     world->broken = 0;
+    world->is_healed = true;
     for (unsigned i = 0; i < world->runs_end; i++) {
         world->runs[i].held = false;
     }

@@ -518,6 +518,14 @@ static bool is_linked(const struct world *world, const struct server *server, un
     return false;
 }
 
+void postgres_ping(struct world *world, unsigned at)
+{
+    struct server *server = &world->servers[at];
+    if (is_alive(server) && server->receiver != 0 && !server->waits && is_linked(world, server, at)) {
+        server->heard_ms = world->now_ms;
+    }
+}
+
 /* One end of a connection finds out that the other is gone. */
 bool postgres_lose_upstream(struct world *world, unsigned at)
 {

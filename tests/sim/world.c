@@ -48,7 +48,7 @@ void world_init(struct world *world, const struct options *options)
     world->ledger.n = 0;
     world->ledger.timeline = 0;
     world->gone_server = NOBODY;
-    world->was_free = world->was_deceived = false;
+    world->is_healed = world->was_free = world->was_deceived = false;
     world->last_pid = 0;
     world->moves = world->events = 0;
     world->violation[0] = '\0';

@@ -332,6 +332,7 @@ struct world {
     struct ledger ledger;
     uint32_t served[HOOK_EVENT_NR]; /* The last epoch for which hooks of this event ended well. */
     unsigned gone_server;           /* It does not come back; NOBODY: they all do. */
+    bool is_healed;                 /* No more faults: not even a ping is late. */
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
     piece last_piece;
@@ -396,6 +397,8 @@ bool postgres_connect(struct world *world, unsigned at);
 bool postgres_receives(const struct server *server, unsigned upstream);
 bool postgres_stream(struct world *world, unsigned at, unsigned pieces);
 bool postgres_reply(struct world *world, unsigned at, unsigned standby);
+/* It hears from its upstream, although that has no WAL to send. */
+void postgres_ping(struct world *world, unsigned at);
 bool postgres_lose_upstream(struct world *world, unsigned at);
 bool postgres_lose_standby(struct world *world, unsigned at, unsigned which);
 bool postgres_reread_upstream(struct world *world, unsigned at);
