@@ -86,14 +86,14 @@ bool view_is_up(const struct core *core, uint32_t node)
 }
 
 /* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. So may one
- * without a name that is quarantined or fenced: nobody points it at the primary. */
+ * without a name that is to be repaired, or fenced: nobody has pointed it at the primary. */
 static bool follows_another(const struct core *core, uint32_t node, const char *name)
 {
     const struct rule *rule = record_newest_rule(&core->record);
     const struct node *it = &core->record.nodes[node];
     size_t length = strlen(it->spec.name);
     bool has_name = strncmp(name, it->spec.name, length) == 0 && strncmp(name + length, "_e", 2) == 0;
-    return rule != NULL && (has_name || it->duty == DUTY_RECLONE || it->fenced) &&
+    return rule != NULL && (has_name || it->duty != DUTY_NONE || it->fenced) &&
            !standby_name_matches(&core->record, node, rule->epoch, name);
 }
 
