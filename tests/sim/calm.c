@@ -195,8 +195,8 @@ static bool is_promotion_unrecorded(const struct world *world)
     return is_unrecorded;
 }
 
-/* Or it is one of several that were promoted. Then nobody may be able to tell whom a standby had followed, or its lists name
- * another one of them, which cannot be frozen any more; or that other one is a standby by now, and in quarantine (R10). */
+/* Or it is one of several that were promoted. Then nobody may be able to tell whom a standby had followed, or the list of one
+ * names another one, which cannot be frozen any more; or that other one is a standby by now, and in quarantine (R10). */
 static bool is_lineage_unknown(const struct world *world)
 {
     const struct record *record = &world->truth;
@@ -210,8 +210,8 @@ static bool is_lineage_unknown(const struct world *world)
                        command_is_on_another_timeline(record, &server->disk, server->disk.file.stamp_rule));
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
-        is_unknown |=
-            is_gone(world, record->rules[i].primary) && (rule_members(&record->rules[i]) & promoted) != 0;
+        const struct rule *rule = &record->rules[i];
+        is_unknown |= (promoted & NODE_BIT(rule->primary)) != 0 && (rule_members(rule) & promoted) != 0;
     }
     for (unsigned i = 0; i < record->n_timelines; i++) { /* Also who has been cloned since. */
         const struct timeline *timeline = &record->timelines[i];
