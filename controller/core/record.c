@@ -90,7 +90,7 @@ bool record_contains(const struct record *record, uint32_t timeline, struct posi
         }
     }
     /* So it is for @position, while this history may lead through the earlier one. */
-    return timeline == position.timeline && position.lsn <= limit &&
+    return timeline == position.timeline && timeline != 0 && position.lsn <= limit &&
            (child == NULL || !record_was_given_since(record, timeline, child->epoch + 1));
 }
 
@@ -582,13 +582,15 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     bool was_standby = record->nodes[candidate].frozen_epoch == record->recovery.epoch;
     bool is_its_own = (candidate == record->primary && entry->position.timeline == record->timeline) ||
                       record_is_its_own(record, candidate, entry->position.timeline);
-    if (was_standby || !is_its_own) {
-        add_timeline(record,
-                     &(struct timeline){entry->position.timeline, entry->parent, entry->position.lsn,
-                                        record->recovery.rule_number, candidate, record->recovery.epoch});
-    }
     if (entry->flag) {
         quarantine_others(record, "somebody had changed the primary before it was promoted (R10)");
+    }
+    /* In a history of its own the parent's number may mean another timeline than it does here. */
+    uint32_t parent = record->least_rule_number == record->recovery.rule_number ? 0 : entry->parent;
+    if (was_standby || !is_its_own) {
+        add_timeline(record,
+                     &(struct timeline){entry->position.timeline, parent, entry->position.lsn,
+                                        record->recovery.rule_number, candidate, record->recovery.epoch});
     }
     enter(record, STEP_PROMOTED, entry);
     return true;

@@ -152,7 +152,7 @@ struct recovery {
 
 struct timeline {
     uint32_t number;
-    uint32_t parent;
+    uint32_t parent;      /* 0: one that compares with no other (R10). */
     uint64_t switch_lsn;  /* Last position of the parent that both share. */
     uint64_t rule_number; /* Of its first rule: a node on this timeline with an older stamp is on another one
                              (R10). */

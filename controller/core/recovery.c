@@ -406,6 +406,14 @@ static bool was_left_behind(const struct record *record, const struct rule *rule
     return it->frozen.timeline != 0 && it->frozen.timeline < first && it->chosen_epoch <= rule->epoch;
 }
 
+/* Where its parent compares with nothing, only who got onto @timeline itself is known to hold that. */
+static struct position beginning_of(const struct record *record, const struct timeline *timeline)
+{
+    bool is_by_number =
+        timeline->parent == 0 && !record_was_given_since(record, timeline->number, timeline->epoch + 1);
+    return (struct position){is_by_number ? timeline->number : timeline->parent, timeline->switch_lsn};
+}
+
 /* Does @node hold all that @other may have acknowledged under @rule? That is no more than anybody held who was promoted since,
  * whatever @other has written or fetched after that. Nor is it more than where @other was frozen; but what it shows in quarantine,
  * or after a promotion of its own, compares with nothing (R10). */
@@ -425,8 +433,7 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
         bool is_on_it = later->node == node && serving != NULL &&
                         serving->position.timeline == later->number &&
                         record_is_its_own(record, node, later->number);
-        if (is_on_it ||
-            contains_heard(record, node, (struct position){later->parent, later->switch_lsn}, serving)) {
+        if (is_on_it || contains_heard(record, node, beginning_of(record, later), serving)) {
             return true;
         }
         freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;
