@@ -518,7 +518,8 @@ static bool go_back(struct core *core, struct commands *out)
             return choose(core, out, i);
         }
         /* It may write anew on the same timeline, which pg_rewind would not notice. */
-        if (has_lost && i == core->record.primary && suspicion_better_standby(core) != NO_NODE) {
+        if (has_lost && i == core->record.primary && node->duty != DUTY_RECLONE &&
+            suspicion_better_standby(core) != NO_NODE) {
             return quarantine(core, out, i, "holds less than a standby did before: restored from a backup?");
         }
     }

@@ -138,6 +138,11 @@ void rules_check_proposal(struct world *world, unsigned by, const struct entry *
             "R10: pg%u is to be settled after a promotion that nobody recorded, and old stamps still count",
             candidate + 1);
     }
+    /* Row 100 does what an operator asks for, also twice. */
+    if (entry->kind == ENTRY_DUTY && entry->row != 100 && entry->duty == record->nodes[entry->node].duty) {
+        check_failed(world, "R1: c%u records what is on record, and will do so again: the duty of pg%u",
+                     by + 1, entry->node + 1);
+    }
     /* Row 510 only writes down what somebody else has done. */
     if (entry->kind == ENTRY_RULE && entry->row != 510 && settings->on_shortage == ON_SHORTAGE_BLOCK &&
         entry->rule.acks < settings->acks) {
