@@ -137,6 +137,14 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     return true;
 }
 
+/* Onto its timeline. Else another promotion made that number, and what it holds there compares with nothing (R10). */
+static bool came_with_us(const struct record *record, const struct seen *standby)
+{
+    struct stamp stamp;
+    (void)stamp_parse(standby->observation.stamp, &stamp);
+    return stamp.rule_number >= record_first_rule(record, standby->held.timeline);
+}
+
 uint32_t suspicion_better_standby(const struct core *core)
 {
     const struct seen *primary = view_latest(core, core->record.primary);
@@ -146,7 +154,8 @@ uint32_t suspicion_better_standby(const struct core *core)
             standby->held.timeline == primary->observation.position.timeline &&
             standby->held.lsn > primary->observation.position.lsn &&
             standby->held_since_ms > view_step_ms(core, i) &&
-            standby->held_ms + ANSWERS_APART_MS < view_asked_ms(primary)) {
+            standby->held_ms + ANSWERS_APART_MS < view_asked_ms(primary) &&
+            came_with_us(&core->record, standby)) {
             return i;
         }
     }
