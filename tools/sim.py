@@ -27,11 +27,13 @@ SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse\(|give_up\(|wait_because\(|
 UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run again",
            "a recovery is in progress, and would leave servers fenced or clients held: try again ",
            "no standby is up: name a server that is (--to NODE), if any is left"}
-# Then a schedule ends, and its cluster has to get well: 1,000 in all. One chunk in four has longer ones, for what takes a
-# chain of accidents, and one explores: it goes on from what once broke an invariant, and then from whatever led to a new
-# situation. Where there was one defect the next is near.
-EVENTS, MORE_EVENTS, FURTHER_EVENTS = 600, 3000, 300
 KEPT = ROOT / "tests/sim/schedules"
+# After 600 events a schedule ends, and its cluster may have to get well: 1,000 in all. Some defects take a longer chain of accidents.
+# To explore is to go on from whatever led to a new situation; at first from what once broke an invariant, for where there was one
+# defect the next is near.
+SHORT, LONG = ["--events", "600"], ["--events", "3000"]
+NEAR_KEPT, ANYWHERE = ["--events", "300", "--explore", KEPT], ["--events", "1500", "--explore", "--set", "settle=1"]
+SORTS = (LONG, NEAR_KEPT, SHORT, SHORT, ANYWHERE, NEAR_KEPT, SHORT, SHORT)  # Chunk after chunk.
 
 
 def version():
@@ -49,9 +51,7 @@ def build(directory, *options):
 
 
 def go_through(first):
-    sort = {0: ["--events", str(MORE_EVENTS)], 1: ["--events", str(FURTHER_EVENTS), "--explore", KEPT]}
-    return subprocess.run([SIMULATOR, "--seeds", f"{first}-{first + CHUNK - 1}",
-                           *sort.get(first // CHUNK % 4, ["--events", str(EVENTS)])],
+    return subprocess.run([SIMULATOR, "--seeds", f"{first}-{first + CHUNK - 1}", *SORTS[first // CHUNK % len(SORTS)]],
                           text=True, stdout=subprocess.PIPE, check=False)
 
 
