@@ -137,8 +137,8 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     return true;
 }
 
-/* Onto its timeline. Else another promotion made that number, and what it holds there compares with nothing (R10). */
-static bool came_with_us(const struct record *record, const struct seen *standby)
+/* By its stamp. Else another promotion made its timeline's number, and what it holds compares with nothing (R10). */
+static bool is_on_our_timeline(const struct record *record, const struct seen *standby)
 {
     struct stamp stamp;
     (void)stamp_parse(standby->observation.stamp, &stamp);
@@ -155,7 +155,7 @@ uint32_t suspicion_better_standby(const struct core *core)
             standby->held.lsn > primary->observation.position.lsn &&
             standby->held_since_ms > view_step_ms(core, i) &&
             standby->held_ms + ANSWERS_APART_MS < view_asked_ms(primary) &&
-            came_with_us(&core->record, standby)) {
+            is_on_our_timeline(&core->record, standby)) {
             return i;
         }
     }
