@@ -46,6 +46,9 @@ void client_doubt(struct world *world, const struct rule *rule, const struct wal
 {
     struct ledger *ledger = &world->ledger;
     uint32_t holders = sender->standby == NOBODY ? 0 : rule->acks;
+    for (unsigned i = 0; sender->standby == NOBODY && i < world->options.servers; i++) {
+        world->servers[i].given_up |= i != rule->primary; /* A former primary may yet get a report. */
+    }
     while (holders < rule->acks && ledger->n > 0) {
         holders = 0;
         for (unsigned i = 0; i < rule->n_names; i++) {
