@@ -507,11 +507,6 @@ static const char *why_apart(const struct record *record, uint32_t candidate)
     if (lacks_timeline || is_number_taken(record, candidate)) {
         return "two primaries had a timeline of the same number (R10)";
     }
-    /* It had followed a lost candidate. Who is on that number, and out of reach now, may have followed another one. */
-    if (was_frozen_now && its->frozen.timeline > record->timeline &&
-        !record_was_given_since(record, its->frozen.timeline, record->committed_epoch + 1)) {
-        return "the primary had followed a promotion that nobody recorded (R10)";
-    }
     return NULL;
 }
 
@@ -582,12 +577,17 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     bool was_standby = record->nodes[candidate].frozen_epoch == record->recovery.epoch;
     bool is_its_own = (candidate == record->primary && entry->position.timeline == record->timeline) ||
                       record_is_its_own(record, candidate, entry->position.timeline);
+    bool is_new = was_standby || !is_its_own;
     if (entry->flag) {
         quarantine_others(record, "somebody had changed the primary before it was promoted (R10)");
+    } else if (is_new && entry->parent > record->timeline &&
+               !record_was_given_since(record, entry->parent, record->committed_epoch + 1)) {
+        /* Who is on that number, and out of reach now, may have come by another one. */
+        quarantine_others(record, "the primary's history has a promotion that nobody recorded (R10)");
     }
     /* In a history of its own the parent's number may mean another timeline than it does here. */
     uint32_t parent = record->least_rule_number == record->recovery.rule_number ? 0 : entry->parent;
-    if (was_standby || !is_its_own) {
+    if (is_new) {
         add_timeline(record,
                      &(struct timeline){entry->position.timeline, parent, entry->position.lsn,
                                         record->recovery.rule_number, candidate, record->recovery.epoch});
