@@ -185,9 +185,9 @@ static bool freeze_standbys(struct core *core, struct commands *out)
         if (!worth_trying || node->frozen_epoch == recovery->epoch) {
             continue;
         }
-        /* Another promotion's timeline, which shows only once: by now its stamp is new (R10). */
+        /* Another promotion's timeline (R10). Who was on one in an earlier epoch may have been cloned since. */
         const struct task *last = &core->tasks[COMMAND_FREEZE][i];
-        if (last->state == TASK_FAILED && last->diverged && node->duty != DUTY_RECLONE) {
+        if (last->key == recovery->epoch && last->diverged && node->duty != DUTY_RECLONE) {
             return quarantine(core, out, i, last->text);
         }
         struct command *command;

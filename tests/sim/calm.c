@@ -4,7 +4,7 @@
 #include "tests/sim/world.h"
 
 /* Time without faults, in which everybody gets on with what there is to do: how a schedule starts, and how it
- * ends, so that L1 – L3 can be asked for. */
+ * ends, so that L1 – L4 can be asked for. */
 
 enum {
     LOOK_EVERY = 8,    /* ticks; so often controllers probe, and operators see what is to be done. */
@@ -351,6 +351,9 @@ static const char *unrest(const struct world *world)
              server->disk.len != primary->disk.flushed || server->name.epoch != record->committed_epoch)) {
             return "a standby does not stream";
         }
+        if (i != record->primary && !is_gone(world, i) && record->nodes[i].duty != DUTY_NONE) {
+            return "a standby waits for its repair";
+        }
         if (i != record->primary && !is_gone(world, i) && server->loaded.closed &&
             !check_is_by_hand(server)) {
             return "a standby lets no reader in";
@@ -437,6 +440,60 @@ void calm_watch(struct world *world)
     }
     if (world->truth.epoch != epoch && world->truth.recovery.operator_name[0] == '\0') {
         check_failed(world, "L3: a recovery without a fault: %.150s", world->truth.recovery.cause);
+    }
+}
+
+/* Would enough be left without the primary for commits to go on? */
+static bool can_lose_primary(const struct world *world)
+{
+    return world->options.block == 0 || world->options.servers >= 2 + world->options.acks;
+}
+
+static void lose_primary(struct world *world)
+{
+    world->gone_server = world->truth.primary;
+    if (world->options.sequel == SEQUEL_SILENCE) {
+        (void)fault_isolate(world, HOST_OF(world->gone_server));
+    }
+    (void)postgres_stop(world, world->gone_server);
+}
+
+/* L4: whatever a cluster has been through, once it is well its next move is as good as its first. */
+void calm_sequel(struct world *world)
+{
+    const struct record *record = &world->truth;
+    uint32_t epoch = record->epoch, primary = record->primary;
+    bool is_planned = world->options.sequel == SEQUEL_SWITCHOVER;
+    /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
+    const struct server *server = &world->servers[primary % SERVERS_MAX];
+    bool is_off_record = server->was_demoted && postgres_timeline(server) != record->timeline;
+    if (world->options.sequel == SEQUEL_NONE || world->violation[0] != '\0' || !has_cluster(world) ||
+        world->gone_server != NOBODY || (!is_planned && !can_lose_primary(world))) {
+        return;
+    }
+    trace(world, "--- pg%u is %s", primary + 1, is_planned ? "to hand over" : "lost for good");
+    if (is_planned) {
+        (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
+    } else {
+        lose_primary(world);
+    }
+    for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT && world->violation[0] == '\0';
+         tick++) {
+        calm_tick(world, tick);
+    }
+    const char *why = wait_for_peace(world, false);
+    if (why != NULL || record->primary == primary) {
+        check_failed(world, "L4: %s for %u s: %.120s", why != NULL ? why : "the primary stays",
+                     CALM_LIMIT * TICK_MS / 1000,
+                     world->controllers[world->raft.leader % CONTROLLERS].core.reason);
+    }
+    if (record->epoch != epoch + 1) {
+        check_failed(world, "L4: it takes another epoch for that: %.150s", record->recovery.again);
+    }
+    for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
+        if (i != primary && i != record->primary && record->nodes[i].duty_epoch > epoch) {
+            check_failed(world, "L4: a good standby is repaired for that: pg%u", i + 1);
+        }
     }
 }
 

@@ -13,7 +13,8 @@
     X(manual)                                                                                                \
     X(patient)                                                                                               \
     X(never)                                                                                                 \
-    X(prefer) X(aside) X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(anew) X(hands)
+    X(prefer)                                                                                                \
+    X(aside) X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(sequel) X(anew) X(hands)
 
 /* "servers=3 acks=1" */
 static void read_options(const char *line, struct options *options)
@@ -47,6 +48,7 @@ static void end(struct world *world)
         calm_heal(world);
         calm_settle(world);
         calm_watch(world);
+        calm_sequel(world);
         if (world->options.anew != 0) {
             calm_begin_anew(world);
         }
@@ -75,6 +77,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->hands = random_below(random, 4) == 0 ? 7 : 0;
     options->anew = random_below(random, 4) == 0;
     options->engines = random_below(random, 16) == 0;
+    options->sequel = random_below(random, SEQUEL_NR);
 }
 
 /* A world has only so much WAL, and so many timelines, entries and lists. A third of them is kept for the end: without any no cluster gets well. */
@@ -95,6 +98,7 @@ static unsigned begin_like(struct world *world, const struct schedule *earlier, 
     struct options drawn = ret_schedule->options;
     ret_schedule->options = earlier->options;
     ret_schedule->options.settle = drawn.settle; /* What only its end depends on. */
+    ret_schedule->options.sequel = drawn.sequel;
     ret_schedule->options.anew = drawn.anew;
     unsigned n = random_below(random, 2) == 0 ? earlier->n : random_below(random, earlier->n);
     begin(world, &ret_schedule->options);

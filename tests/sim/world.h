@@ -42,6 +42,9 @@ enum {
 
 /* --- Options: what a seed draws first. They stand in a schedule's file. */
 
+/* The primary is moved; or it is lost for good, by a crash, or together with its host, which answers nobody. */
+enum sequel { SEQUEL_NONE, SEQUEL_SWITCHOVER, SEQUEL_CRASH, SEQUEL_SILENCE, SEQUEL_NR };
+
 struct options {
     uint32_t servers;
     uint32_t acks;
@@ -57,8 +60,9 @@ struct options {
     uint32_t fence;     /* No failover without the `fence` hook. */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
-    uint32_t settle;    /* At the end all faults heal, and L1 – L3 are asked for. */
+    uint32_t settle;    /* At the end all faults heal, and L1 – L4 are asked for. */
     uint32_t gone;      /* Then one controller and one standby stay away for ever (L2). */
+    uint32_t sequel;    /* What comes once all is well again: enum sequel. */
     uint32_t anew;      /* At last the cluster is let go, specified again, and its primary moved. */
     uint32_t
         hands; /* People replace a server's files: 1 restore, 2 rebuild, 4 initdb, 8 also the primary's; 16: apply --force. */
@@ -589,6 +593,7 @@ bool calm_load(struct world *world, unsigned turns, unsigned lagging);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
 void calm_watch(struct world *world);
+void calm_sequel(struct world *world);
 void calm_begin_anew(struct world *world);
 
 /* --- check.c: the invariants. The first violation stays. */
