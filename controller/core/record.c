@@ -597,9 +597,17 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
 }
 
 /* Timelines outside the history of the settled primary are given up for good, and their numbers free for the next promotion,
- * which may never be recorded. Who is still on one of them has to be told by its stamp then (R10). */
+ * which may never be recorded. Who is still on one of them has to be told by its stamp then (R10). Nor is it held against
+ * a repaired standby that it had got onto one (R4): all that was acknowledged is with those who flushed the marker. */
 static void settle(struct record *record, const struct entry *entry)
 {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct node *node = &record->nodes[i];
+        bool needed_repair = node->duty != DUTY_NONE || node->duty_epoch > record->committed_epoch;
+        if (i != record->recovery.candidate && needed_repair) {
+            node->floor = (struct position){0, 0};
+        }
+    }
     record->primary = record->recovery.candidate;
     record->committed_epoch = record->recovery.epoch;
     record->timeline = record->recovery.timeline;
@@ -621,14 +629,14 @@ static bool apply_proven(struct record *record, const struct entry *entry)
     }
     record->rules[0] = record->rules[record->n_rules - 1];
     record->n_rules = 1;
+    if (record->recovery.step == STEP_PROMOTED) {
+        settle(record, entry);
+    }
     for (unsigned i = 0; i < entry->n_frozen; i++) {
         uint32_t slot = record_find(record, entry->frozen[i].node);
         if (slot != NO_NODE) {
             record->nodes[slot].floor = entry->frozen[i].position;
         }
-    }
-    if (record->recovery.step == STEP_PROMOTED) {
-        settle(record, entry);
     }
     free_slots(record);
     return true;
