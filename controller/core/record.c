@@ -603,7 +603,8 @@ static void settle(struct record *record, const struct entry *entry)
 {
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node *node = &record->nodes[i];
-        bool needed_repair = node->duty != DUTY_NONE || node->duty_epoch > record->committed_epoch;
+        bool needed_repair = node->duty != DUTY_NONE || node->duty_epoch > record->committed_epoch ||
+                             !record_contains(record, record->recovery.timeline, node->floor);
         if (i != record->recovery.candidate && needed_repair) {
             node->floor = (struct position){0, 0};
         }
