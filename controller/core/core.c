@@ -203,41 +203,18 @@ static bool record_hook_results(struct core *core, struct commands *out)
     return true;
 }
 
-/* Does @node take writes by a decision that this record lacks? As after `--recover` on a controller that had lagged. Or has
- * somebody promoted it by hand while no controller was there, for the primary was lost, and is at most a standby now? */
-static bool has_taken_over(const struct core *core, uint32_t node)
-{
-    const struct record *record = &core->record;
-    const struct seen *seen = view_latest(core, node);
-    struct stamp stamp;
-    if (node == record->primary || seen == NULL || seen->observation.in_recovery ||
-        view_is_dead(core, node) || seen->observation.system_identifier != record->system_identifier) {
-        return false;
-    }
-    const struct seen *primary = view_latest(core, record->primary);
-    bool is_lost = primary == NULL || primary->observation.in_recovery;
-    bool was_repaired_since = view_asked_ms(seen) < core->tasks[COMMAND_REJOIN][node].ended_ms;
-    return (is_lost && record->nodes[node].duty == DUTY_NONE && !was_repaired_since) ||
-           (stamp_parse(seen->observation.stamp, &stamp) && strcmp(stamp.cluster, core->cluster) == 0 &&
-            (stamp.epoch > record->epoch || stamp.rule_number > record->rule_number));
-}
-
 /* Whatever we did would be against the primary that there is. */
 static bool respect_another(struct core *core)
 {
-    const struct record *record = &core->record;
-    uint32_t node = record->adopted && !record_is_unsettled(record) ? 0 : core->n_slots;
-    while (node < core->n_slots && !has_taken_over(core, node)) {
-        node++;
-    }
-    if (node < core->n_slots) {
+    uint32_t node = view_usurper(core);
+    if (node != NO_NODE) {
         (void)wait_because(
             core,
             "%s was made the primary without these controllers, which leave the cluster alone: "
             "`pgregent forget`, then apply the specification without %s",
-            view_name(core, node), view_name(core, record->primary));
+            view_name(core, node), view_name(core, core->record.primary));
     }
-    return node < core->n_slots;
+    return node != NO_NODE;
 }
 
 static bool keep_still(struct core *core, struct commands *out)

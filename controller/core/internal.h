@@ -103,6 +103,13 @@ void view_testify(const struct core *core, struct recovery *ret_recovery);
 bool view_is_standby(const struct core *core, uint32_t node);
 nodeset view_standbys(const struct core *core);
 
+/* By the stamp in its last answer. Else another promotion made the number of @timeline, and what @node holds there compares
+ * with nothing (R10). */
+bool view_is_on_our_timeline(const struct core *core, uint32_t node, uint32_t timeline);
+
+/* Who was made the primary without these controllers (R15); NO_NODE: nobody. */
+uint32_t view_usurper(const struct core *core);
+
 /* "pg2, pg3", or "none". */
 char *view_names(const struct core *core, nodeset set, char *ret_text, size_t size);
 const char *view_name(const struct core *core, uint32_t node);

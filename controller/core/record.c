@@ -105,6 +105,19 @@ int record_compare(const struct record *record, struct position a, struct positi
     return 2;
 }
 
+bool record_was_restored(const struct record *record, uint32_t node, struct position now)
+{
+    const struct node *it = &record->nodes[node];
+    bool is_before = record_contains(record, it->floor.timeline, (struct position){now.timeline, 0}) &&
+                     record_compare(record, it->floor, now) > 0;
+    /* It may have been rewound to follow a candidate of this recovery. */
+    bool is_beside = it->promoted_epoch == 0 &&
+                     !record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
+                     record_contains(record, record->timeline, it->floor) &&
+                     record_compare(record, it->floor, now) == 2;
+    return it->floor.timeline != 0 && (is_before || is_beside) && !MUTANT("r4-restored-unnoticed");
+}
+
 bool record_needs_slots(const struct record *record)
 {
     uint32_t most = record->settings.acks;

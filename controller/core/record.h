@@ -341,6 +341,10 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline);
  * along one history; 2 where neither contains the other. */
 int record_compare(const struct record *record, struct position a, struct position b);
 
+/* Is @node, at @now, before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what
+ * it held of the settled primary's (R4)? Its own promotion may have taken it somewhere that nobody recorded. */
+bool record_was_restored(const struct record *record, uint32_t node, struct position now);
+
 /* Do standbys have to stream through slots, so that none of them counts twice (R9)? */
 bool record_needs_slots(const struct record *record);
 

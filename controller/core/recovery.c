@@ -126,20 +126,6 @@ static bool quarantine(struct core *core, struct commands *out, uint32_t node, c
     return true;
 }
 
-/* Is it before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what it held
- * of the settled primary's? Its own promotion may have taken it somewhere that nobody recorded. */
-static bool was_restored(const struct record *record, const struct node *it, struct position now)
-{
-    bool is_before = record_contains(record, it->floor.timeline, (struct position){now.timeline, 0}) &&
-                     record_compare(record, it->floor, now) > 0;
-    /* It may have been rewound to follow a candidate of this recovery. */
-    bool is_beside = it->promoted_epoch == 0 &&
-                     !record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
-                     record_contains(record, record->timeline, it->floor) &&
-                     record_compare(record, it->floor, now) == 2;
-    return (is_before || is_beside) && !MUTANT("r4-restored-unnoticed");
-}
-
 /* Was it promoted, and lost before that was recorded? Then its timeline is nobody else's, whatever its number, and what
  * it holds compares with nothing (R10). */
 static bool is_off_alone(const struct record *record, uint32_t node, struct position now)
@@ -155,8 +141,7 @@ static bool is_off_alone(const struct record *record, uint32_t node, struct posi
 static bool take_position(struct core *core, struct commands *out, uint32_t node, struct position position)
 {
     const struct node *it = &core->record.nodes[node];
-    if (it->floor.timeline != 0 && was_restored(&core->record, it, position) &&
-        !record_is_forced(&core->record, node)) {
+    if (record_was_restored(&core->record, node, position) && !record_is_forced(&core->record, node)) {
         return it->duty != DUTY_RECLONE &&
                quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
     }

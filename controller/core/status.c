@@ -42,6 +42,16 @@ static void append_vital(const struct core *core, nodeset standbys, char *text, 
     }
 }
 
+/* Would its freeze be refused, or not count (R4, R10)? Who streams was verified, and gets what it lacks. */
+static bool is_put_back(const struct core *core, uint32_t node)
+{
+    const struct observation *seen = &view_latest(core, node)->observation;
+    struct position held = seen->position;
+    held.lsn = seen->receive_lsn > held.lsn ? seen->receive_lsn : held.lsn;
+    return !view_is_streaming(core, node) && (record_was_restored(&core->record, node, held) ||
+                                              !view_is_on_our_timeline(core, node, held.timeline));
+}
+
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
 {
     if (!core->record.adopted) {
@@ -53,27 +63,44 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
                        recovery_kind_names[core->record.recovery.kind], core->reason);
         return false;
     }
+    if (view_usurper(core) != NO_NODE) {
+        (void)snprintf(ret_why, size,
+                       "%s was made the primary without these controllers: see `pgregent explain`",
+                       view_name(core, view_usurper(core)));
+        return false;
+    }
     nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary);
-    nodeset able = standbys, heard = standbys;
+    nodeset unheard = 0, damaged = 0, put_back = 0;
+    char names[TEXT_SIZE / 2];
     if (failover_is_barred(core, standbys, ret_why, size)) {
         return false;
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        bool is_damaged = (standbys & NODE_BIT(i)) != 0 && view_latest(core, i)->observation.settings_damaged;
-        able &= is_damaged ? ~NODE_BIT(i) : able;
-        heard &= view_is_heard(core, i) ? heard : ~NODE_BIT(i);
+        if ((standbys & NODE_BIT(i)) != 0) {
+            unheard |= view_is_heard(core, i) ? 0 : NODE_BIT(i);
+            damaged |= view_latest(core, i)->observation.settings_damaged ? NODE_BIT(i) : 0;
+            put_back |= is_put_back(core, i) ? NODE_BIT(i) : 0;
+        }
     }
-    if (failover_is_barred(core, heard, ret_why, size)) {
-        char names[TEXT_SIZE / 2];
+    standbys &= ~unheard;
+    if (failover_is_barred(core, standbys, ret_why, size)) {
         (void)snprintf(ret_why, size, "%s cannot be asked, so it could not take part: see `pgregent explain`",
-                       view_names(core, standbys & ~heard, names, sizeof names));
+                       view_names(core, unheard, names, sizeof names));
         return false;
     }
-    if (failover_is_barred(core, able, ret_why, size)) {
-        char names[TEXT_SIZE / 2];
+    standbys &= ~damaged;
+    if (failover_is_barred(core, standbys, ret_why, size)) {
         (void)snprintf(ret_why, size,
                        "the configuration files of %s have an error, so that no setting can be changed",
-                       view_names(core, standbys & ~able, names, sizeof names));
+                       view_names(core, damaged, names, sizeof names));
+        return false;
+    }
+    standbys &= ~put_back;
+    if (failover_is_barred(core, standbys, ret_why, size)) {
+        (void)snprintf(
+            ret_why, size,
+            "%s may not hold what it has acknowledged, and would not count: restored from a backup?",
+            view_names(core, put_back, names, sizeof names));
         return false;
     }
     (void)snprintf(ret_why, size, "yes, unless the primary fails together with ");

@@ -137,14 +137,6 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     return true;
 }
 
-/* By its stamp. Else another promotion made its timeline's number, and what it holds compares with nothing (R10). */
-static bool is_on_our_timeline(const struct record *record, const struct seen *standby)
-{
-    struct stamp stamp;
-    (void)stamp_parse(standby->observation.stamp, &stamp);
-    return stamp.rule_number >= record_first_rule(record, standby->held.timeline);
-}
-
 uint32_t suspicion_better_standby(const struct core *core)
 {
     const struct seen *primary = view_latest(core, core->record.primary);
@@ -155,7 +147,7 @@ uint32_t suspicion_better_standby(const struct core *core)
             standby->held.lsn > primary->observation.position.lsn &&
             standby->held_since_ms > view_step_ms(core, i) &&
             standby->held_ms + ANSWERS_APART_MS < view_asked_ms(primary) &&
-            is_on_our_timeline(&core->record, standby)) {
+            view_is_on_our_timeline(core, i, standby->held.timeline)) {
             return i;
         }
     }

@@ -203,6 +203,43 @@ nodeset view_standbys(const struct core *core)
     return set;
 }
 
+bool view_is_on_our_timeline(const struct core *core, uint32_t node, uint32_t timeline)
+{
+    struct stamp stamp;
+    (void)stamp_parse(core->seen[node].observation.stamp, &stamp);
+    return stamp.rule_number >= record_first_rule(&core->record, timeline);
+}
+
+/* Does @node take writes by a decision that this record lacks? As after `--recover` on a controller that had lagged. Or has
+ * somebody promoted it by hand while no controller was there, for the primary was lost, and is at most a standby now? */
+static bool has_taken_over(const struct core *core, uint32_t node)
+{
+    const struct record *record = &core->record;
+    const struct seen *seen = view_latest(core, node);
+    struct stamp stamp;
+    if (node == record->primary || seen == NULL || seen->observation.in_recovery ||
+        view_is_dead(core, node) || seen->observation.system_identifier != record->system_identifier) {
+        return false;
+    }
+    const struct seen *primary = view_latest(core, record->primary);
+    bool is_lost = primary == NULL || primary->observation.in_recovery;
+    bool was_repaired_since = view_asked_ms(seen) < core->tasks[COMMAND_REJOIN][node].ended_ms;
+    return (is_lost && record->nodes[node].duty == DUTY_NONE && !was_repaired_since) ||
+           (stamp_parse(seen->observation.stamp, &stamp) && strcmp(stamp.cluster, core->cluster) == 0 &&
+            (stamp.epoch > record->epoch || stamp.rule_number > record->rule_number));
+}
+
+uint32_t view_usurper(const struct core *core)
+{
+    const struct record *record = &core->record;
+    for (uint32_t i = 0; record->adopted && !record_is_unsettled(record) && i < core->n_slots; i++) {
+        if (has_taken_over(core, i)) {
+            return i;
+        }
+    }
+    return NO_NODE;
+}
+
 bool view_may_acknowledge(const struct core *core, uint32_t node)
 {
     const struct node *it = &core->record.nodes[node];

@@ -11,6 +11,7 @@ enum {
     CALM_LIMIT = 3000, /* ticks; a controller tries again no later than after 10 s. */
     HELP_EVERY = 200,  /* ticks */
     WATCH = 60,        /* ticks in which nothing may happen any more */
+    MOVE_MS = 1000,    /* From the beginning of a recovery to the promotion, where nothing is in its way. */
     PASSES = 64,
 };
 
@@ -317,6 +318,37 @@ static void help(struct world *world, unsigned *tries)
     }
 }
 
+/* What is still wrong with a standby; NULL: nothing. */
+static const char *unrest_of_standby(const struct world *world, unsigned at)
+{
+    const struct record *record = &world->truth;
+    const struct node *node = &record->nodes[at];
+    const struct rule *rule = record_newest_rule(record);
+    const struct server *server = &world->servers[at];
+    if (!server->up || !postgres_receives(server, record->primary) ||
+        server->disk.len != world->servers[record->primary].disk.flushed ||
+        server->name.epoch != record->committed_epoch) {
+        return "a standby does not stream";
+    }
+    if (node->duty != DUTY_NONE || node->promoted_epoch != 0) {
+        return "a standby waits for its repair";
+    }
+    if (node->spec.sync && rule->method == METHOD_ANY && rule->acks > 0 &&
+        (rule_members(rule) & NODE_BIT(at)) == 0) {
+        return "a standby is not in the list";
+    }
+    if (server->loaded.impatient || (server->slots & server->used_slots) != 0) {
+        return "a standby keeps what a freeze or its time as a primary has left";
+    }
+    if (check_is_by_hand(server)) {
+        return NULL;
+    }
+    if (world->lists[server->loaded.list].acks == 0) {
+        return "a standby has an empty list"; /* R13 */
+    }
+    return server->loaded.closed || server->loaded.read_only ? "a standby is still fenced" : NULL;
+}
+
 /* What is still wrong; NULL: nothing. */
 static const char *unrest(const struct world *world)
 {
@@ -338,26 +370,21 @@ static const char *unrest(const struct world *world)
     const struct rule *rule = &record->rules[record->n_rules - 1];
     const struct server *primary = &world->servers[record->primary];
     bool degrades = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && possible < record->settings.acks;
-    if (record->n_rules != 1 || rule->acks != (degrades ? possible : record->settings.acks)) {
+    if (record->n_rules != 1 || rule->acks != (degrades ? possible : record->settings.acks) ||
+        (rule->acks > 0 && rule->method != record->settings.method)) {
         return "the list is not what the policy wants";
     }
     if (!primary->up || primary->in_recovery || primary->loaded.read_only || primary->loaded.closed) {
         return "the primary takes no writes";
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
-        const struct server *server = &world->servers[i];
-        if (i != record->primary && !is_gone(world, i) &&
-            (!server->up || !postgres_receives(server, record->primary) ||
-             server->disk.len != primary->disk.flushed || server->name.epoch != record->committed_epoch)) {
-            return "a standby does not stream";
+        const char *why = i == record->primary || is_gone(world, i) ? NULL : unrest_of_standby(world, i);
+        if (why != NULL) {
+            return why;
         }
-        if (i != record->primary && !is_gone(world, i) && record->nodes[i].duty != DUTY_NONE) {
-            return "a standby waits for its repair";
-        }
-        if (i != record->primary && !is_gone(world, i) && server->loaded.closed &&
-            !check_is_by_hand(server)) {
-            return "a standby lets no reader in";
-        }
+    }
+    if (world->gone_server == NOBODY && (record->n_unrevoked > 0 || leader->reason[0] != '\0')) {
+        return "the leader waits for something";
     }
     if (world->pooler.server != record->primary || world->pooler.paused) {
         return "I8: the pooler does not lead to the primary";
@@ -383,7 +410,7 @@ void calm_heal(struct world *world)
     }
     operator_calm_down(world);
     unsigned lost = NOBODY;
-    if (world->options.gone != 0 && world->truth.adopted && !world->was_deceived &&
+    if (world->options.gone == GONE_STANDBY && world->truth.adopted && !world->was_deceived &&
         !is_changed_by_hand(world) && !operator_lets_go(world)) {
         lost = world->raft.leader == 0 ? 1 : 0;
         (void)controller_stop(world, lost);
@@ -415,6 +442,13 @@ static const char *wait_for_peace(struct world *world, bool helped)
     return why;
 }
 
+static void complain(struct world *world, unsigned promise, const char *why)
+{
+    const char *reason =
+        world->raft.leader == NOBODY ? "" : world->controllers[world->raft.leader].core.reason;
+    check_failed(world, "L%u: %s for %u s: %.120s", promise, why, CALM_LIMIT * TICK_MS / 1000, reason);
+}
+
 /* Go on until all is well, or complain. */
 void calm_settle(struct world *world)
 {
@@ -423,10 +457,7 @@ void calm_settle(struct world *world)
         why = wait_for_peace(world, true);
     }
     if (why != NULL) {
-        const char *reason =
-            world->raft.leader == NOBODY ? "" : world->controllers[world->raft.leader].core.reason;
-        check_failed(world, "L%u: %s for %u s: %.120s", world->options.gone != 0 ? 2 : 1, why,
-                     CALM_LIMIT * TICK_MS / 1000, reason);
+        complain(world, world->options.gone != GONE_NOBODY ? 2 : 1, why);
     }
 }
 
@@ -443,57 +474,100 @@ void calm_watch(struct world *world)
     }
 }
 
-/* Would enough be left without the primary for commits to go on? */
+/* --- The loss of the primary for good, and L4. */
+
+/* Would enough be left without it for commits to go on? */
 static bool can_lose_primary(const struct world *world)
 {
     return world->options.block == 0 || world->options.servers >= 2 + world->options.acks;
 }
 
-static void lose_primary(struct world *world)
+static void lose_primary(struct world *world, bool with_host)
 {
     world->gone_server = world->truth.primary;
-    if (world->options.sequel == SEQUEL_SILENCE) {
-        (void)fault_isolate(world, HOST_OF(world->gone_server));
-    }
+    trace(world, "--- pg%u is lost for good", world->gone_server + 1);
+    (void)(with_host && fault_isolate(world, HOST_OF(world->gone_server)));
     (void)postgres_stop(world, world->gone_server);
 }
 
-/* L4: whatever a cluster has been through, once it is well its next move is as good as its first. */
-void calm_sequel(struct world *world)
+/* Does the leader say so, knowing all there is to know, and with no request under way? */
+static bool is_failover_promised(const struct world *world)
 {
-    const struct record *record = &world->truth;
-    uint32_t epoch = record->epoch, primary = record->primary;
-    bool is_planned = world->options.sequel == SEQUEL_SWITCHOVER;
-    /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
-    const struct server *server = &world->servers[primary % SERVERS_MAX];
-    bool is_off_record = server->was_demoted && postgres_timeline(server) != record->timeline;
-    if (world->options.sequel == SEQUEL_NONE || world->violation[0] != '\0' || !has_cluster(world) ||
-        world->gone_server != NOBODY || (!is_planned && !can_lose_primary(world))) {
+    const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
+    char why[TEXT_SIZE];
+    return leader->leads && leader->record.version == world->truth.version && leader->proposal_id == 0 &&
+           leader->waiting.id == 0 && operator_is_heard(world) &&
+           core_failover_ready(leader, why, sizeof why);
+}
+
+void calm_take_at_word(struct world *world)
+{
+    if (world->options.gone != GONE_PRIMARY || !can_lose_primary(world) || world->was_deceived) {
         return;
     }
-    trace(world, "--- pg%u is %s", primary + 1, is_planned ? "to hand over" : "lost for good");
-    if (is_planned) {
+    for (unsigned tick = 0; tick < HELP_EVERY && world->violation[0] == '\0'; tick++) {
+        calm_tick(world, tick);
+        if (tick >= 2 * LOOK_EVERY &&
+            is_failover_promised(world)) { /* All were probed since the last fault. */
+            lose_primary(world, world->options.sequel == SEQUEL_SILENCE);
+            return;
+        }
+    }
+}
+
+/* Without any help. */
+static void expect_peace(struct world *world)
+{
+    const char *why = wait_for_peace(world, false);
+    if (why != NULL) {
+        complain(world, 4, why);
+    }
+}
+
+/* One move of a cluster that is well. A lost primary comes back after the others have done without it. */
+static void move_on(struct world *world, enum sequel how)
+{
+    const struct record *record = &world->truth;
+    const uint32_t epoch = record->epoch, primary = record->primary;
+    const unsigned clones = world->clones;
+    /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
+    bool is_off_record = world->servers[primary].was_demoted &&
+                         postgres_timeline(&world->servers[primary]) != record->timeline;
+    if (how == SEQUEL_SWITCHOVER || !can_lose_primary(world)) {
+        trace(world, "--- pg%u is to hand over", primary + 1);
         (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
     } else {
-        lose_primary(world);
+        lose_primary(world, how == SEQUEL_SILENCE);
     }
-    for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT && world->violation[0] == '\0';
-         tick++) {
+    for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT; tick++) {
         calm_tick(world, tick);
     }
-    const char *why = wait_for_peace(world, false);
-    if (why != NULL || record->primary == primary) {
-        check_failed(world, "L4: %s for %u s: %.120s", why != NULL ? why : "the primary stays",
-                     CALM_LIMIT * TICK_MS / 1000,
-                     world->controllers[world->raft.leader % CONTROLLERS].core.reason);
+    expect_peace(world);
+    world->gone_server = NOBODY;
+    (void)fault_mend_host(world, HOST_OF(primary));
+    expect_peace(world);
+    if (record->primary == primary || record->epoch != epoch + 1) {
+        check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
     }
-    if (record->epoch != epoch + 1) {
-        check_failed(world, "L4: it takes another epoch for that: %.150s", record->recovery.again);
+    if (record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
+        check_failed(world, "L4: a promotion is late");
     }
     for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
-        if (i != primary && i != record->primary && record->nodes[i].duty_epoch > epoch) {
-            check_failed(world, "L4: a good standby is repaired for that: pg%u", i + 1);
+        bool is_standby = i != primary && i != record->primary;
+        if (world->clones != clones || (is_standby && record->nodes[i].duty_epoch > epoch)) {
+            check_failed(world, "L4: a server is cloned, or a good standby rewound");
         }
+    }
+}
+
+void calm_sequel(struct world *world)
+{
+    enum sequel how = (enum sequel)world->options.sequel;
+    for (unsigned i = 0; i < 2 && how != SEQUEL_NONE && world->gone_server == NOBODY && has_cluster(world) &&
+                         world->violation[0] == '\0';
+         i++) {
+        move_on(world, how);
+        how = how == SEQUEL_SWITCHOVER ? SEQUEL_CRASH : SEQUEL_SWITCHOVER;
     }
 }
 

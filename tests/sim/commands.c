@@ -659,6 +659,7 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
             return ERR_REJECTED;
         }
         if (clones) {
+            world->clones++;
             rules_check_clone(world, run->server);
             files_replace(world, run->server);
         }

@@ -46,6 +46,7 @@ static void end(struct world *world)
     if (world->options.settle != 0 && world->violation[0] == '\0') {
         trace(world, "--- all faults heal");
         calm_heal(world);
+        calm_take_at_word(world);
         calm_settle(world);
         calm_watch(world);
         calm_sequel(world);
@@ -64,7 +65,9 @@ static void draw_options(uint64_t *random, struct options *options)
     options->stop_hook = random_below(random, 2);
     options->rush = random_below(random, 8) == 0;
     options->settle = random_below(random, 4) == 0;
-    options->gone = options->servers > 2 && random_below(random, 4) == 0;
+    options->gone = options->servers > 2 && random_below(random, 3) == 0
+                        ? GONE_STANDBY + random_below(random, 2)
+                        : GONE_NOBODY;
     options->manual = random_below(random, 16) == 0;
     options->patient = random_below(random, 8) == 0;
     options->never = random_below(random, 8) == 0 ? random_below(random, 1U << options->servers) : 0;

@@ -50,7 +50,7 @@ void world_init(struct world *world, const struct options *options)
     world->gone_server = NOBODY;
     world->is_healed = world->was_free = world->was_deceived = false;
     world->last_pid = 0;
-    world->moves = world->events = 0;
+    world->moves = world->events = world->clones = 0;
     world->violation[0] = '\0';
     init_servers(world);
     for (unsigned c = 0; c < CONTROLLERS; c++) {

@@ -42,6 +42,9 @@ enum {
 
 /* --- Options: what a seed draws first. They stand in a schedule's file. */
 
+/* A standby goes together with one controller; the primary as soon as `status` says that it could be replaced. */
+enum gone { GONE_NOBODY, GONE_STANDBY, GONE_PRIMARY };
+
 /* The primary is moved; or it is lost for good, by a crash, or together with its host, which answers nobody. */
 enum sequel { SEQUEL_NONE, SEQUEL_SWITCHOVER, SEQUEL_CRASH, SEQUEL_SILENCE, SEQUEL_NR };
 
@@ -61,7 +64,7 @@ struct options {
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L4 are asked for. */
-    uint32_t gone;      /* Then one controller and one standby stay away for ever (L2). */
+    uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
     uint32_t sequel;    /* What comes once all is well again: enum sequel. */
     uint32_t anew;      /* At last the cluster is let go, specified again, and its primary moved. */
     uint32_t
@@ -339,6 +342,7 @@ struct world {
     bool is_healed;                 /* No more faults: not even a ping is late. */
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
+    unsigned clones;                /* That hooks have made. */
     piece last_piece;
     uint32_t last_pid;
     uint64_t last_request;
@@ -592,7 +596,10 @@ bool calm_go_on(struct world *world, unsigned turns);
 bool calm_load(struct world *world, unsigned turns, unsigned lagging);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
+/* GONE_PRIMARY: goes on until the leader promises a failover, and loses the primary then. */
+void calm_take_at_word(struct world *world);
 void calm_watch(struct world *world);
+/* L4: two moves of a cluster that is well again, the first as its options say. */
 void calm_sequel(struct world *world);
 void calm_begin_anew(struct world *world);
 
