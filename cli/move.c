@@ -199,7 +199,10 @@ static int confirm(struct cli *cli, const json_t *cluster)
         if (exit_code != EXIT_DONE) {
             return exit_code;
         }
-        (void)fprintf(stderr, "This may lose commits: %s\n", text_of(answer, "forced_failover_loses"));
+        const char *to = cli->options[OPTION_TO];
+        const char *loss = to == NULL ? "" : text_of(json_object_get(answer, "forced_failover_to"), to);
+        (void)fprintf(stderr, "This may lose commits: %s\n",
+                      *loss != '\0' ? loss : text_of(answer, "forced_failover_loses"));
         json_decref(answer);
     }
     if (is_serving(cluster)) {

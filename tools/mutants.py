@@ -74,6 +74,8 @@ MUTANTS = [
            run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r14-unrevoked-forgotten", "the rules that could not be blocked are forgotten",
            model="R14_UNREVOKED", simulator=True),
+    Mutant("r14-price-exceeded", "a forced failover takes whom it can get, whatever loss was stated", simulator=True,
+           run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r15-list-trusted", "an adopted primary is taken to wait for standbys already", model="R15_ADOPT", simulator=True),
     # Outside the core, where the simulator does not look.
     Mutant("r1-acknowledged-unsynced", "an entry counts before it is on disk",

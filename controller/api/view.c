@@ -366,6 +366,20 @@ static json_t *show_evidence(struct api *api, const struct core *core)
     return evidence;
 }
 
+/* What a forced failover would lose, by the node that it is to lead to. */
+static json_t *show_losses(const struct core *core)
+{
+    json_t *losses = json_object();
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        char loss[TEXT_SIZE];
+        if (core->record.nodes[slot].spec.name[0] != '\0') {
+            (void)core_loss_bound(core, slot, loss, sizeof loss);
+            (void)json_object_set_new(losses, core->record.nodes[slot].spec.name, SHOW_TEXT(loss));
+        }
+    }
+    return losses;
+}
+
 void view_explanation(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
@@ -375,12 +389,12 @@ void view_explanation(struct exchange *exchange)
     char loss[TEXT_SIZE];
     bool is_ready;
     json_t *ready = show_ready(core, &is_ready);
-    core_loss_bound(core, loss, sizeof loss);
+    (void)core_loss_bound(core, NO_NODE, loss, sizeof loss);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:s, s:o, s:o, s:o, s:o}", "cluster", core->cluster, "phase",
+                json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o}", "cluster", core->cluster, "phase",
                           phase_of(core, is_ready), "reason", SHOW_TEXT(core->reason), "failover_ready",
-                          ready, "forced_failover_loses", SHOW_TEXT(loss), "evidence",
-                          show_evidence(exchange->api, core)));
+                          ready, "forced_failover_loses", SHOW_TEXT(loss), "forced_failover_to",
+                          show_losses(core), "evidence", show_evidence(exchange->api, core)));
 }
 
 void view_specification(struct exchange *exchange)

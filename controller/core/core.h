@@ -333,7 +333,8 @@ void core_node_status(const struct core *core, uint32_t node, struct node_status
  * not, or which failures beside its own would prevent it. */
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size);
 
-/* What a forced failover would lose now (R14). */
-void core_loss_bound(const struct core *core, char *ret_text, size_t size);
+/* What a forced failover to @wanted would lose now (R14); NO_NODE: to the best standby. Returns how far the primary's
+ * log would be kept; 0: nobody can tell. */
+uint64_t core_loss_bound(const struct core *core, uint32_t wanted, char *ret_text, size_t size);
 
 #endif

@@ -105,6 +105,18 @@ int record_compare(const struct record *record, struct position a, struct positi
     return 2;
 }
 
+uint64_t record_shared_lsn(const struct record *record, struct position position)
+{
+    uint64_t shared = record_contains(record, record->timeline, position) ? position.lsn : 0;
+    for (unsigned i = 0; i < record->n_timelines; i++) {
+        const struct position fork = {record->timelines[i].parent, record->timelines[i].switch_lsn};
+        bool is_in_both = record_contains(record, record->timeline, fork) &&
+                          record_contains(record, position.timeline, fork);
+        shared = is_in_both && fork.lsn > shared ? fork.lsn : shared;
+    }
+    return shared < position.lsn ? shared : position.lsn;
+}
+
 bool record_was_restored(const struct record *record, uint32_t node, struct position now)
 {
     const struct node *it = &record->nodes[node];
@@ -384,6 +396,9 @@ static bool apply_again(struct record *record, const struct entry *entry)
     record->recovery.wanted = entry->node;
     record->recovery.rolled_back = entry->flag;
     /* The price was stated for what could be lost then, not for what is acknowledged since (R14). */
+    if (record->recovery.accept_loss || entry->recovery.accept_loss) {
+        record->recovery.kept_lsn = entry->recovery.kept_lsn;
+    }
     record->recovery.accept_loss = entry->recovery.accept_loss;
     if (entry->recovery.accept_loss) {
         (void)snprintf(record->recovery.loss, TEXT_SIZE, "%s", entry->recovery.loss);

@@ -131,7 +131,8 @@ struct recovery {
     char operator_name[OPERATOR_SIZE];
     bool accept_loss;     /* R14 */
     char loss[TEXT_SIZE]; /* The price as it was stated. */
-    bool rolled_back;     /* A switchover that is on its way back to the old primary. */
+    uint64_t kept_lsn; /* By that price the settled primary's log is kept so far; 0: nothing was promised. */
+    bool rolled_back;  /* A switchover that is on its way back to the old primary. */
     uint32_t old_primary; /* Slot, NO_NODE: none. */
     uint32_t wanted;      /* Slot the operator asked for, NO_NODE: the best. */
     uint32_t candidate;   /* Slot, valid from CHOSEN on. */
@@ -340,6 +341,9 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline);
 /* -1, 0, 1 like strcmp(): which of two positions is further
  * along one history; 2 where neither contains the other. */
 int record_compare(const struct record *record, struct position a, struct position b);
+
+/* How far a log that ends at @position is that of the settled primary; 0: the record cannot tell. */
+uint64_t record_shared_lsn(const struct record *record, struct position position);
 
 /* Is @node, at @now, before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what
  * it held of the settled primary's (R4)? Its own promotion may have taken it somewhere that nobody recorded. */

@@ -427,6 +427,16 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
            (freeze_counts && contains_heard(record, node, record->nodes[other].frozen, serving));
 }
 
+/* Would no more be lost with @node than was accepted (R13, R14)? Whoever held that much then may be out of sight by now. */
+static bool keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving)
+{
+    const struct position held = serving != NULL ? serving->position : record->nodes[node].frozen;
+    bool compares =
+        serving != NULL ? is_on_record(record, node, serving) : record->nodes[node].duty != DUTY_RECLONE;
+    return (compares ? record_shared_lsn(record, held) : 0) >= record->recovery.kept_lsn ||
+           MUTANT("r14-price-exceeded");
+}
+
 /* Every commit that was acknowledged under a rule is on so many of its members that those which were frozen
  * and are in the history of @node cannot all have missed it (R5). So the most advanced one need not be there
  * when others suffice.
@@ -448,7 +458,7 @@ static bool holds_acknowledged(const struct core *core, uint32_t node, const str
             return false;
         }
     }
-    return true;
+    return keeps_the_price(record, node, serving);
 }
 
 /* Does it show less than a standby had from it? That may still be about to change: it was asked before the
@@ -648,7 +658,7 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     uint32_t wanted = record->recovery.wanted;
     /* Who accepts a loss may name any standby, also one that nobody would choose: it may be all there is (R14). */
     if (record->recovery.accept_loss && wanted != NO_NODE && (ready & NODE_BIT(wanted)) != 0 &&
-        !view_may_lead(core, wanted)) {
+        !view_may_lead(core, wanted) && keeps_the_price(record, wanted, NULL)) {
         return choose(core, out, wanted);
     }
     if (record->recovery.accept_loss && view_is_up(core, wanted) && view_latest(core, wanted) != NULL &&
@@ -656,6 +666,14 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         return wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted));
     }
     uint32_t best = find_best(core, ready);
+    if (best == NO_NODE && record->recovery.kept_lsn != 0) {
+        char lsn[LSN_TEXT_SIZE];
+        return wait_because(
+            core,
+            "no standby that is frozen and up holds the log up to %s, so more would be lost than was accepted: "
+            "`pgregent failover --accept-data-loss` states a new price",
+            lsn_format(record->recovery.kept_lsn, lsn, sizeof lsn));
+    }
     if (best == NO_NODE) {
         char names[TEXT_SIZE / 2];
         nodeset missing = record_frozen_since(record, record->committed_epoch) & ~ready;

@@ -333,7 +333,7 @@ static void describe_move(struct core *core, const struct request *request, stru
     (void)snprintf(recovery->cause, TEXT_SIZE, "%s by %s", planned ? "switchover" : "failover",
                    request->operator_name);
     if (recovery->accept_loss) {
-        core_loss_bound(core, recovery->loss, sizeof recovery->loss);
+        recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }
 }
 

@@ -135,6 +135,7 @@ static const struct field recovery_fields[] = {
     FIELD_TEXT(struct recovery, operator_name),
     FIELD_BOOL(struct recovery, accept_loss),
     FIELD_TEXT(struct recovery, loss),
+    FIELD_LSN(struct recovery, kept_lsn),
     FIELD_BOOL(struct recovery, rolled_back),
     FIELD_U32(struct recovery, old_primary),
     FIELD_U32(struct recovery, wanted),

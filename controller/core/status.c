@@ -108,34 +108,69 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
     return true;
 }
 
-void core_loss_bound(const struct core *core, char *ret_text, size_t size)
+/* How far @node is known to hold the settled primary's log; 0: what it shows compares with nothing (R10). */
+static uint64_t find_held(const struct core *core, uint32_t node)
+{
+    const struct seen *seen = view_latest(core, node);
+    bool compares = seen != NULL && core->record.nodes[node].duty != DUTY_RECLONE &&
+                    view_is_on_our_timeline(core, node, seen->observation.position.timeline);
+    return compares ? record_shared_lsn(&core->record, seen->observation.position) : 0;
+}
+
+/* Whose log would go on? A standby that may lead fetches the rest from the best one (R5); any other server is taken as it is.
+ * Nothing is fetched from one that cannot be frozen. */
+static nodeset find_heirs(const struct core *core, uint32_t wanted)
+{
+    bool fetches =
+        wanted == NO_NODE || (view_is_standby(core, wanted) && view_may_lead(core, wanted) &&
+                              find_held(core, wanted) == view_latest(core, wanted)->observation.position.lsn);
+    nodeset heirs = fetches ? view_standbys(core) : 0;
+    for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
+        const struct task *freeze = &core->tasks[COMMAND_FREEZE][i];
+        heirs &= freeze->key == core->record.epoch && freeze->failures > 0 ? ~NODE_BIT(i) : heirs;
+    }
+    return wanted == NO_NODE ? heirs : heirs | NODE_BIT(wanted);
+}
+
+uint64_t core_loss_bound(const struct core *core, uint32_t wanted, char *ret_text, size_t size)
 {
     const struct record *record = &core->record;
     const struct seen *primary = record->primary < NODES_MAX ? view_latest(core, record->primary) : NULL;
-    nodeset standbys = view_standbys(core), missing = 0;
-    uint64_t best = 0;
+    nodeset heirs = find_heirs(core, wanted), missing = 0, promoted = 0;
+    uint64_t kept = 0, last = primary == NULL ? 0 : primary->observation.position.lsn;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct seen *seen = (standbys & NODE_BIT(i)) != 0 ? view_latest(core, i) : NULL;
-        best = seen != NULL && seen->observation.position.lsn > best ? seen->observation.position.lsn : best;
-        missing |= view_exists(core, i) && i != record->primary && seen == NULL ? NODE_BIT(i) : 0;
+        uint64_t held = view_exists(core, i) ? find_held(core, i) : 0;
+        bool is_heir = (heirs & NODE_BIT(i)) != 0;
+        kept = is_heir && held > kept ? held : kept;
+        last = held > last ? held : last;
+        missing |= view_exists(core, i) && i != record->primary && i != wanted && !view_is_standby(core, i)
+                       ? NODE_BIT(i)
+                       : 0;
+        promoted |=
+            record->nodes[i].promoted_epoch > record->committed_epoch && i != wanted && i != record->primary
+                ? NODE_BIT(i)
+                : 0;
     }
-    char from[LSN_TEXT_SIZE], to[LSN_TEXT_SIZE], names[TEXT_SIZE / 2];
-    if (standbys == 0) {
+    char from[LSN_TEXT_SIZE], to[LSN_TEXT_SIZE], names[TEXT_SIZE / 2], candidates[TEXT_SIZE / 4];
+    (void)view_names(core, missing, names, sizeof names);
+    if (heirs == 0) {
         (void)snprintf(ret_text, size, "everything: no standby is up that could take over");
-        return;
-    }
-    if (primary == NULL) {
+    } else if (primary == NULL) {
         (void)snprintf(ret_text, size,
-                       "the primary was never seen: the loss cannot be bounded; not heard: %s",
-                       view_names(core, missing, names, sizeof names));
-        return;
+                       "the primary was never seen: the loss cannot be bounded; not heard: %s", names);
+    } else if (kept == 0) {
+        (void)snprintf(ret_text, size,
+                       "nobody can tell what is missing on %s: the loss cannot be bounded; not heard: %s",
+                       view_names(core, heirs, candidates, sizeof candidates), names);
+    } else {
+        uint64_t silent_ms = core->now_ms - primary->at_ms + primary->observation.answer_age_ms;
+        (void)snprintf(ret_text, size,
+                       "%" PRIu64 " bytes known (%s to %s), and whatever %s wrote in the %" PRIu64
+                       " ms since it last answered%s%s; not heard: %s",
+                       last - kept, lsn_format(kept, from, sizeof from), lsn_format(last, to, sizeof to),
+                       view_name(core, record->primary), silent_ms,
+                       promoted == 0 ? "" : ", and what was written after the promotion of ",
+                       promoted == 0 ? "" : view_names(core, promoted, candidates, sizeof candidates), names);
     }
-    uint64_t last = primary->observation.position.lsn;
-    uint64_t silent_ms = core->now_ms - primary->at_ms + primary->observation.answer_age_ms;
-    (void)snprintf(ret_text, size,
-                   "%" PRIu64 " bytes known (%s to %s), and whatever %s wrote in the %" PRIu64
-                   " ms since it last answered; not heard: %s",
-                   last > best ? last - best : 0, lsn_format(best, from, sizeof from),
-                   lsn_format(last, to, sizeof to), view_name(core, record->primary), silent_ms,
-                   view_names(core, missing, names, sizeof names));
+    return primary == NULL ? 0 : kept;
 }

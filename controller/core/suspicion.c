@@ -96,7 +96,9 @@ static bool begin_failover(struct core *core, struct commands *out, enum duty du
     entry->duty = duty;
     (void)snprintf(entry->recovery.cause, sizeof entry->recovery.cause, "%s", cause);
     if (core->record.settings.acks == 0) { /* What the policy accepts is stated as well (R13). */
-        core_loss_bound(core, entry->recovery.loss, sizeof entry->recovery.loss);
+        uint64_t best = core_loss_bound(core, NO_NODE, entry->recovery.loss, sizeof entry->recovery.loss);
+        uint64_t max_lag = core->record.settings.max_lag_bytes;
+        entry->recovery.kept_lsn = best > max_lag ? best - max_lag : 0;
     }
     return true;
 }

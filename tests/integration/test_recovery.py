@@ -245,7 +245,8 @@ def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
         standby.kill()
     old.start()
     command = ("failover", "main", "--to", old.name, "--accept-data-loss", "--yes")
-    wait_for(lambda: cluster.group.run(*command).returncode == 0, "its return is noticed", every=POLL)
+    forced = wait_for(lambda: (run := cluster.group.run(*command)).returncode == 0 and run, "its return is noticed", every=POLL)
+    assert re.search(r"may lose commits: (\d+ bytes known|nobody can tell)", forced.stderr), forced
     begin = cluster.wait_write(old).begin
     # A successor acknowledges a moment before it is settled. Killed then, its standby has no duty, and no hook starts it.
     duties = {node["name"]: node["duty"] for node in cluster.group.status()["nodes"]}

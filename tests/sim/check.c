@@ -1,5 +1,6 @@
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tests/sim/world.h"
@@ -196,6 +197,17 @@ static void check_strangers(struct world *world)
     }
 }
 
+/* R14: the ledger has lost something, and that lies within what the operator was told. What a candidate wrote has no stated
+ * place; nor does anybody answer for files that people replace meanwhile. */
+static void check_price(struct world *world)
+{
+    const char *loss = world->truth.recovery.loss, *range = strstr(loss, "(0/");
+    if (range != NULL && strstr(loss, "promotion") == NULL && world->options.hands == 0 &&
+        lsn_of(world->ledger.n) < strtoull(range + strlen("(0/"), NULL, 16)) {
+        check_failed(world, "R14: more is lost than was stated: %.200s", loss);
+    }
+}
+
 /* An entry took effect. */
 void check_entry(struct world *world, const struct entry *entry)
 {
@@ -247,9 +259,13 @@ void check_entry(struct world *world, const struct entry *entry)
     /* R14: the operator has accepted it. What the new primary is known to hold is all that is promised. It may be a former
      * one, on an older timeline. */
     ledger->timeline = is_paid ? 0 : ledger->timeline;
+    const unsigned acknowledged = ledger->n;
     while (is_paid && (!check_holds(server, ledger, ledger->n) ||
                        (is_frozen && ledger->n > 0 && lsn_of(ledger->n) > node->frozen.lsn))) {
         ledger->n--;
+    }
+    if (ledger->n < acknowledged) {
+        check_price(world);
     }
     /* I6: nobody may be promoted who has missed one of them. */
     if (!check_holds(server, ledger, ledger->n)) {

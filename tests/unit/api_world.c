@@ -127,6 +127,7 @@ static void fill_record(struct world *world)
     struct record *record = &core->record;
     core_init(core, "main");
     record->adopted = true;
+    record->timeline = 3;
     record->epoch = record->committed_epoch = 7;
     record->primary = PG1;
     record->settings = (struct settings){.cluster = "main",

@@ -362,7 +362,9 @@ static void test_data_loss_has_a_price_tag_and_a_question(void **state)
     pgregent_as(world, "operator", "n\n", EXIT_REFUSED, "failover main --accept-data-loss");
     expect_text(run.err.text, "This may lose commits: 0 bytes known");
     expect_text(run.err.text, "nothing was changed");
-    pgregent(world, EXIT_REFUSED, "failover main --accept-data-loss"); /* Nobody there to answer. */
+    world->core.record.nodes[PG3].spec.promote = PROMOTE_NEVER;                 /* Taken as it is, then. */
+    pgregent(world, EXIT_REFUSED, "failover main --to pg3 --accept-data-loss"); /* Nobody there to answer. */
+    expect_text(run.err.text, "This may lose commits: 16777216 bytes known");
     expect_nothing_asked(world);
     world->on_request = on_move;
     world->core.record.committed_epoch = 7;

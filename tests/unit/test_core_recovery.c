@@ -217,6 +217,78 @@ static void test_r14_a_forced_failover_passes_over_who_cannot_be_frozen(void **s
     assert_int_equal(w->core.record.primary, PG2);
 }
 
+static void expect_price(struct world *w, uint32_t wanted, const char *price)
+{
+    char loss[TEXT_SIZE];
+    (void)core_loss_bound(&w->core, wanted, loss, sizeof loss);
+    if (strncmp(loss, price, strlen(price)) != 0) {
+        fail_msg("\"%s\" does not begin with \"%s\"", loss, price);
+    }
+}
+
+static void test_r14_the_price_is_that_of_the_server_which_is_named(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct record *record = &w->core.record;
+    w->servers[PG1].position.lsn = w->servers[PG3].position.lsn = 0x6000;
+    pass(w, 1000);
+    expect_price(w, NO_NODE, "0 bytes known");
+    expect_price(w, PG2, "0 bytes known"); /* It fetches the rest. */
+    record->nodes[PG2].spec.promote = PROMOTE_NEVER;
+    expect_price(w, PG2, "4096 bytes known (0/5000 to 0/6000)");
+    record->nodes[PG3].duty = DUTY_RECLONE;
+    expect_price(w, NO_NODE, "4096 bytes known");
+    expect_price(w, PG3, "nobody can tell what is missing on pg3");
+
+    /* pg2 was left behind in an earlier failover, and has written more than its successor. */
+    record->timelines[record->n_timelines++] =
+        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 0x4000};
+    record->timeline = w->core.seen[PG1].observation.position.timeline = 2;
+    w->core.seen[PG2].observation.position.lsn = 0x7000;
+    expect_price(w, PG2, "8192 bytes known (0/4000 to 0/6000)");
+}
+
+static void test_r14_no_more_is_lost_than_was_stated(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG1].position.lsn = w->servers[PG3].position.lsn = 0x6000;
+    w->servers[PG3].is_deaf = true;
+    w->core.record.settings.failover_mode = FAILOVER_MANUAL;
+    pass(w, 1000);
+    w->servers[PG1].alive = false;
+    pass(w, 3000);
+    ask(w, REQUEST_FAILOVER, "", true);
+    pass(w, 20000);
+    assert_true(record_is_unsettled(&w->core.record));
+    assert_non_null(strstr(w->core.reason, "up to 0/6000, so more would be lost than was accepted"));
+    ask(w, REQUEST_FAILOVER, "", true);
+    pass(w, 20000);
+    assert_int_equal(w->core.record.primary, PG2);
+    assert_non_null(strstr(w->core.record.recovery.loss, "4096 bytes known"));
+}
+
+static void test_r13_without_acknowledgements_no_more_than_max_lag_is_lost(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->core.record.settings.acks = 0;
+    w->core.record.settings.max_lag_bytes = 4095;
+    w->servers[PG1].position.lsn = w->servers[PG3].position.lsn = 0x6000;
+    pass(w, 3000);
+    w->servers[PG3].is_deaf = true;
+    w->servers[PG1].alive = false;
+    pass(w, 3000);
+    w->servers[PG3].alive = false;
+    pass(w, 20000);
+    assert_true(record_is_unsettled(&w->core.record));
+    w->servers[PG3].alive = true;
+    w->servers[PG3].is_deaf = false;
+    pass(w, 20000);
+    assert_int_equal(w->core.record.primary, PG3);
+}
+
 static void test_row_310_a_switchover_has_the_deadline_it_was_given(void **state)
 {
     (void)state;
@@ -752,6 +824,9 @@ int main(void)
         cmocka_unit_test(test_row_330_waits_for_whom_a_switchover_leads_to),
         cmocka_unit_test(test_row_330_waits_for_who_holds_more_than_may_be_lost),
         cmocka_unit_test(test_r14_a_forced_failover_passes_over_who_cannot_be_frozen),
+        cmocka_unit_test(test_r14_the_price_is_that_of_the_server_which_is_named),
+        cmocka_unit_test(test_r14_no_more_is_lost_than_was_stated),
+        cmocka_unit_test(test_r13_without_acknowledgements_no_more_than_max_lag_is_lost),
         cmocka_unit_test(test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number),
         cmocka_unit_test(test_r14_a_loss_is_accepted_when_the_candidate_is_promoted),
         cmocka_unit_test(test_row_330_does_not_wait_for_a_primary_that_died_in_a_switchover),
