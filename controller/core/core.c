@@ -146,6 +146,17 @@ static void note_role(struct core *core, const struct event *event)
     core->news = is_recent ? core->news : 0;
 }
 
+/* What a command found wrong with a node was so in the last epoch: it may have been repaired since, or the primary. If it still is
+ * so, it shows again. Only who would not survive a promotion is remembered for the whole recovery. */
+static void forget_findings(struct core *core, bool is_new_recovery)
+{
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        task_reset(&core->tasks[COMMAND_FREEZE][i]);
+        task_reset(&core->tasks[COMMAND_FOLLOW][i]);
+        core->tasks[COMMAND_INSTALL][i].needs_clone &= !is_new_recovery;
+    }
+}
+
 static void note_entry(struct core *core, const struct entry *entry)
 {
     struct record *record = &core->record;
@@ -168,6 +179,7 @@ static void note_entry(struct core *core, const struct entry *entry)
     }
     if (record->epoch != epoch) {
         core->epoch_since_ms = core->now_ms;
+        forget_findings(core, entry->kind == ENTRY_BEGIN);
     }
     if (record->n_rules != n_rules || record_newest_rule(record) == NULL ||
         record_newest_rule(record)->number != newest) {
@@ -175,9 +187,6 @@ static void note_entry(struct core *core, const struct entry *entry)
     }
     if (entry->kind == ENTRY_PAUSE) {
         core->pause_since_ms = core->now_ms;
-    }
-    for (uint32_t i = 0; entry->kind == ENTRY_BEGIN && i < NODES_MAX; i++) {
-        core->tasks[COMMAND_INSTALL][i].needs_clone = false; /* Whoever did has been repaired since. */
     }
     view_senders(core, &core->attached, &core->late);
     const struct notice *last = record->n_notices == 0 ? NULL : &record->notices[record->n_notices - 1];

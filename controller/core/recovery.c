@@ -170,9 +170,9 @@ static bool freeze_standbys(struct core *core, struct commands *out)
         if (!worth_trying || node->frozen_epoch == recovery->epoch) {
             continue;
         }
-        /* Another promotion's timeline (R10). Who was on one in an earlier epoch may have been cloned since. */
+        /* Another promotion's timeline (R10). */
         const struct task *last = &core->tasks[COMMAND_FREEZE][i];
-        if (last->key == recovery->epoch && last->diverged && node->duty != DUTY_RECLONE) {
+        if (last->diverged && node->duty != DUTY_RECLONE) {
             return quarantine(core, out, i, last->text);
         }
         struct command *command;
@@ -241,8 +241,7 @@ static nodeset find_unfrozen(const struct core *core)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct task *task = &core->tasks[COMMAND_FREEZE][i];
         bool is_useless = (task->diverged && !record_is_forced(&core->record, i)) ||
-                          (task->state == TASK_DONE && task->key == epoch) ||
-                          (is_given_up && task->failures > 0 && task->key == epoch);
+                          task->state == TASK_DONE || (is_given_up && task->failures > 0);
         missing &= ~(is_useless ? NODE_BIT(i) : 0);
     }
     return missing;
@@ -283,7 +282,7 @@ static char *freeze_trouble(const struct core *core, char *ret_text, size_t size
     ret_text[0] = '\0';
     for (uint32_t i = 0; i < core->n_slots && ret_text[0] == '\0'; i++) {
         const struct task *task = &core->tasks[COMMAND_FREEZE][i];
-        if (task->key == core->record.recovery.epoch && task->text[0] != '\0' && task->code != ERR_OK) {
+        if (task->text[0] != '\0' && task->code != ERR_OK) {
             (void)snprintf(ret_text, size, "; %s: %.200s", view_name(core, i), task->text);
         }
     }

@@ -126,8 +126,7 @@ static nodeset find_heirs(const struct core *core, uint32_t wanted)
                               find_held(core, wanted) == view_latest(core, wanted)->observation.position.lsn);
     nodeset heirs = fetches ? view_standbys(core) : 0;
     for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
-        const struct task *freeze = &core->tasks[COMMAND_FREEZE][i];
-        heirs &= freeze->key == core->record.epoch && freeze->failures > 0 ? ~NODE_BIT(i) : heirs;
+        heirs &= core->tasks[COMMAND_FREEZE][i].failures > 0 ? ~NODE_BIT(i) : heirs;
     }
     return wanted == NO_NODE ? heirs : heirs | NODE_BIT(wanted);
 }
