@@ -138,18 +138,13 @@ bool calm_load(struct world *world, unsigned turns, unsigned lagging)
 
 /* --- L1, L2: what has to be so after a while. */
 
-static bool is_gone(const struct world *world, unsigned at)
-{
-    return world->gone_server == at;
-}
-
 /* Nobody can take charge of a cluster without a primary, or go on with one of which no server is left. */
 static bool has_cluster(const struct world *world)
 {
     bool has_server = false, has_primary = world->truth.adopted;
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
-        bool is_left = !is_gone(world, i) && server->disk.identifier == SYSTEM_IDENTIFIER;
+        bool is_left = !world_is_gone(world, i) && server->disk.identifier == SYSTEM_IDENTIFIER;
         has_server |= is_left;
         has_primary |= is_left && server->up && !server->in_recovery;
     }
@@ -163,7 +158,7 @@ static bool is_last_copy_gone(const struct world *world)
     bool is_gone_with_it = false;
     for (unsigned i = 0; i < world->truth.n_rules; i++) {
         const struct rule *rule = &world->truth.rules[i];
-        is_gone_with_it |= rule->acks == 0 && (is_gone(world, rule->primary) || world->was_free);
+        is_gone_with_it |= rule->acks == 0 && (world_is_gone(world, rule->primary) || world->was_free);
     }
     return is_gone_with_it;
 }
@@ -176,7 +171,8 @@ static bool is_copy_unrecorded(const struct world *world)
     bool is_unrecorded = false;
     for (unsigned t = 0; t < record->n_timelines; t++) {
         const struct timeline *timeline = &record->timelines[t];
-        bool is_candidates = timeline->epoch > record->committed_epoch && is_gone(world, timeline->node);
+        bool is_candidates =
+            timeline->epoch > record->committed_epoch && world_is_gone(world, timeline->node);
         for (unsigned i = 0; is_candidates && i < world->options.servers; i++) {
             is_unrecorded |= i != timeline->node && record->nodes[i].duty == DUTY_RECLONE &&
                              postgres_timeline(&world->servers[i]) == timeline->number;
@@ -189,9 +185,9 @@ static bool is_copy_unrecorded(const struct world *world)
 static bool is_promotion_unrecorded(const struct world *world)
 {
     bool is_unrecorded = false;
-    for (unsigned i = 0; world->gone_server != NOBODY && i < world->options.servers; i++) {
+    for (unsigned i = 0; world->gone != 0 && i < world->options.servers; i++) {
         is_unrecorded |=
-            !is_gone(world, i) && !record_knows(&world->truth, postgres_timeline(&world->servers[i]));
+            !world_is_gone(world, i) && !record_knows(&world->truth, postgres_timeline(&world->servers[i]));
     }
     return is_unrecorded;
 }
@@ -206,7 +202,7 @@ static bool is_lineage_unknown(const struct world *world)
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
         promoted |= record->nodes[i].promoted_epoch != 0 ? NODE_BIT(i) : 0;
-        is_unknown |= !is_gone(world, i) && server->in_recovery &&
+        is_unknown |= !world_is_gone(world, i) && server->in_recovery &&
                       ((server->was_demoted && record->nodes[i].promoted_epoch != 0) ||
                        command_is_on_another_timeline(record, &server->disk, server->disk.file.stamp_rule));
     }
@@ -218,17 +214,18 @@ static bool is_lineage_unknown(const struct world *world)
         const struct timeline *timeline = &record->timelines[i];
         promoted |= timeline->epoch > record->committed_epoch ? NODE_BIT(timeline->node) : 0;
     }
-    return is_unknown && nodeset_count(promoted) > 1 && world->gone_server != NOBODY &&
-           (promoted & NODE_BIT(world->gone_server)) != 0;
+    return is_unknown && nodeset_count(promoted) > 1 && (promoted & world->gone) != 0;
 }
 
 /* Or somebody had made a standby of it, and it went on all the same, for which all others are in quarantine (R10). */
 static bool is_lost_after_demotion(const struct world *world)
 {
-    unsigned gone = world->gone_server;
-    return gone != NOBODY && world->servers[gone].was_demoted &&
-           world->truth.nodes[gone].promoted_epoch != 0 &&
-           world->truth.nodes[world->truth.primary].duty == DUTY_RECLONE;
+    bool is_lost = false;
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        is_lost |= world_is_gone(world, i) && world->servers[i].was_demoted &&
+                   world->truth.nodes[i].promoted_epoch != 0;
+    }
+    return is_lost && world->truth.nodes[world->truth.primary].duty == DUTY_RECLONE;
 }
 
 /* A required fence has stopped the old primary, and nobody else can go on. */
@@ -250,9 +247,9 @@ static bool is_changed_by_hand(const struct world *world)
         const struct node *node = &world->truth.nodes[i];
         bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 &&
                            node->frozen_epoch == 0 && node->duty == DUTY_RECLONE;
-        is_changed |=
-            !is_gone(world, i) && (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
-                                   (i == world->truth.primary && disk->standby_file));
+        is_changed |= !world_is_gone(world, i) &&
+                      (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
+                       (i == world->truth.primary && disk->standby_file));
     }
     return is_changed;
 }
@@ -299,7 +296,7 @@ static void help(struct world *world, unsigned *tries)
     primary = record->adopted ? record_acting_primary(record) : primary;
     bool serves = is_serving(&world->servers[primary]);
     for (unsigned i = 0; i < world->options.servers && serves; i++) {
-        if (i != primary && !is_gone(world, i) &&
+        if (i != primary && !world_is_gone(world, i) &&
             (!postgres_receives(&world->servers[i], primary) || record->nodes[i].duty != DUTY_NONE)) {
             clone_by_hand(world, i, primary);
             (void)(record->adopted && !record_is_unsettled(record) &&
@@ -308,7 +305,7 @@ static void help(struct world *world, unsigned *tries)
     }
     for (unsigned i = 0; i < world->options.servers && !serves;
          i++) { /* One that a hook has stopped may be all there is. */
-        if (!is_gone(world, i) && !command_is_on_host(world, i, NULL)) {
+        if (!world_is_gone(world, i) && !command_is_on_host(world, i, NULL)) {
             world->servers[i].stopped = false;
             (void)postgres_start(world, i);
         }
@@ -365,7 +362,7 @@ static const char *unrest(const struct world *world)
     }
     unsigned possible = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {
-        possible += i != record->primary && !is_gone(world, i) && record->nodes[i].spec.sync;
+        possible += i != record->primary && !world_is_gone(world, i) && record->nodes[i].spec.sync;
     }
     const struct rule *rule = &record->rules[record->n_rules - 1];
     const struct server *primary = &world->servers[record->primary];
@@ -378,12 +375,13 @@ static const char *unrest(const struct world *world)
         return "the primary takes no writes";
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
-        const char *why = i == record->primary || is_gone(world, i) ? NULL : unrest_of_standby(world, i);
+        const char *why =
+            i == record->primary || world_is_gone(world, i) ? NULL : unrest_of_standby(world, i);
         if (why != NULL) {
             return why;
         }
     }
-    if (world->gone_server == NOBODY && (record->n_unrevoked > 0 || leader->reason[0] != '\0')) {
+    if (world->gone == 0 && (record->n_unrevoked > 0 || leader->reason[0] != '\0')) {
         return "the leader waits for something";
     }
     if (world->pooler.server != record->primary || world->pooler.paused) {
@@ -414,7 +412,7 @@ void calm_heal(struct world *world)
         !is_changed_by_hand(world) && !operator_lets_go(world)) {
         lost = world->raft.leader == 0 ? 1 : 0;
         (void)controller_stop(world, lost);
-        world->gone_server = world->truth.primary == 0 ? 1 : 0;
+        world->gone = NODE_BIT(world->truth.primary == 0 ? 1 : 0);
     }
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         (void)controller_resume(world, c);
@@ -424,7 +422,7 @@ void calm_heal(struct world *world)
         (void)fault_mend_host(world, HOST_OF(i));
         (void)postgres_expel(&world->servers[i]);
         (void)postgres_reload(&world->servers[i]);
-        (void)(is_gone(world, i) && postgres_stop(world, i));
+        (void)(world_is_gone(world, i) && postgres_stop(world, i));
     }
 }
 
@@ -476,18 +474,44 @@ void calm_watch(struct world *world)
 
 /* --- The loss of the primary for good, and L4. */
 
-/* Would enough be left without it for commits to go on? */
-static bool can_lose_primary(const struct world *world)
+/* Would enough be left without so many servers for commits to go on? */
+static bool can_lose(const struct world *world, unsigned count)
 {
-    return world->options.block == 0 || world->options.servers >= 2 + world->options.acks;
+    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
 }
 
-static void lose_primary(struct world *world, bool with_host)
+static void lose(struct world *world, unsigned at, bool with_host)
 {
-    world->gone_server = world->truth.primary;
-    trace(world, "--- pg%u is lost for good", world->gone_server + 1);
-    (void)(with_host && fault_isolate(world, HOST_OF(world->gone_server)));
-    (void)postgres_stop(world, world->gone_server);
+    trace(world, "--- pg%u is lost for good", at + 1);
+    world->gone |= NODE_BIT(at);
+    (void)(with_host && fault_isolate(world, HOST_OF(at)));
+    (void)postgres_stop(world, at);
+}
+
+/* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
+ * "with pg2+pg3". NOBODY: there is none. */
+static unsigned find_spare(const struct world *world)
+{
+    char why[TEXT_SIZE];
+    bool is_ready = core_failover_ready(&world->controllers[world->raft.leader].core, why, sizeof why);
+    for (unsigned n = 0; is_ready && can_lose(world, 2) && n < world->options.servers; n++) {
+        unsigned i = (n + world->truth.epoch) % world->options.servers;
+        if (i != world->truth.primary &&
+            (strchr(why, '+') != NULL || strstr(why, world->truth.nodes[i].spec.name) == NULL)) {
+            return i;
+        }
+    }
+    return NOBODY;
+}
+
+static void lose_primary(struct world *world, enum sequel how)
+{
+    unsigned spare = how == SEQUEL_SITE ? find_spare(world) : NOBODY;
+    lose(world, world->truth.primary, how != SEQUEL_CRASH);
+    if (spare != NOBODY) {
+        lose(world, spare, true);
+    }
+    (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
 }
 
 /* Does the leader say so, knowing all there is to know, and with no request under way? */
@@ -502,14 +526,14 @@ static bool is_failover_promised(const struct world *world)
 
 void calm_take_at_word(struct world *world)
 {
-    if (world->options.gone != GONE_PRIMARY || !can_lose_primary(world) || world->was_deceived) {
+    if (world->options.gone != GONE_PRIMARY || !can_lose(world, 1) || world->was_deceived) {
         return;
     }
     for (unsigned tick = 0; tick < HELP_EVERY && world->violation[0] == '\0'; tick++) {
         calm_tick(world, tick);
         if (tick >= 2 * LOOK_EVERY &&
             is_failover_promised(world)) { /* All were probed since the last fault. */
-            lose_primary(world, world->options.sequel == SEQUEL_SILENCE);
+            lose_primary(world, (enum sequel)world->options.sequel);
             return;
         }
     }
@@ -524,7 +548,7 @@ static void expect_peace(struct world *world)
     }
 }
 
-/* One move of a cluster that is well. A lost primary comes back after the others have done without it. */
+/* One move of a cluster that is well. Whoever is lost comes back after the others have done without. */
 static void move_on(struct world *world, enum sequel how)
 {
     const struct record *record = &world->truth;
@@ -533,18 +557,21 @@ static void move_on(struct world *world, enum sequel how)
     /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
     bool is_off_record = world->servers[primary].was_demoted &&
                          postgres_timeline(&world->servers[primary]) != record->timeline;
-    if (how == SEQUEL_SWITCHOVER || !can_lose_primary(world)) {
+    if (how == SEQUEL_SWITCHOVER || !can_lose(world, 1)) {
         trace(world, "--- pg%u is to hand over", primary + 1);
         (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
     } else {
-        lose_primary(world, how == SEQUEL_SILENCE);
+        lose_primary(world, how);
     }
     for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT; tick++) {
         calm_tick(world, tick);
     }
     expect_peace(world);
-    world->gone_server = NOBODY;
-    (void)fault_mend_host(world, HOST_OF(primary));
+    const nodeset lost = world->gone | NODE_BIT(primary);
+    world->gone = 0;
+    for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
+        (void)fault_mend_host(world, host);
+    }
     expect_peace(world);
     if (record->primary == primary || record->epoch != epoch + 1) {
         check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
@@ -553,7 +580,7 @@ static void move_on(struct world *world, enum sequel how)
         check_failed(world, "L4: a promotion is late");
     }
     for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
-        bool is_standby = i != primary && i != record->primary;
+        bool is_standby = (lost & NODE_BIT(i)) == 0 && i != record->primary;
         if (world->clones != clones || (is_standby && record->nodes[i].duty_epoch > epoch)) {
             check_failed(world, "L4: a server is cloned, or a good standby rewound");
         }
@@ -563,8 +590,8 @@ static void move_on(struct world *world, enum sequel how)
 void calm_sequel(struct world *world)
 {
     enum sequel how = (enum sequel)world->options.sequel;
-    for (unsigned i = 0; i < 2 && how != SEQUEL_NONE && world->gone_server == NOBODY && has_cluster(world) &&
-                         world->violation[0] == '\0';
+    for (unsigned i = 0;
+         i < 2 && how != SEQUEL_NONE && world->gone == 0 && has_cluster(world) && world->violation[0] == '\0';
          i++) {
         move_on(world, how);
         how = how == SEQUEL_SWITCHOVER ? SEQUEL_CRASH : SEQUEL_SWITCHOVER;

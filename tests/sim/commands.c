@@ -514,7 +514,7 @@ static int give_up(const char *why)
 static int serve_epoch(const struct world *world, const struct run *run, enum hook_event event,
                        struct server *server)
 {
-    if (run->server == world->gone_server) {
+    if (world_is_gone(world, run->server)) {
         return command_fail(ERR_REJECTED, "its host does not answer");
     }
     if ((world->broken >> event & 1) != 0) {
@@ -688,7 +688,7 @@ static void cut_off(struct world *world, const struct run *run, unsigned at)
 {
     struct server *server = &world->servers[at];
     bool is_standby = server->up && server->in_recovery;
-    if (at == world->gone_server || server->paused || run->command.epoch < server->host_epoch ||
+    if (world_is_gone(world, at) || server->paused || run->command.epoch < server->host_epoch ||
         has_newer_orders(run, server)) {
         return;
     }

@@ -669,7 +669,7 @@ bool postgres_can_start(const struct server *server)
 bool postgres_start(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
-    if (!postgres_can_start(server) || at == world->gone_server) {
+    if (!postgres_can_start(server) || world_is_gone(world, at)) {
         return false;
     }
     server->life = ++world->last_pid;

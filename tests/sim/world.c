@@ -47,7 +47,7 @@ void world_init(struct world *world, const struct options *options)
     (void)memset(world->served, 0, sizeof world->served);
     world->ledger.n = 0;
     world->ledger.timeline = 0;
-    world->gone_server = NOBODY;
+    world->gone = 0;
     world->is_healed = world->was_free = world->was_deceived = false;
     world->last_pid = 0;
     world->moves = world->events = world->clones = 0;

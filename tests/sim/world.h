@@ -45,8 +45,9 @@ enum {
 /* A standby goes together with one controller; the primary as soon as `status` says that it could be replaced. */
 enum gone { GONE_NOBODY, GONE_STANDBY, GONE_PRIMARY };
 
-/* The primary is moved; or it is lost for good, by a crash, or together with its host, which answers nobody. */
-enum sequel { SEQUEL_NONE, SEQUEL_SWITCHOVER, SEQUEL_CRASH, SEQUEL_SILENCE, SEQUEL_NR };
+/* The primary is moved, or lost for good: by a crash; with its host, which answers nobody; or with its site, which has the leader, and
+ * a standby too if `status` says that one can be spared. */
+enum sequel { SEQUEL_NONE, SEQUEL_SWITCHOVER, SEQUEL_CRASH, SEQUEL_SILENCE, SEQUEL_SITE, SEQUEL_NR };
 
 struct options {
     uint32_t servers;
@@ -338,7 +339,7 @@ struct world {
     uint32_t broken; /* Hooks that fail: one bit for each event. That of `switch` is the pooler's for all. */
     struct ledger ledger;
     uint32_t served[HOOK_EVENT_NR]; /* The last epoch for which hooks of this event ended well. */
-    unsigned gone_server;           /* It does not come back; NOBODY: they all do. */
+    nodeset gone;                   /* Servers that do not come back. */
     bool is_healed;                 /* No more faults: not even a ping is late. */
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
@@ -358,6 +359,11 @@ struct world {
 
 /* A fresh world: pg1 is the primary of an ordinary cluster that nobody takes care of yet. */
 void world_init(struct world *world, const struct options *options);
+
+static inline bool world_is_gone(const struct world *world, unsigned at)
+{
+    return at < SERVERS_MAX && (world->gone & NODE_BIT(at)) != 0;
+}
 
 /* "pg2 does this": a line of --verbose. */
 #define trace(world, ...) ((world)->verbose ? trace_line((world), __VA_ARGS__) : (void)0)
