@@ -188,22 +188,6 @@ static bool freeze_standbys(struct core *core, struct commands *out)
     return false;
 }
 
-/* Alongside: nobody waits for a dead host. Only a `fence` hook that is required holds the recovery up. */
-static bool fence_old_primary(struct core *core, struct commands *out)
-{
-    const struct recovery *recovery = recovery_of(core);
-    uint32_t old = recovery->old_primary;
-    if (is_planned(core) || is_going_back(core)) {
-        return false;
-    }
-    struct command *command;
-    if (view_is_up(core, old)) {
-        (void)task_run(core, out, COMMAND_FENCE, old, recovery->epoch, &command);
-    }
-    (void)task_hooks(core, out, HOOK_FENCE, recovery->epoch);
-    return false;
-}
-
 /* Who is a standby now acknowledges nothing. But a settled primary may have been made into one from a copy of
  * another node, and then what it acknowledged is with others only. */
 static bool holds_its_own(const struct core *core, uint32_t node, bool is_serving)
@@ -228,6 +212,25 @@ static unsigned count_unblocked(const struct core *core)
         count += !is_blocked(core, rule, record_frozen_since(&core->record, rule->epoch));
     }
     return count;
+}
+
+/* Alongside: nobody waits for a dead host. Only a `fence` hook that is required holds the recovery up. A primary that answers,
+ * and has done nothing wrong, is spared until somebody can take its place: the fault may be with its standbys. */
+static bool fence_old_primary(struct core *core, struct commands *out)
+{
+    const struct recovery *recovery = recovery_of(core);
+    uint32_t old = recovery->old_primary;
+    bool is_spared = view_is_up(core, old) && core->record.nodes[old].duty == DUTY_NONE &&
+                     !recovery->accept_loss && count_unblocked(core) > 0;
+    if (is_planned(core) || is_going_back(core) || is_spared) {
+        return false;
+    }
+    struct command *command;
+    if (view_is_up(core, old)) {
+        (void)task_run(core, out, COMMAND_FENCE, old, recovery->epoch, &command);
+    }
+    (void)task_hooks(core, out, HOOK_FENCE, recovery->epoch);
+    return false;
 }
 
 /* Who is on another promotion's timeline (R10), or was detached and holds less than before (R4), never counts. Nor does

@@ -362,7 +362,10 @@ static const char *unrest(const struct world *world)
     }
     unsigned possible = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {
-        possible += i != record->primary && !world_is_gone(world, i) && record->nodes[i].spec.sync;
+        /* Whose postmaster hangs goes on acknowledging. */
+        bool is_there = !world_is_gone(world, i) ||
+                        (world->servers[i].deaf && postgres_receives(&world->servers[i], record->primary));
+        possible += i != record->primary && is_there && record->nodes[i].spec.sync;
     }
     const struct rule *rule = &record->rules[record->n_rules - 1];
     const struct server *primary = &world->servers[record->primary];
@@ -371,7 +374,8 @@ static const char *unrest(const struct world *world)
         (rule->acks > 0 && rule->method != record->settings.method)) {
         return "the list is not what the policy wants";
     }
-    if (!primary->up || primary->in_recovery || primary->loaded.read_only || primary->loaded.closed) {
+    if (world_is_gone(world, record->primary) || !primary->up || primary->in_recovery ||
+        primary->loaded.read_only || primary->loaded.closed) {
         return "the primary takes no writes";
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
@@ -381,7 +385,8 @@ static const char *unrest(const struct world *world)
             return why;
         }
     }
-    if (world->gone == 0 && (record->n_unrevoked > 0 || leader->reason[0] != '\0')) {
+    if (world->gone == 0 &&
+        (record->n_unrevoked > 0 || leader->reason[0] != '\0' || leader->waiting.id != 0)) {
         return "the leader waits for something";
     }
     if (world->pooler.server != record->primary || world->pooler.paused) {
@@ -394,6 +399,24 @@ static const char *unrest(const struct world *world)
         return "I8: nobody was told in the last epoch who can be read from";
     }
     return primary->n_waiters > 0 ? "commits wait" : NULL;
+}
+
+static void lose(struct world *world, unsigned at)
+{
+    trace(world, "--- pg%u is lost for good", at + 1);
+    world->gone |= NODE_BIT(at);
+    switch ((enum fate)world->options.fate) {
+    case FATE_ISOLATED: (void)fault_isolate(world, HOST_OF(at)); break;
+    case FATE_FROZEN: (void)fault_freeze_host(world, at); break;
+    case FATE_HUNG:
+        (void)fault_spoil_disk(world, at, STORAGE_HUNG);
+        (void)postgres_scribble(world, world->truth.primary,
+                                1); /* It only shows when there is something to write. */
+        break;
+    case FATE_DEAF: (void)fault_stop_postmaster(world, at); break;
+    case FATE_CRASHED:
+    case FATE_NR: (void)postgres_stop(world, at); break;
+    }
 }
 
 /* All faults heal; with `gone`, one controller and one standby stay away. Where somebody has hidden what a
@@ -422,7 +445,9 @@ void calm_heal(struct world *world)
         (void)fault_mend_host(world, HOST_OF(i));
         (void)postgres_expel(&world->servers[i]);
         (void)postgres_reload(&world->servers[i]);
-        (void)(world_is_gone(world, i) && postgres_stop(world, i));
+        if (world_is_gone(world, i)) {
+            lose(world, i);
+        }
     }
 }
 
@@ -480,14 +505,6 @@ static bool can_lose(const struct world *world, unsigned count)
     return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
 }
 
-static void lose(struct world *world, unsigned at, bool with_host)
-{
-    trace(world, "--- pg%u is lost for good", at + 1);
-    world->gone |= NODE_BIT(at);
-    (void)(with_host && fault_isolate(world, HOST_OF(at)));
-    (void)postgres_stop(world, at);
-}
-
 /* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
  * "with pg2+pg3". NOBODY: there is none. */
 static unsigned find_spare(const struct world *world)
@@ -506,10 +523,10 @@ static unsigned find_spare(const struct world *world)
 
 static void lose_primary(struct world *world, enum sequel how)
 {
-    unsigned spare = how == SEQUEL_SITE ? find_spare(world) : NOBODY;
-    lose(world, world->truth.primary, how != SEQUEL_CRASH);
+    unsigned spare = how == SEQUEL_SITE && world->options.fate != FATE_DEAF ? find_spare(world) : NOBODY;
+    lose(world, world->truth.primary);
     if (spare != NOBODY) {
-        lose(world, spare, true);
+        lose(world, spare);
     }
     (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
 }
@@ -539,16 +556,23 @@ void calm_take_at_word(struct world *world)
     }
 }
 
-/* Without any help. */
-static void expect_peace(struct world *world)
+/* Without any help the cluster gets well, and once more after whoever was lost has come back. */
+static void outlast_loss(struct world *world)
 {
     const char *why = wait_for_peace(world, false);
+    if (why == NULL) {
+        world->gone = 0;
+        for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
+            (void)fault_mend_host(world, host);
+        }
+        why = wait_for_peace(world, false);
+    }
     if (why != NULL) {
         complain(world, 4, why);
     }
 }
 
-/* One move of a cluster that is well. Whoever is lost comes back after the others have done without. */
+/* One move of a cluster that is well. */
 static void move_on(struct world *world, enum sequel how)
 {
     const struct record *record = &world->truth;
@@ -566,13 +590,8 @@ static void move_on(struct world *world, enum sequel how)
     for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT; tick++) {
         calm_tick(world, tick);
     }
-    expect_peace(world);
     const nodeset lost = world->gone | NODE_BIT(primary);
-    world->gone = 0;
-    for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
-        (void)fault_mend_host(world, host);
-    }
-    expect_peace(world);
+    outlast_loss(world);
     if (record->primary == primary || record->epoch != epoch + 1) {
         check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
     }
@@ -587,14 +606,33 @@ static void move_on(struct world *world, enum sequel how)
     }
 }
 
+/* Commits go on without any standby, where the policy allows that (R13). */
+static void go_on_alone(struct world *world)
+{
+    const uint32_t primary = world->truth.primary, life = world->servers[primary].life;
+    for (unsigned i = 0; i < world->options.servers && world->options.block == 0; i++) {
+        if (i != primary) {
+            lose(world, i);
+        }
+    }
+    outlast_loss(world);
+    if (world->truth.primary != primary || world->servers[primary].life != life) {
+        check_failed(world, "L4: the primary is replaced or restarted, which has no fault");
+    }
+}
+
 void calm_sequel(struct world *world)
 {
     enum sequel how = (enum sequel)world->options.sequel;
     for (unsigned i = 0;
          i < 2 && how != SEQUEL_NONE && world->gone == 0 && has_cluster(world) && world->violation[0] == '\0';
          i++) {
-        move_on(world, how);
-        how = how == SEQUEL_SWITCHOVER ? SEQUEL_CRASH : SEQUEL_SWITCHOVER;
+        if (how == SEQUEL_ALONE) {
+            go_on_alone(world);
+        } else {
+            move_on(world, how);
+        }
+        how = how == SEQUEL_SWITCHOVER ? SEQUEL_LOSS : SEQUEL_SWITCHOVER;
     }
 }
 

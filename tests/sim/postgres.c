@@ -542,7 +542,10 @@ bool postgres_lose_standby(struct world *world, unsigned at, unsigned which)
 {
     struct server *server = &world->servers[at];
     const struct server *standby = &world->servers[which];
-    bool reached = standby->up && !standby->paused && network_open(world, HOST_OF(at), HOST_OF(which));
+    /* A receiver that hangs in a write answers no ping, and wal_sender_timeout passes. */
+    bool is_stuck = standby->storage == STORAGE_HUNG && standby->disk.len < server->disk.flushed;
+    bool reached =
+        standby->up && !standby->paused && !is_stuck && network_open(world, HOST_OF(at), HOST_OF(which));
     for (unsigned i = 0; is_alive(server) && i < SENDERS; i++) {
         struct walsender *sender = &server->senders[i];
         if (sender->pid != 0 && sender->standby == which && !(reached && standby->receiver == sender->pid)) {

@@ -14,7 +14,8 @@
     X(patient)                                                                                               \
     X(never)                                                                                                 \
     X(prefer)                                                                                                \
-    X(aside) X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(sequel) X(anew) X(hands)
+    X(aside)                                                                                                 \
+    X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands)
 
 /* "servers=3 acks=1" */
 static void read_options(const char *line, struct options *options)
@@ -80,6 +81,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->hands = random_below(random, 4) == 0 ? 7 : 0;
     options->anew = random_below(random, 4) == 0;
     options->engines = random_below(random, 16) == 0;
+    options->fate = random_below(random, FATE_NR);
     options->sequel = random_below(random, SEQUEL_NR);
 }
 
@@ -101,6 +103,7 @@ static unsigned begin_like(struct world *world, const struct schedule *earlier, 
     struct options drawn = ret_schedule->options;
     ret_schedule->options = earlier->options;
     ret_schedule->options.settle = drawn.settle; /* What only its end depends on. */
+    ret_schedule->options.fate = drawn.fate;
     ret_schedule->options.sequel = drawn.sequel;
     ret_schedule->options.anew = drawn.anew;
     unsigned n = random_below(random, 2) == 0 ? earlier->n : random_below(random, earlier->n);

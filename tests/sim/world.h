@@ -45,9 +45,17 @@ enum {
 /* A standby goes together with one controller; the primary as soon as `status` says that it could be replaced. */
 enum gone { GONE_NOBODY, GONE_STANDBY, GONE_PRIMARY };
 
-/* The primary is moved, or lost for good: by a crash; with its host, which answers nobody; or with its site, which has the leader, and
- * a standby too if `status` says that one can be spared. */
-enum sequel { SEQUEL_NONE, SEQUEL_SWITCHOVER, SEQUEL_CRASH, SEQUEL_SILENCE, SEQUEL_SITE, SEQUEL_NR };
+/* How a server is lost for good. Its host runs on where nobody reaches it, or stands still; its storage hangs, or its postmaster. */
+enum fate { FATE_CRASHED, FATE_ISOLATED, FATE_FROZEN, FATE_HUNG, FATE_DEAF, FATE_NR };
+
+enum sequel {
+    SEQUEL_NONE,
+    SEQUEL_SWITCHOVER,
+    SEQUEL_LOSS,  /* Of the primary. */
+    SEQUEL_SITE,  /* Together with the leader, and with a standby if `status` says that one can be spared. */
+    SEQUEL_ALONE, /* All standbys are lost. */
+    SEQUEL_NR
+};
 
 struct options {
     uint32_t servers;
@@ -66,6 +74,7 @@ struct options {
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L4 are asked for. */
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
+    uint32_t fate;      /* And how: enum fate. */
     uint32_t sequel;    /* What comes once all is well again: enum sequel. */
     uint32_t anew;      /* At last the cluster is let go, specified again, and its primary moved. */
     uint32_t
