@@ -401,11 +401,11 @@ static const char *unrest(const struct world *world)
     return primary->n_waiters > 0 ? "commits wait" : NULL;
 }
 
-static void lose(struct world *world, unsigned at)
+static void lose(struct world *world, unsigned at, enum fate fate)
 {
     trace(world, "--- pg%u is lost for good", at + 1);
     world->gone |= NODE_BIT(at);
-    switch ((enum fate)world->options.fate) {
+    switch (fate) {
     case FATE_ISOLATED: (void)fault_isolate(world, HOST_OF(at)); break;
     case FATE_FROZEN: (void)fault_freeze_host(world, at); break;
     case FATE_HUNG:
@@ -430,12 +430,13 @@ void calm_heal(struct world *world)
         world->runs[i].held = false;
     }
     operator_calm_down(world);
+    const unsigned standby = world->truth.primary == 0 ? 1 : 0;
     unsigned lost = NOBODY;
     if (world->options.gone == GONE_STANDBY && world->truth.adopted && !world->was_deceived &&
         !is_changed_by_hand(world) && !operator_lets_go(world)) {
         lost = world->raft.leader == 0 ? 1 : 0;
         (void)controller_stop(world, lost);
-        world->gone = NODE_BIT(world->truth.primary == 0 ? 1 : 0);
+        world->gone = NODE_BIT(standby);
     }
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         (void)controller_resume(world, c);
@@ -445,9 +446,10 @@ void calm_heal(struct world *world)
         (void)fault_mend_host(world, HOST_OF(i));
         (void)postgres_expel(&world->servers[i]);
         (void)postgres_reload(&world->servers[i]);
-        if (world_is_gone(world, i)) {
-            lose(world, i);
-        }
+    }
+    /* A candidate that lingers might yet be settled, and then it would be the primary that is lost. */
+    if (world->gone != 0) {
+        lose(world, standby, record_is_unsettled(&world->truth) ? FATE_CRASHED : world->options.fate);
     }
 }
 
@@ -524,9 +526,9 @@ static unsigned find_spare(const struct world *world)
 static void lose_primary(struct world *world, enum sequel how)
 {
     unsigned spare = how == SEQUEL_SITE && world->options.fate != FATE_DEAF ? find_spare(world) : NOBODY;
-    lose(world, world->truth.primary);
+    lose(world, world->truth.primary, world->options.fate);
     if (spare != NOBODY) {
-        lose(world, spare);
+        lose(world, spare, world->options.fate);
     }
     (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
 }
@@ -550,7 +552,7 @@ void calm_take_at_word(struct world *world)
         calm_tick(world, tick);
         if (tick >= 2 * LOOK_EVERY &&
             is_failover_promised(world)) { /* All were probed since the last fault. */
-            lose_primary(world, (enum sequel)world->options.sequel);
+            lose_primary(world, SEQUEL_LOSS);
             return;
         }
     }
@@ -577,7 +579,7 @@ static void move_on(struct world *world, enum sequel how)
 {
     const struct record *record = &world->truth;
     const uint32_t epoch = record->epoch, primary = record->primary;
-    const unsigned clones = world->clones;
+    world->cloned = 0;
     /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
     bool is_off_record = world->servers[primary].was_demoted &&
                          postgres_timeline(&world->servers[primary]) != record->timeline;
@@ -598,10 +600,13 @@ static void move_on(struct world *world, enum sequel how)
     if (record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
         check_failed(world, "L4: a promotion is late");
     }
+    /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */
     for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
-        bool is_standby = (lost & NODE_BIT(i)) == 0 && i != record->primary;
-        if (world->clones != clones || (is_standby && record->nodes[i].duty_epoch > epoch)) {
-            check_failed(world, "L4: a server is cloned, or a good standby rewound");
+        bool was_there = (lost & NODE_BIT(i)) == 0 && i != record->primary;
+        if (i == primary ? (world->cloned & NODE_BIT(i)) != 0
+                         : was_there && record->nodes[i].duty_epoch > epoch) {
+            check_failed(world, "L4: a good server is cloned, or a standby rewound, for nothing: pg%u",
+                         i + 1);
         }
     }
 }
@@ -612,7 +617,7 @@ static void go_on_alone(struct world *world)
     const uint32_t primary = world->truth.primary, life = world->servers[primary].life;
     for (unsigned i = 0; i < world->options.servers && world->options.block == 0; i++) {
         if (i != primary) {
-            lose(world, i);
+            lose(world, i, world->options.fate);
         }
     }
     outlast_loss(world);

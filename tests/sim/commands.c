@@ -659,7 +659,7 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
             return ERR_REJECTED;
         }
         if (clones) {
-            world->clones++;
+            world->cloned |= NODE_BIT(run->server);
             rules_check_clone(world, run->server);
             files_replace(world, run->server);
         }

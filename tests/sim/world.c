@@ -47,10 +47,10 @@ void world_init(struct world *world, const struct options *options)
     (void)memset(world->served, 0, sizeof world->served);
     world->ledger.n = 0;
     world->ledger.timeline = 0;
-    world->gone = 0;
+    world->gone = world->cloned = 0;
     world->is_healed = world->was_free = world->was_deceived = false;
     world->last_pid = 0;
-    world->moves = world->events = world->clones = 0;
+    world->moves = world->events = 0;
     world->violation[0] = '\0';
     init_servers(world);
     for (unsigned c = 0; c < CONTROLLERS; c++) {

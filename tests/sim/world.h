@@ -352,7 +352,7 @@ struct world {
     bool is_healed;                 /* No more faults: not even a ping is late. */
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
-    unsigned clones;                /* That hooks have made. */
+    nodeset cloned;                 /* By hooks, since somebody last cleared this. */
     piece last_piece;
     uint32_t last_pid;
     uint64_t last_request;
