@@ -120,6 +120,9 @@ static void note_observation(struct core *core, const struct event *event)
             seen->held = observation->position;
         }
     }
+    if (observation->answered && observation->verdict == VERDICT_UP) {
+        core->reached_ms[node] = view_answered_ms(seen);
+    }
     if (node == record_acting_primary(&core->record)) {
         view_senders(core, &core->attached, &core->late);
     }

@@ -263,6 +263,7 @@ struct core {
     nodeset late;                      /* and had more than max_lag to replay. */
     nodeset streaming;                 /* Who does, as far as that is known at this moment. */
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
+    uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
     struct request waiting;            /* Being worked on; id 0: none. */
     uint64_t waiting_entry_id;         /* Its entry, once proposed. */
     uint64_t release_entry_id;         /* The entry that goes before a release, once proposed. */

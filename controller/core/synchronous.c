@@ -107,17 +107,27 @@ static nodeset broken_nodes(const struct core *core)
     return broken;
 }
 
-/* Who should be waited for now. A standby has to stream to get into the list, and leaves it after a grace. */
+/* It may well stream, but could neither be frozen nor be given a slot. */
+static bool is_out_of_reach(const struct core *core, uint32_t node)
+{
+    return core->now_ms - core->reached_ms[node] >= GONE_GRACE_MS &&
+           core->now_ms - core->awake_since_ms >= GONE_GRACE_MS;
+}
+
+/* Who should be waited for now. A standby has to stream to get into the list, and leaves it after a grace. So does one that the
+ * controllers cannot reach, if commits can do without it: it would bar a failover. */
 static nodeset eligible_standbys(const struct core *core)
 {
-    nodeset here = 0, listed = rule_members(record_newest_rule(&core->record));
+    nodeset here = 0, reached = 0, listed = rule_members(record_newest_rule(&core->record));
     for (uint32_t i = 0; i < core->n_slots; i++) {
         uint64_t gone_ms = core->gone_since_ms[i];
         if (gone_ms == 0 || ((listed & NODE_BIT(i)) != 0 && core->now_ms - gone_ms < GONE_GRACE_MS)) {
             here |= NODE_BIT(i);
+            reached |= is_out_of_reach(core, i) ? 0 : NODE_BIT(i);
         }
     }
-    return here & able_standbys(core);
+    nodeset able = able_standbys(core);
+    return (nodeset_count(reached & able) >= core->record.settings.acks ? reached : here) & able;
 }
 
 static bool change_rule(struct core *core, struct commands *out)

@@ -362,9 +362,10 @@ static const char *unrest(const struct world *world)
     }
     unsigned possible = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {
-        /* Whose postmaster hangs goes on acknowledging. */
-        bool is_there = !world_is_gone(world, i) ||
-                        (world->servers[i].deaf && postgres_receives(&world->servers[i], record->primary));
+        const struct server *server = &world->servers[i];
+        bool is_there = !world_is_gone(world, i) || /* Whose postmaster hangs goes on acknowledging. */
+                        (server->deaf && postgres_receives(server, record->primary) &&
+                         server->name.epoch == record->committed_epoch);
         possible += i != record->primary && is_there && record->nodes[i].spec.sync;
     }
     const struct rule *rule = &record->rules[record->n_rules - 1];

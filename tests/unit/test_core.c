@@ -298,9 +298,15 @@ static void test_a_standby_that_cannot_be_asked_could_not_be_frozen(void **state
     pass(w, 5000);
     assert_true(core_failover_ready(&w->core, why, sizeof why));
     w->servers[PG3].closed_ms = w->now_ms;
-    pass(w, 10000);
-    assert_false(core_failover_ready(&w->core, why, sizeof why));
-    assert_non_null(strstr(why, "pg3 cannot be asked"));
+    pass(w, 4000);
+    expect_not_ready(w, "pg3 cannot be asked");
+    pass(w, 3000); /* So commits do without it, though it streams. */
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    assert_true(core_failover_ready(&w->core, why, sizeof why));
+    w->servers[PG2].closed_ms = w->now_ms; /* Not without both. */
+    pass(w, 20000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+    expect_not_ready(w, "cannot be asked");
 }
 
 static void test_row_105_people_hear_what_happens(void **state)
