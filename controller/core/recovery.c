@@ -137,6 +137,22 @@ static bool is_off_alone(const struct record *record, uint32_t node, struct posi
            (has_left || (it->frozen_epoch > it->promoted_epoch && it->frozen.timeline == 0));
 }
 
+/* Has it got onto a lost candidate's timeline since its last freeze, by fetching WAL, while another one that it may have fetched
+ * from was still being promoted? Both make the same number, and its stamp may be good for the first (R10). */
+static bool may_have_strayed(const struct record *record, uint32_t node, struct position now)
+{
+    const struct node *it = &record->nodes[node];
+    bool has_source = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node *source = &record->nodes[i];
+        has_source |= i != node && source->promoted_epoch != 0 &&
+                      source->frozen_epoch > source->promoted_epoch && source->frozen.timeline < now.timeline;
+    }
+    return has_source && it->frozen_epoch > record->committed_epoch && it->frozen.timeline != now.timeline &&
+           record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
+           !record_was_given_since(record, now.timeline, it->frozen_epoch);
+}
+
 /* It was frozen there. Returns false where that does not count (R4). */
 static bool take_position(struct core *core, struct commands *out, uint32_t node, struct position position)
 {
@@ -145,9 +161,13 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
         return it->duty != DUTY_RECLONE &&
                quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
     }
-    bool is_alone = is_off_alone(&core->record, node, position) || record_is_forced(&core->record, node);
+    bool has_strayed = may_have_strayed(&core->record, node, position);
+    bool is_alone =
+        has_strayed || is_off_alone(&core->record, node, position) || record_is_forced(&core->record, node);
     if (is_alone && it->duty != DUTY_RECLONE) {
-        return quarantine(core, out, node, "was promoted, and then restarted as a standby");
+        return quarantine(core, out, node,
+                          has_strayed ? "may have fetched WAL of a promotion that nobody recorded (R10)"
+                                      : "was promoted, and then restarted as a standby");
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_FROZEN, &entry);
