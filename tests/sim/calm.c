@@ -404,6 +404,7 @@ static const char *unrest(const struct world *world)
 
 static void lose(struct world *world, unsigned at, enum fate fate)
 {
+    unsigned end;
     trace(world, "--- pg%u is lost for good", at + 1);
     world->gone |= NODE_BIT(at);
     switch (fate) {
@@ -411,8 +412,8 @@ static void lose(struct world *world, unsigned at, enum fate fate)
     case FATE_FROZEN: (void)fault_freeze_host(world, at); break;
     case FATE_HUNG:
         (void)fault_spoil_disk(world, at, STORAGE_HUNG);
-        (void)postgres_scribble(world, world->truth.primary,
-                                1); /* It only shows when there is something to write. */
+        (void)postgres_mark(world, world->truth.primary,
+                            &end); /* It only shows when there is something to write. */
         break;
     case FATE_DEAF: (void)fault_stop_postmaster(world, at); break;
     case FATE_CRASHED:
