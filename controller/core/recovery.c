@@ -673,6 +673,16 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
     return take_position(core, out, candidate, reached);
 }
 
+static bool wait_for_new_price(struct core *core)
+{
+    char lsn[LSN_TEXT_SIZE];
+    return wait_because(
+        core,
+        "nobody who could be chosen holds the log up to %s, so more would be lost than was accepted: "
+        "`pgregent failover --accept-data-loss` states a new price",
+        lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn));
+}
+
 static bool choose_best_heard(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -683,18 +693,16 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         !view_may_lead(core, wanted) && keeps_the_price(record, wanted, NULL)) {
         return choose(core, out, wanted);
     }
-    if (record->recovery.accept_loss && view_is_up(core, wanted) && view_latest(core, wanted) != NULL &&
-        !view_latest(core, wanted)->observation.in_recovery) {
-        return wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted));
+    const struct seen *seen =
+        record->recovery.accept_loss && view_is_up(core, wanted) ? view_latest(core, wanted) : NULL;
+    if (seen != NULL && !seen->observation.in_recovery) {
+        return keeps_the_price(record, wanted, &seen->observation)
+                   ? wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted))
+                   : wait_for_new_price(core);
     }
     uint32_t best = find_best(core, ready);
     if (best == NO_NODE && record->recovery.kept_lsn != 0) {
-        char lsn[LSN_TEXT_SIZE];
-        return wait_because(
-            core,
-            "no standby that is frozen and up holds the log up to %s, so more would be lost than was accepted: "
-            "`pgregent failover --accept-data-loss` states a new price",
-            lsn_format(record->recovery.kept_lsn, lsn, sizeof lsn));
+        return wait_for_new_price(core);
     }
     if (best == NO_NODE) {
         char names[TEXT_SIZE / 2];
