@@ -42,7 +42,10 @@ static void tell_configuration(struct daemon *daemon, struct core *core)
 static void tell_role(struct daemon *daemon, struct core *core)
 {
     daemon_feed(daemon, core,
-                &(struct event){.kind = EVENT_ROLE, .leads = daemon->is_leader, .term = daemon->term});
+                &(struct event){.kind = EVENT_ROLE,
+                                .leads = daemon->is_leader,
+                                .term = daemon->term,
+                                .controller = daemon->self_id});
 }
 
 static struct core *new_core(const char *name)

@@ -119,6 +119,8 @@ void daemon_feed(struct daemon *daemon, struct core *core, const struct event *e
             reply(daemon, command);
         } else if (command->kind == COMMAND_PROPOSE) {
             propose(daemon, core, command, &commands.entry);
+        } else if (command->kind == COMMAND_TRANSFER) {
+            daemon->successor_id = command->controller; /* Not now: the core would be told of it at once. */
         } else {
             log_info("command", "cluster=%s kind=%s node=%s hook=%s epoch=%u row=%u", core->cluster,
                      command_names[command->kind],
@@ -208,6 +210,25 @@ static void on_observed(void *data, const struct observation *observation)
     }
 }
 
+static void on_transferred(struct raftlog_change *transfer, int err)
+{
+    if (err != ERR_OK) {
+        log_warning("raft.transfer_failed", "message=\"%s\"", transfer->error.message);
+    }
+}
+
+/* Where it fails the core asks again. */
+static void transfer(struct daemon *daemon)
+{
+    uint32_t id = daemon->successor_id;
+    daemon->successor_id = 0;
+    if (id != 0 && daemon->is_leader) {
+        log_info("raft.transfer", "to=%u", id);
+        int err = raftlog_transfer(daemon->raftlog, &daemon->transfer, id, on_transferred);
+        on_transferred(&daemon->transfer, err);
+    }
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
@@ -217,6 +238,7 @@ static void on_tick(uv_timer_t *timer)
         executor_attend(daemon->executor, daemon->clusters[i]);
     }
     peers_tell_clock(daemon->peers);
+    transfer(daemon);
 }
 
 /* --- From operators. */

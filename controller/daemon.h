@@ -46,6 +46,8 @@ struct daemon {
     struct journal journal;
     bool is_stopping;
     struct raftlog_change farewell;
+    uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */
+    struct raftlog_change transfer;
     int exit_code;
 };
 

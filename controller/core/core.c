@@ -140,6 +140,7 @@ static void note_role(struct core *core, const struct event *event)
 {
     core->leads = event->leads;
     core->term = event->term;
+    core->self = event->controller;
     task_reset_all(core);
     core->step_since_ms = core->epoch_since_ms = core->rules_since_ms = core->pause_since_ms = core->now_ms;
     core->shortage_since_ms = 0;

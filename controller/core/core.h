@@ -76,7 +76,8 @@ struct observation {
     X(FORWARD, "forward")       /* node: stream from a standby up to position, then FREEZE again (R5). */    \
     X(RELEASE, "release")       /* node: let it go, with plain names, lists and settings. */                 \
     X(SURVEY, "survey") /* A first specification: look at every node, then answer with an ADOPT entry. */    \
-    X(REPLY, "reply")   /* To an operator's request: code, text. */
+    X(REPLY, "reply")   /* To an operator's request: code, text. */                                          \
+    X(TRANSFER, "transfer") /* controller: make that one the leader. Like a reply it has no EVENT_DONE. */
 #define X(name, text) COMMAND_##name,
 enum command_kind { COMMAND_KIND_MAP(X) COMMAND_KIND_NR };
 #undef X
@@ -89,6 +90,7 @@ struct command {
     uint64_t rule_number;
     uint32_t node;
     uint32_t upstream;        /* FOLLOW, REJOIN */
+    uint32_t controller;      /* TRANSFER: Raft id */
     struct position position; /* FORWARD: the goal. */
     struct rule rule;         /* INSTALL, PROVE, RELEASE */
     enum hook_event hook;
@@ -140,7 +142,7 @@ struct request {
     X(NONE, "none")                                                                                          \
     X(TICK, "tick")             /* time_ms; at least every TICK_MS */                                        \
     X(APPLIED, "applied")       /* entry: committed, on every controller. */                                 \
-    X(ROLE, "role")             /* leads, term */                                                            \
+    X(ROLE, "role")             /* leads, term; controller: this one */                                      \
     X(MEMBERS, "members")       /* controllers[]: the Raft group as it is now */                             \
     X(CONFIGURED, "configured") /* fence_required, hook_time_ms: of this controller's own configuration */   \
     X(OBSERVED, "observed")     /* controller, late_ms, observation */                                       \
@@ -233,6 +235,7 @@ struct core {
     char cluster[NAME_SIZE];
     bool leads;
     uint64_t term;
+    uint32_t self; /* Raft id; known while it leads. */
     unsigned n_controllers;
     uint32_t controllers[CONTROLLERS_MAX];
     uint64_t now_ms;
@@ -258,6 +261,7 @@ struct core {
     uint64_t epoch_since_ms;              /* Likewise its epoch. */
     uint64_t rules_since_ms;              /* Likewise the newest rule in force. */
     uint64_t shortage_since_ms;           /* Too few standbys for the policy; 0: enough. */
+    uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;                  /* Who streamed from the acting primary when it last answered, */
     nodeset late;                      /* and had more than max_lag to replay. */

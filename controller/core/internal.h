@@ -78,6 +78,9 @@ bool view_is_up(const struct core *core, uint32_t node);
 /* Did it answer any controller lately? Who refuses our logins is up, and yet nobody knows what it does. */
 bool view_is_heard(const struct core *core, uint32_t node);
 
+/* A controller that reaches every node which this one does, and one that is down for this one: a Raft id; 0: there is none. */
+uint32_t view_better_placed(const struct core *core);
+
 /* Down by R12: a majority says so, and no standby hears from it (unless it hangs). */
 bool view_is_dead(const struct core *core, uint32_t node);
 
@@ -134,6 +137,7 @@ void task_reset_all(struct core *core);
 
 /* Propose the entry that @ret_entry points at. Always true, for `return`. */
 bool task_propose(struct core *core, struct commands *out, enum entry_kind kind, struct entry **ret_entry);
+void task_transfer(struct core *core, struct commands *out, uint32_t controller);
 void task_reply(struct commands *out, uint64_t request_id, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 

@@ -20,6 +20,8 @@ enum {
     FREEZE_TRIED_MS = 3000,
     /* How long a failover tries to do without the old primary, when that one is back and could go on (R6). */
     WAY_BACK_AFTER_MS = 3000,
+    /* For so long another controller has to reach more nodes: a node that comes back is seen by one of them first. */
+    TRANSFER_AFTER_MS = 2000,
     /* Of a switchover's deadline, kept for the way back: the old primary has to be writable by then. */
     ROLL_BACK_MS = 4000,
 };
@@ -55,6 +57,21 @@ static bool again(struct core *core, struct commands *out, bool roll_back, const
     entry->node = roll_back ? core->record.recovery.old_primary : NO_NODE;
     (void)snprintf(entry->text, sizeof entry->text, "%s", why);
     return true;
+}
+
+/* --- 305: only the leader acts, and the way to a node may be cut for it alone. */
+
+/* A planned move goes back instead, for its clients are held. Where leadership stays, it is tried again. */
+static bool make_way(struct core *core, struct commands *out)
+{
+    uint32_t better = is_planned(core) ? 0 : view_better_placed(core);
+    bool is_new = core->outdone_since_ms < core->epoch_since_ms;
+    core->outdone_since_ms = better == 0 ? 0 : is_new ? core->now_ms : core->outdone_since_ms;
+    if (better != 0 && core->now_ms - core->outdone_since_ms >= TRANSFER_AFTER_MS) {
+        core->outdone_since_ms = 0;
+        task_transfer(core, out, better);
+    }
+    return false;
 }
 
 /* --- 310 – 316: a planned move stops the writes first, and can be rolled back until the promotion. */
@@ -852,6 +869,8 @@ static bool close_recovery(struct core *core, struct commands *out)
 }
 
 const struct row recovery_rows[] = {
+    {305, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN | WHEN_PROMOTING | WHEN_PROMOTED, make_way,
+     "a controller that reaches more nodes is to lead"},
     {310, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN, roll_back_when_late,
      "a planned move that is late goes back"},
     {312, WHEN_BEGUN, pause_frontends, "hold the clients of a planned move"},

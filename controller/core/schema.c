@@ -326,6 +326,7 @@ static const struct field command_fields[] = {
     FIELD_U64(struct command, rule_number),
     FIELD_U32(struct command, node),
     FIELD_U32(struct command, upstream),
+    FIELD_U32(struct command, controller),
     FIELD_STRUCT(struct command, position, position_schema),
     FIELD_STRUCT(struct command, rule, rule_schema),
     FIELD_ENUM(struct command, hook, hook_event_names),

@@ -172,6 +172,11 @@ bool task_propose(struct core *core, struct commands *out, enum entry_kind kind,
     return true;
 }
 
+void task_transfer(struct core *core, struct commands *out, uint32_t controller)
+{
+    add_command(core, out, COMMAND_TRANSFER, 0)->controller = controller;
+}
+
 void task_reply(struct commands *out, uint64_t request_id, int code, const char *format, ...)
 {
     assert(out->n < COMMANDS_MAX);

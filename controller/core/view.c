@@ -85,6 +85,32 @@ bool view_is_up(const struct core *core, uint32_t node)
     return view_exists(core, node) && view_verdict(core, node) == VERDICT_UP;
 }
 
+static nodeset judged(const struct core *core, unsigned controller, enum verdict verdict)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct opinion *opinion = view_opinion(core, controller, i);
+        nodes |= opinion != NULL && opinion->verdict == verdict ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
+uint32_t view_better_placed(const struct core *core)
+{
+    unsigned self = 0;
+    while (self < core->n_controllers && core->controllers[self] != core->self) {
+        self++;
+    }
+    nodeset missed = self < core->n_controllers ? judged(core, self, VERDICT_DOWN) : 0;
+    for (unsigned c = 0; missed != 0 && c < core->n_controllers; c++) {
+        nodeset reached = judged(core, c, VERDICT_UP);
+        if ((reached & missed) != 0 && (judged(core, self, VERDICT_UP) & ~reached) == 0) {
+            return core->controllers[c];
+        }
+    }
+    return 0;
+}
+
 /* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. So may one
  * without a name that is to be repaired, or fenced: nobody has pointed it at the primary. */
 static bool follows_another(const struct core *core, uint32_t node, const char *name)

@@ -162,8 +162,7 @@ static void begin(struct executor *executor, struct core *core, const char *name
     while (command.kind < COMMAND_KIND_NR && strcmp(command_names[command.kind], name) != 0) {
         command.kind++;
     }
-    if (command.kind == COMMAND_NONE || command.kind == COMMAND_PROPOSE || command.kind == COMMAND_REPLY ||
-        command.kind == COMMAND_KIND_NR) {
+    if (command.kind == COMMAND_NONE || command.kind == COMMAND_PROPOSE || command.kind >= COMMAND_REPLY) {
         struct spec spec = {.settings = record->settings, .n_nodes = NODES};
         for (unsigned i = 0; i < NODES; i++) {
             spec.nodes[i] = record->nodes[i].spec;

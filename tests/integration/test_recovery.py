@@ -215,6 +215,28 @@ def test_r11_standby_that_lacks_wal_and_knows_no_primary_is_led_back():
         cluster.judge()
 
 
+def test_r12_leader_that_cannot_reach_a_standby_hands_over(cluster):
+    old, leader = cluster.primary, cluster.group.leader()
+    cluster.lab.cut(leader.host, cluster.standbys[0].host)
+    old.kill()
+    cluster.wait_successor(old)
+    assert cluster.group.leader() is not leader
+    cluster.lab.heal()
+    cluster.judge()
+
+
+def test_r2_standby_that_no_controller_reaches_bars_no_failover(cluster):
+    old, (near, far) = cluster.primary, cluster.standbys
+    cluster.lab.cut([member.host for member in cluster.group], far.host)
+    wait_for(lambda: cluster.group.status()["rule"]["names"] == [near.name] and cluster.explain()["failover_ready"]["ready"],
+             "commits do without it", every=POLL)
+    assert old.value("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == 2
+    old.kill()
+    wait_for(lambda: not near.value("SELECT pg_is_in_recovery()"), "the other one is promoted")
+    cluster.lab.heal()
+    cluster.judge()
+
+
 @pytest.mark.versions
 def test_r14_forced_failover_states_its_price(cluster):
     """The primary and the standby that acknowledged its commits are lost at once."""

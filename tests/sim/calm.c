@@ -533,6 +533,9 @@ static void lose_primary(struct world *world, enum sequel how)
         lose(world, spare, world->options.fate);
     }
     (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
+    for (unsigned i = 0; how == SEQUEL_BLIND && i < world->options.servers; i++) {
+        (void)fault_cut(world, world->raft.leader, HOST_OF(i));
+    }
 }
 
 /* Does the leader say so, knowing all there is to know, and with no request under way? */
@@ -599,7 +602,8 @@ static void move_on(struct world *world, enum sequel how)
     if (record->primary == primary || record->epoch != epoch + 1) {
         check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
     }
-    if (record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
+    if (how != SEQUEL_BLIND &&
+        record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
         check_failed(world, "L4: a promotion is late");
     }
     /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */

@@ -36,6 +36,7 @@ bool command_is_in_line(const struct run *run)
     case COMMAND_CHECKPOINT:
     case COMMAND_SURVEY:
     case COMMAND_REPLY:
+    case COMMAND_TRANSFER:
     case COMMAND_KIND_NR: break;
     }
     return false;
@@ -826,6 +827,7 @@ int command_step(struct world *world, struct run *run)
     case COMMAND_RELEASE: return release(world, run, server);
     case COMMAND_PROPOSE:
     case COMMAND_REPLY:
+    case COMMAND_TRANSFER:
     case COMMAND_NONE:
     case COMMAND_KIND_NR: break;
     }

@@ -57,6 +57,8 @@ void controller_step(struct world *world, unsigned at, const struct event *event
             check_proposal(world, at, &commands.entry);
             rules_check_proposal(world, at, &commands.entry);
             raft_propose(world, at, command->id, &commands.entry);
+        } else if (command->kind == COMMAND_TRANSFER) {
+            controller->successor = command->controller;
         } else if (command->kind != COMMAND_REPLY) {
             rules_check_command(world, at, command);
             executor_take(world, at, command);
@@ -81,6 +83,15 @@ static void attend(struct world *world, unsigned at)
     }
 }
 
+static void transfer(struct world *world, unsigned at)
+{
+    uint32_t id = world->controllers[at].successor;
+    world->controllers[at].successor = 0;
+    if (id != 0 && world->raft.leader == at) {
+        (void)(world->options.engines != 0 ? engine_hand_over(world, id - 1) : raft_elect(world, id - 1, 0));
+    }
+}
+
 /* Time passes for everybody alike. Who is paused sees a jump afterwards. */
 bool controllers_tick(struct world *world)
 {
@@ -91,6 +102,7 @@ bool controllers_tick(struct world *world)
         if (controller_is_alive(&world->controllers[c])) {
             controller_step(world, c, &tick);
             attend(world, c);
+            transfer(world, c);
             engine_tick(world, c);
         }
     }

@@ -119,8 +119,9 @@ static bool tell_role(struct world *world, unsigned at)
     if (core->leads != now.leader) {
         trace(world, "   c%u %s in term %llu", at + 1, now.leader ? "leads" : "follows",
               (unsigned long long)now.term);
-        controller_step(world, at,
-                        &(struct event){.kind = EVENT_ROLE, .leads = now.leader, .term = now.term});
+        controller_step(
+            world, at,
+            &(struct event){.kind = EVENT_ROLE, .leads = now.leader, .term = now.term, .controller = at + 1});
     }
     if (!now.leader && world->controllers[at].proposal != 0) {
         raft_end_proposal(world, at, ERR_UNKNOWN);

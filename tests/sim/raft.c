@@ -277,7 +277,9 @@ bool raft_tell(struct world *world, unsigned at)
         return true;
     }
     if (leads && !controller->core.leads && controller->applied == raft->committed) {
-        controller_step(world, at, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = raft->term});
+        controller_step(
+            world, at,
+            &(struct event){.kind = EVENT_ROLE, .leads = true, .term = raft->term, .controller = at + 1});
         return true;
     }
     return false;

@@ -54,6 +54,7 @@ enum sequel {
     SEQUEL_LOSS,  /* Of the primary. */
     SEQUEL_SITE,  /* Together with the leader, and with a standby if `status` says that one can be spared. */
     SEQUEL_ALONE, /* All standbys are lost. */
+    SEQUEL_BLIND, /* The primary is lost, and the leader reaches no server. */
     SEQUEL_NR
 };
 
@@ -238,6 +239,7 @@ struct controller {
     unsigned starts;
     unsigned applied;               /* Entries of the log. */
     uint64_t proposal;              /* Its command's id; 0: none. */
+    uint32_t successor;             /* Whom its core wants to lead: a Raft id; 0: nobody. */
     bool is_refused;                /* Its engine did not take that one. */
     uint32_t sessions[SERVERS_MAX]; /* Claimed; 0: none. */
     struct probe probes[SERVERS_MAX];
