@@ -4,14 +4,11 @@
 #include "tests/sim/world.h"
 
 /* Time without faults, in which everybody gets on with what there is to do: how a schedule starts, and how it
- * ends, so that L1 – L4 can be asked for. */
+ * ends, so that L1 – L3 can be asked for. */
 
 enum {
-    LOOK_EVERY = 8,    /* ticks; so often controllers probe, and operators see what is to be done. */
-    CALM_LIMIT = 3000, /* ticks; a controller tries again no later than after 10 s. */
-    HELP_EVERY = 200,  /* ticks */
-    WATCH = 60,        /* ticks in which nothing may happen any more */
-    MOVE_MS = 1000,    /* From the beginning of a recovery to the promotion, where nothing is in its way. */
+    HELP_EVERY = 200, /* ticks */
+    WATCH = 60,       /* ticks in which nothing may happen any more */
     PASSES = 64,
 };
 
@@ -97,7 +94,7 @@ static bool take_turns(struct world *world, nodeset lagging)
     return busy && world->violation[0] == '\0';
 }
 
-static void calm_tick(struct world *world, unsigned tick)
+void calm_tick(struct world *world, unsigned tick)
 {
     (void)controllers_tick(world);
     if (tick % LOOK_EVERY == 0) {
@@ -138,8 +135,7 @@ bool calm_load(struct world *world, unsigned turns, unsigned lagging)
 
 /* --- L1, L2: what has to be so after a while. */
 
-/* Nobody can take charge of a cluster without a primary, or go on with one of which no server is left. */
-static bool has_cluster(const struct world *world)
+bool calm_has_cluster(const struct world *world)
 {
     bool has_server = false, has_primary = world->truth.adopted;
     for (unsigned i = 0; i < world->options.servers; i++) {
@@ -350,7 +346,7 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
 static const char *unrest(const struct world *world)
 {
     const struct record *record = &world->truth;
-    if (!has_cluster(world)) {
+    if (!calm_has_cluster(world)) {
         return NULL;
     }
     const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
@@ -402,25 +398,6 @@ static const char *unrest(const struct world *world)
     return primary->n_waiters > 0 ? "commits wait" : NULL;
 }
 
-static void lose(struct world *world, unsigned at, enum fate fate)
-{
-    unsigned end;
-    trace(world, "--- pg%u is lost for good", at + 1);
-    world->gone |= NODE_BIT(at);
-    switch (fate) {
-    case FATE_ISOLATED: (void)fault_isolate(world, HOST_OF(at)); break;
-    case FATE_FROZEN: (void)fault_freeze_host(world, at); break;
-    case FATE_HUNG:
-        (void)fault_spoil_disk(world, at, STORAGE_HUNG);
-        (void)postgres_mark(world, world->truth.primary,
-                            &end); /* It only shows when there is something to write. */
-        break;
-    case FATE_DEAF: (void)fault_stop_postmaster(world, at); break;
-    case FATE_CRASHED:
-    case FATE_NR: (void)postgres_stop(world, at); break;
-    }
-}
-
 /* All faults heal; with `gone`, one controller and one standby stay away. Where somebody has hidden what a
  * server was, or what it holds, it may take all of them to find out. */
 void calm_heal(struct world *world)
@@ -451,7 +428,7 @@ void calm_heal(struct world *world)
     }
     /* A candidate that lingers might yet be settled, and then it would be the primary that is lost. */
     if (world->gone != 0) {
-        lose(world, standby, record_is_unsettled(&world->truth) ? FATE_CRASHED : world->options.fate);
+        fault_lose(world, standby, record_is_unsettled(&world->truth) ? FATE_CRASHED : world->options.fate);
     }
 }
 
@@ -488,162 +465,25 @@ void calm_settle(struct world *world)
     }
 }
 
+bool calm_expect_peace(struct world *world)
+{
+    const char *why = wait_for_peace(world, false);
+    if (why != NULL) {
+        complain(world, 4, why);
+    }
+    return why == NULL;
+}
+
 /* L3: then nothing happens any more. */
 void calm_watch(struct world *world)
 {
     uint32_t epoch = world->truth.epoch;
-    for (unsigned tick = 0; tick < WATCH && has_cluster(world) && world->violation[0] == '\0'; tick++) {
+    for (unsigned tick = 0; tick < WATCH && calm_has_cluster(world) && world->violation[0] == '\0'; tick++) {
         calm_tick(world, tick);
         (void)(world->truth.adopted && client_commit(world, world->truth.primary, 1));
     }
     if (world->truth.epoch != epoch && world->truth.recovery.operator_name[0] == '\0') {
         check_failed(world, "L3: a recovery without a fault: %.150s", world->truth.recovery.cause);
-    }
-}
-
-/* --- The loss of the primary for good, and L4. */
-
-/* Would enough be left without so many servers for commits to go on? */
-static bool can_lose(const struct world *world, unsigned count)
-{
-    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
-}
-
-/* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
- * "with pg2+pg3". NOBODY: there is none. */
-static unsigned find_spare(const struct world *world)
-{
-    char why[TEXT_SIZE];
-    bool is_ready = core_failover_ready(&world->controllers[world->raft.leader].core, why, sizeof why);
-    for (unsigned n = 0; is_ready && can_lose(world, 2) && n < world->options.servers; n++) {
-        unsigned i = (n + world->truth.epoch) % world->options.servers;
-        if (i != world->truth.primary &&
-            (strchr(why, '+') != NULL || strstr(why, world->truth.nodes[i].spec.name) == NULL)) {
-            return i;
-        }
-    }
-    return NOBODY;
-}
-
-static void lose_primary(struct world *world, enum sequel how)
-{
-    unsigned spare = how == SEQUEL_SITE && world->options.fate != FATE_DEAF ? find_spare(world) : NOBODY;
-    lose(world, world->truth.primary, world->options.fate);
-    if (spare != NOBODY) {
-        lose(world, spare, world->options.fate);
-    }
-    (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
-    for (unsigned i = 0; how == SEQUEL_BLIND && i < world->options.servers; i++) {
-        (void)fault_cut(world, world->raft.leader, HOST_OF(i));
-    }
-}
-
-/* Does the leader say so, knowing all there is to know, and with no request under way? */
-static bool is_failover_promised(const struct world *world)
-{
-    const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
-    char why[TEXT_SIZE];
-    return leader->leads && leader->record.version == world->truth.version && leader->proposal_id == 0 &&
-           leader->waiting.id == 0 && operator_is_heard(world) &&
-           core_failover_ready(leader, why, sizeof why);
-}
-
-void calm_take_at_word(struct world *world)
-{
-    if (world->options.gone != GONE_PRIMARY || !can_lose(world, 1) || world->was_deceived) {
-        return;
-    }
-    for (unsigned tick = 0; tick < HELP_EVERY && world->violation[0] == '\0'; tick++) {
-        calm_tick(world, tick);
-        if (tick >= 2 * LOOK_EVERY &&
-            is_failover_promised(world)) { /* All were probed since the last fault. */
-            lose_primary(world, SEQUEL_LOSS);
-            return;
-        }
-    }
-}
-
-/* Without any help the cluster gets well, and once more after whoever was lost has come back. */
-static void outlast_loss(struct world *world)
-{
-    const char *why = wait_for_peace(world, false);
-    if (why == NULL) {
-        world->gone = 0;
-        for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
-            (void)fault_mend_host(world, host);
-        }
-        why = wait_for_peace(world, false);
-    }
-    if (why != NULL) {
-        complain(world, 4, why);
-    }
-}
-
-/* One move of a cluster that is well. */
-static void move_on(struct world *world, enum sequel how)
-{
-    const struct record *record = &world->truth;
-    const uint32_t epoch = record->epoch, primary = record->primary;
-    world->cloned = 0;
-    /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
-    bool is_off_record = world->servers[primary].was_demoted &&
-                         postgres_timeline(&world->servers[primary]) != record->timeline;
-    if (how == SEQUEL_SWITCHOVER || !can_lose(world, 1)) {
-        trace(world, "--- pg%u is to hand over", primary + 1);
-        (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
-    } else {
-        lose_primary(world, how);
-    }
-    for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT; tick++) {
-        calm_tick(world, tick);
-    }
-    const nodeset lost = world->gone | NODE_BIT(primary);
-    outlast_loss(world);
-    if (record->primary == primary || record->epoch != epoch + 1) {
-        check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
-    }
-    if (how != SEQUEL_BLIND &&
-        record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
-        check_failed(world, "L4: a promotion is late");
-    }
-    /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */
-    for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
-        bool was_there = (lost & NODE_BIT(i)) == 0 && i != record->primary;
-        if (i == primary ? (world->cloned & NODE_BIT(i)) != 0
-                         : was_there && record->nodes[i].duty_epoch > epoch) {
-            check_failed(world, "L4: a good server is cloned, or a standby rewound, for nothing: pg%u",
-                         i + 1);
-        }
-    }
-}
-
-/* Commits go on without any standby, where the policy allows that (R13). */
-static void go_on_alone(struct world *world)
-{
-    const uint32_t primary = world->truth.primary, life = world->servers[primary].life;
-    for (unsigned i = 0; i < world->options.servers && world->options.block == 0; i++) {
-        if (i != primary) {
-            lose(world, i, world->options.fate);
-        }
-    }
-    outlast_loss(world);
-    if (world->truth.primary != primary || world->servers[primary].life != life) {
-        check_failed(world, "L4: the primary is replaced or restarted, which has no fault");
-    }
-}
-
-void calm_sequel(struct world *world)
-{
-    enum sequel how = (enum sequel)world->options.sequel;
-    for (unsigned i = 0;
-         i < 2 && how != SEQUEL_NONE && world->gone == 0 && has_cluster(world) && world->violation[0] == '\0';
-         i++) {
-        if (how == SEQUEL_ALONE) {
-            go_on_alone(world);
-        } else {
-            move_on(world, how);
-        }
-        how = how == SEQUEL_SWITCHOVER ? SEQUEL_LOSS : SEQUEL_SWITCHOVER;
     }
 }
 

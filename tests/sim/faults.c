@@ -161,3 +161,22 @@ bool fault_mend_host(struct world *world, unsigned host)
     changed |= fault_release_promotion(world, at);
     return (!world->servers[at].stopped && postgres_start(world, at)) || changed;
 }
+
+void fault_lose(struct world *world, unsigned at, enum fate fate)
+{
+    unsigned end;
+    trace(world, "--- pg%u is lost for good", at + 1);
+    world->gone |= NODE_BIT(at);
+    switch (fate) {
+    case FATE_ISOLATED: (void)fault_isolate(world, HOST_OF(at)); break;
+    case FATE_FROZEN: (void)fault_freeze_host(world, at); break;
+    case FATE_HUNG:
+        (void)fault_spoil_disk(world, at, STORAGE_HUNG);
+        /* It only shows when there is something to write. */
+        (void)postgres_mark(world, world->truth.primary, &end);
+        break;
+    case FATE_DEAF: (void)fault_stop_postmaster(world, at); break;
+    case FATE_CRASHED:
+    case FATE_NR: (void)postgres_stop(world, at); break;
+    }
+}

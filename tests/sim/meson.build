@@ -2,7 +2,7 @@
 # These seeds come to every row of the core's tables, and have to.
 world = static_library('world', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c',
   'files.c', 'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c',
-  'situation.c', 'world.c', '../../health/detector.c', dependencies: [core_dep, base_dep, config_dep, raftlog_dep],
+  'sequel.c', 'situation.c', 'world.c', '../../health/detector.c', dependencies: [core_dep, base_dep, config_dep, raftlog_dep],
   c_args: '-fno-stack-protector', override_options: ['optimization=3', 'unity=on', 'unity_size=30'], pic: false)
 sim = executable('sim', 'main.c', link_with: world, dependencies: [core_dep, base_dep, config_dep, raftlog_dep])
 test('sim', sim, args: ['--complete', '--seeds', '1-6000'], suite: 'sim', timeout: 600)

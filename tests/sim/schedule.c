@@ -47,10 +47,10 @@ static void end(struct world *world)
     if (world->options.settle != 0 && world->violation[0] == '\0') {
         trace(world, "--- all faults heal");
         calm_heal(world);
-        calm_take_at_word(world);
+        sequel_take_at_word(world);
         calm_settle(world);
         calm_watch(world);
-        calm_sequel(world);
+        sequel_play(world);
         if (world->options.anew != 0) {
             calm_begin_anew(world);
         }

@@ -486,6 +486,8 @@ bool fault_isolate(struct world *world, unsigned host);
 bool fault_connect_host(struct world *world, unsigned host);
 /* Whatever is wrong with it. A server that a hook has stopped stays so. */
 bool fault_mend_host(struct world *world, unsigned host);
+/* For good: no hook reaches its host, and nobody starts it. */
+void fault_lose(struct world *world, unsigned at, enum fate fate);
 
 /* --- raft.c */
 bool network_is_cut(const struct world *world, unsigned from, unsigned to);
@@ -606,6 +608,12 @@ extern const char *const wish_names[WISHES];
 bool operator_specify(struct world *world, unsigned wish, unsigned value);
 
 /* --- calm.c */
+enum {
+    LOOK_EVERY = 8,    /* ticks; so often controllers probe, and operators see what is to be done. */
+    CALM_LIMIT = 3000, /* ticks; a controller tries again no later than after 10 s. */
+};
+/* Time passes, and everybody does all there is to do. @tick: counts from 0. */
+void calm_tick(struct world *world, unsigned tick);
 /* Everybody gets on, as far as the faults that there are allow it, for the square of @turns steps at most. Where nobody has
  * anything to do, some time passes first. */
 bool calm_go_on(struct world *world, unsigned turns);
@@ -613,12 +621,18 @@ bool calm_go_on(struct world *world, unsigned turns);
 bool calm_load(struct world *world, unsigned turns, unsigned lagging);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
-/* GONE_PRIMARY: goes on until the leader promises a failover, and loses the primary then. */
-void calm_take_at_word(struct world *world);
+/* Like calm_settle(), but nobody helps (L4). False: it did not get well. */
+bool calm_expect_peace(struct world *world);
 void calm_watch(struct world *world);
-/* L4: two moves of a cluster that is well again, the first as its options say. */
-void calm_sequel(struct world *world);
 void calm_begin_anew(struct world *world);
+/* Nobody can take charge of a cluster without a primary, or go on with one of which no server is left. */
+bool calm_has_cluster(const struct world *world);
+
+/* --- sequel.c */
+/* GONE_PRIMARY: goes on until the leader promises a failover, and loses the primary then. */
+void sequel_take_at_word(struct world *world);
+/* Two moves of a cluster that is well again, the first as its options say. */
+void sequel_play(struct world *world);
 
 /* --- check.c: the invariants. The first violation stays. */
 /* Does a server hold the acknowledged commits up to @len? */

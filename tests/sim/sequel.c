@@ -1,0 +1,152 @@
+#include <string.h>
+
+#include "tests/sim/world.h"
+
+/* What follows on the faults of a schedule: the primary is moved, or lost for good. One that comes back would hide a failover that
+ * cannot end (L2), and what a recovery has left in the record, or with the leader, only shows in the next one (L4). */
+
+enum {
+    PROMISE_WITHIN = 200, /* ticks; where `status` promises no failover by then, nobody is lost. */
+    MOVE_MS = 1000, /* From the beginning of a recovery to the promotion, where nothing is in its way. */
+};
+
+/* Would enough be left without so many servers for commits to go on? */
+static bool can_lose(const struct world *world, unsigned count)
+{
+    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
+}
+
+/* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
+ * "with pg2+pg3". NOBODY: there is none. */
+static unsigned find_spare(const struct world *world)
+{
+    char why[TEXT_SIZE];
+    bool is_ready = core_failover_ready(&world->controllers[world->raft.leader].core, why, sizeof why);
+    for (unsigned n = 0; is_ready && can_lose(world, 2) && n < world->options.servers; n++) {
+        unsigned i = (n + world->truth.epoch) % world->options.servers;
+        if (i != world->truth.primary &&
+            (strchr(why, '+') != NULL || strstr(why, world->truth.nodes[i].spec.name) == NULL)) {
+            return i;
+        }
+    }
+    return NOBODY;
+}
+
+/* A spare whose postmaster hangs would go on streaming, and might get into the list at the last moment. */
+static void lose_primary(struct world *world, enum sequel how)
+{
+    unsigned spare = how == SEQUEL_SITE && world->options.fate != FATE_DEAF ? find_spare(world) : NOBODY;
+    fault_lose(world, world->truth.primary, world->options.fate);
+    if (spare != NOBODY) {
+        fault_lose(world, spare, world->options.fate);
+    }
+    (void)(how == SEQUEL_SITE && controller_stop(world, world->raft.leader));
+    for (unsigned i = 0; how == SEQUEL_BLIND && i < world->options.servers; i++) {
+        (void)fault_cut(world, world->raft.leader, HOST_OF(i));
+    }
+}
+
+/* Does the leader say so, knowing all there is to know, and with no request under way? */
+static bool is_failover_promised(const struct world *world)
+{
+    const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
+    char why[TEXT_SIZE];
+    return leader->leads && leader->record.version == world->truth.version && leader->proposal_id == 0 &&
+           leader->waiting.id == 0 && operator_is_heard(world) &&
+           core_failover_ready(leader, why, sizeof why);
+}
+
+void sequel_take_at_word(struct world *world)
+{
+    if (world->options.gone != GONE_PRIMARY || !can_lose(world, 1) || world->was_deceived) {
+        return;
+    }
+    for (unsigned tick = 0; tick < PROMISE_WITHIN && world->violation[0] == '\0'; tick++) {
+        calm_tick(world, tick);
+        bool is_probed = tick >= 2 * LOOK_EVERY; /* Since the last fault. */
+        if (is_probed && is_failover_promised(world)) {
+            lose_primary(world, SEQUEL_LOSS);
+            return;
+        }
+    }
+}
+
+/* Without any help the cluster gets well, and once more after whoever was lost has come back. */
+static void outlast_loss(struct world *world)
+{
+    if (calm_expect_peace(world)) {
+        world->gone = 0;
+        for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
+            (void)fault_mend_host(world, host);
+        }
+        (void)calm_expect_peace(world);
+    }
+}
+
+/* One move of a cluster that is well. */
+static void move_on(struct world *world, enum sequel how)
+{
+    const struct record *record = &world->truth;
+    const uint32_t epoch = record->epoch, primary = record->primary;
+    world->cloned = 0;
+    /* Somebody made a standby of it as a candidate, and a late command promoted it once more (R10). */
+    bool is_off_record = world->servers[primary].was_demoted &&
+                         postgres_timeline(&world->servers[primary]) != record->timeline;
+    if (how == SEQUEL_SWITCHOVER || !can_lose(world, 1)) {
+        trace(world, "--- pg%u is to hand over", primary + 1);
+        (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
+    } else {
+        lose_primary(world, how);
+    }
+    for (unsigned tick = 0; record->epoch == epoch && tick < CALM_LIMIT; tick++) {
+        calm_tick(world, tick);
+    }
+    const nodeset lost = world->gone | NODE_BIT(primary);
+    outlast_loss(world);
+    if (record->primary == primary || record->epoch != epoch + 1) {
+        check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
+    }
+    if (how != SEQUEL_BLIND &&
+        record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
+        check_failed(world, "L4: a promotion is late");
+    }
+    /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */
+    for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
+        bool was_there = (lost & NODE_BIT(i)) == 0 && i != record->primary;
+        if (i == primary ? (world->cloned & NODE_BIT(i)) != 0
+                         : was_there && record->nodes[i].duty_epoch > epoch) {
+            check_failed(world, "L4: a good server is cloned, or a standby rewound, for nothing: pg%u",
+                         i + 1);
+        }
+    }
+}
+
+/* Commits go on without any standby, where the policy allows that (R13). */
+static void go_on_alone(struct world *world)
+{
+    const uint32_t primary = world->truth.primary, life = world->servers[primary].life;
+    for (unsigned i = 0; i < world->options.servers && world->options.block == 0; i++) {
+        if (i != primary) {
+            fault_lose(world, i, world->options.fate);
+        }
+    }
+    outlast_loss(world);
+    if (world->truth.primary != primary || world->servers[primary].life != life) {
+        check_failed(world, "L4: the primary is replaced or restarted, which has no fault");
+    }
+}
+
+void sequel_play(struct world *world)
+{
+    enum sequel how = (enum sequel)world->options.sequel;
+    for (unsigned i = 0; i < 2 && how != SEQUEL_NONE && world->gone == 0 && calm_has_cluster(world) &&
+                         world->violation[0] == '\0';
+         i++) {
+        if (how == SEQUEL_ALONE) {
+            go_on_alone(world);
+        } else {
+            move_on(world, how);
+        }
+        how = how == SEQUEL_SWITCHOVER ? SEQUEL_LOSS : SEQUEL_SWITCHOVER;
+    }
+}
