@@ -227,16 +227,22 @@ def large_record(primary):
     """Yields write_until(condition), which writes on at one record of 400 MB. @primary has to die before the end of it."""
     with contextlib.closing(primary.connect()) as session, concurrent.futures.ThreadPoolExecutor() as background:
         pid = session.info.backend_pid
+        os.kill(pid, signal.SIGSTOP)
         record = background.submit(session.cursor().execute,
                                    "SELECT pg_logical_emit_message(false, 'large', repeat(repeat('x', 4000), 100000))")
 
+        def written():
+            return int(pathlib.Path(f"/proc/{pid}/io").read_text().split()[3])
+
         def write_until(condition):
-            while not condition():  # In slices, for the whole takes 0.3 s of processor time.
+            enough = written() + 80e6  # Nobody wakes the walsenders within a record: they may notice it a second later.
+            while written() < enough and not condition():  # In slices, for the whole takes 0.3 s of processor time.
                 before = process_ticks(pid)
                 os.kill(pid, signal.SIGCONT)
                 wait_for(lambda: process_ticks(pid) > before, "the record goes on", every=0.001)
                 os.kill(pid, signal.SIGSTOP)
                 assert not record.done()
+            wait_for(condition, "standbys get what is written of the record")
         try:
             yield write_until
             assert record.exception()
