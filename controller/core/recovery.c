@@ -347,9 +347,6 @@ static bool revoke(struct core *core, struct commands *out)
     if (is_going_back(core)) {
         return wait_because(core, "going back to %s", view_name(core, recovery->old_primary));
     }
-    if (!is_fenced(core)) {
-        return wait_because(core, "waiting for a required fence hook: %.180s", core->hooks[HOOK_FENCE].text);
-    }
     if (missing != 0 && (waited_ms < FREEZE_GRACE_MS || is_awaited(core, missing, frozen))) {
         return wait_because(core, "freezing the standbys%s", trouble);
     }
@@ -357,6 +354,9 @@ static bool revoke(struct core *core, struct commands *out)
         return wait_because(
             core, "frozen: %s; under %u of %u rules in force others could still acknowledge commits%s", names,
             unblocked, core->record.n_rules, trouble);
+    }
+    if (!is_fenced(core)) {
+        return wait_because(core, "waiting for a required fence hook: %.180s", core->hooks[HOOK_FENCE].text);
     }
     if (unblocked > 0 && missing != 0) {
         return wait_because(core, "freezing the standbys");
