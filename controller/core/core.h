@@ -162,8 +162,9 @@ struct survey {
 
 /* What a finished command tells besides its code. */
 struct result {
-    struct position position; /* FREEZE: the node's. PROMOTE: new timeline, switch point. */
-    uint32_t parent;          /* PROMOTE: the timeline it left. */
+    struct position
+        position;    /* FREEZE: the node's. PROMOTE: new timeline, switch point. PROVE: the marker. */
+    uint32_t parent; /* PROMOTE: the timeline it left. */
     unsigned n_frozen;
     struct frozen frozen[NODES_MAX]; /* PROVE: what each standby has flushed. */
     bool diverged;                   /* FOLLOW: it needs a rewind; with ERR_REFUSED. */

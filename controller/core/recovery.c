@@ -767,6 +767,13 @@ static bool replace_candidate(struct core *core, struct commands *out)
         (void)snprintf(why, sizeof why, "%s was promoted, and then restarted as a standby", name);
         return again(core, out, false, why);
     }
+    /* Settled on a timeline that it has left, its standbys would compare with nothing in the next recovery (R10). */
+    const struct task *prove = &core->tasks[COMMAND_PROVE][recovery->candidate];
+    if (recovery->step == STEP_PROMOTED && prove->state == TASK_DONE && prove->key >= recovery->rule_number &&
+        prove->position.timeline != recovery->timeline) {
+        (void)snprintf(why, sizeof why, "%s was restarted as a standby, and promoted once more", name);
+        return again(core, out, false, why);
+    }
     if (recovery->step != STEP_PROMOTED &&
         core->now_ms - core->step_since_ms > core->record.settings.promote_deadline_ms) {
         (void)snprintf(why, sizeof why, "%s missed its deadline at step %s: %.150s", name,

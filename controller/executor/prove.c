@@ -81,6 +81,7 @@ void run_prove(struct action *action, int step)
         return;
     case IDENTIFIED:
         action->timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        action->result.position = (struct position){action->timeline, action->marker};
         action_go(action, LOOK);
         return;
     case LOOK:

@@ -456,6 +456,7 @@ static int prove(struct world *world, struct run *run, struct server *server)
                    : command_fail(ERR_REFUSED, "synchronous_standby_names is not what the rule says");
     }
     command_result.n_frozen = 0;
+    command_result.position = (struct position){postgres_timeline(server), lsn_of(run->marker)};
     for (unsigned n = 0; n < rule->n_names; n++) {
         const struct walsender *sender =
             postgres_find_sender(server, rule->names[n], rule->epoch, rule->acks > 1);
@@ -467,7 +468,7 @@ static int prove(struct world *world, struct run *run, struct server *server)
             struct frozen *frozen = &command_result.frozen[command_result.n_frozen++];
             (void)snprintf(frozen->node, sizeof frozen->node, "pg%u", rule->names[n] + 1);
             frozen->epoch = rule->epoch;
-            frozen->position = (struct position){postgres_timeline(server), lsn_of(run->marker)};
+            frozen->position = command_result.position;
         }
     }
     return command_result.n_frozen >= record_proof_size(record, rule) ? ERR_OK : LOOK_AGAIN;

@@ -94,7 +94,9 @@ static int carry_out(struct world *w, const struct command *command, struct resu
                             sizeof server->name);
         server->has_slot = record_needs_slots(&w->core.record);
         break;
-    case COMMAND_PROVE: return server->in_recovery ? ERR_REFUSED : ERR_OK;
+    case COMMAND_PROVE:
+        ret_result->position = server->position;
+        return server->in_recovery ? ERR_REFUSED : ERR_OK;
     case COMMAND_HALT:
         w->now_ms += w->halt_ms;
         server->is_stopped = true;
