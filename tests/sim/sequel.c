@@ -46,13 +46,15 @@ static void lose_primary(struct world *world, enum sequel how)
     }
 }
 
-/* Does the leader say so, knowing all there is to know, and with no request under way? */
+/* Does the leader say so, knowing all there is to know, and with no request under way? Of a list that was emptied by hand a new
+ * leader knows only after its next probe (R2). */
 static bool is_failover_promised(const struct world *world)
 {
     const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
     char why[TEXT_SIZE];
     return leader->leads && leader->record.version == world->truth.version && leader->proposal_id == 0 &&
            leader->waiting.id == 0 && operator_is_heard(world) &&
+           !check_is_by_hand(&world->servers[world->truth.primary % SERVERS_MAX]) &&
            core_failover_ready(leader, why, sizeof why);
 }
 
