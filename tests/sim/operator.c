@@ -144,7 +144,8 @@ static bool is_to_be_let_go(const struct world *world, bool release)
     bool is_mended = release || !record_is_recovering(&world->truth);
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
-        bool streams = server->up && server->receives_from == world->truth.primary;
+        bool streams = server->up && postgres_receives(server, world->truth.primary) &&
+                       server->name.epoch == world->truth.committed_epoch;
         is_mended =
             is_mended && operator_has(world, i) && !server->disk.old_copy &&
             (release || (world->truth.nodes[i].duty == DUTY_NONE && (i == world->truth.primary || streams)));
