@@ -188,26 +188,33 @@ static bool is_serving(const json_t *cluster)
     return false;
 }
 
-/* What speaks against it first, then the question. */
-static int confirm(struct cli *cli, const json_t *cluster)
+/* Tells the price of a forced failover, and adds it to the request for one, which is then refused at a higher price. */
+static int state_price(struct cli *cli, char *target, size_t size)
 {
     json_t *answer;
-    char line[16] = "";
-    bool accepts_loss = cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL;
-    if (accepts_loss) {
-        int exit_code = ask(cli, &answer, NULL, "/v1/clusters/%s/explain", cli->arguments[0]);
-        if (exit_code != EXIT_DONE) {
-            return exit_code;
-        }
-        const char *to = cli->options[OPTION_TO];
-        const char *loss = to == NULL ? "" : text_of(json_object_get(answer, "forced_failover_to"), to);
-        (void)fprintf(stderr, "This may lose commits: %s\n",
-                      *loss != '\0' ? loss : text_of(answer, "forced_failover_loses"));
-        json_decref(answer);
+    int exit_code = ask(cli, &answer, NULL, "/v1/clusters/%s/explain", cli->arguments[0]);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
     }
+    const char *to = cli->options[OPTION_TO];
+    const json_t *price =
+        to == NULL ? NULL : json_object_get(json_object_get(answer, "forced_failover_to"), to);
+    const char *loses = price != NULL ? text_of(price, "loses") : text_of(answer, "forced_failover_loses");
+    const char *keeps = price != NULL ? text_of(price, "keeps") : text_of(answer, "forced_failover_keeps");
+    (void)fprintf(stderr, "This may lose commits: %s\n", loses);
+    target_add(target, size, "accept_data_loss", "true");
+    target_add(target, size, "keeps", *keeps == '\0' ? NULL : keeps);
+    json_decref(answer);
+    return EXIT_DONE;
+}
+
+/* The question, where something speaks against it. */
+static int confirm(struct cli *cli, const json_t *cluster)
+{
+    char line[16] = "";
     if (is_serving(cluster)) {
         (void)fprintf(stderr, "%s is the primary, and it answers.\n", text_of(cluster, "primary"));
-    } else if (!accepts_loss) {
+    } else if (cli->options[OPTION_ACCEPT_DATA_LOSS] == NULL) {
         return EXIT_DONE;
     }
     if (cli->options[OPTION_YES] != NULL) {
@@ -220,8 +227,8 @@ static int confirm(struct cli *cli, const json_t *cluster)
     return complain(EXIT_REFUSED, "nothing was changed; --yes does not ask");
 }
 
-/* While somebody reads and thinks, the cluster may have recovered, or a colleague may have been faster. What was agreed
- * to is the end of one primary, not of the next. */
+/* While somebody reads and thinks, the cluster may have recovered, a colleague may have been faster, or the best standby may
+ * have failed. What was agreed to is the end of one primary, not of the next, and at one price. */
 int run_failover(struct cli *cli)
 {
     char target[512], epoch[24];
@@ -232,16 +239,14 @@ int run_failover(struct cli *cli)
     }
     long long committed_epoch = (long long)number_of(cluster, "committed_epoch");
     (void)snprintf(epoch, sizeof epoch, "%lld", committed_epoch);
-    exit_code = confirm(cli, cluster);
-    json_decref(cluster);
-    if (exit_code != EXIT_DONE) {
-        return exit_code;
-    }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/failover", cli->arguments[0]);
     target_add(target, sizeof target, "to", cli->options[OPTION_TO]);
-    target_add(target, sizeof target, "accept_data_loss",
-               cli->options[OPTION_ACCEPT_DATA_LOSS] == NULL ? NULL : "true");
-    /* A controller of an earlier version would refuse the argument, and does not show the number either. */
+    /* A controller of an earlier version would refuse these arguments, and does not show the numbers either. */
     target_add(target, sizeof target, "committed_epoch", committed_epoch == 0 ? NULL : epoch);
-    return move(cli, target);
+    if (cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL) {
+        exit_code = state_price(cli, target, sizeof target);
+    }
+    exit_code = exit_code == EXIT_DONE ? confirm(cli, cluster) : exit_code;
+    json_decref(cluster);
+    return exit_code == EXIT_DONE ? move(cli, target) : exit_code;
 }

@@ -79,6 +79,11 @@ void change_request(struct exchange *exchange)
                      text);
         return;
     }
+    if (*argument(exchange, "keeps", text, sizeof text) != '\0' && !lsn_parse(text, &request.kept_lsn)) {
+        answer_error(exchange, ERR_INVALID, NULL, NULL,
+                     "keeps: expected an LSN such as 0/5000000, not \"%s\"", text);
+        return;
+    }
     (void)argument(exchange, "reason", request.text, sizeof request.text);
     (void)argument(exchange, "to", request.node, sizeof request.node);
     if (request.kind == REQUEST_PAUSE && *request.text == '\0') {

@@ -53,7 +53,7 @@ const struct route routes[] = {
     {"POST", CLUSTER "/switchover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_SWITCHOVER,
      "to deadline dry_run", "Make another server the primary."},
     {"POST", CLUSTER "/failover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FAILOVER,
-     "to accept_data_loss committed_epoch", "Replace a failed primary."},
+     "to accept_data_loss committed_epoch keeps", "Replace a failed primary."},
     {"POST", CLUSTER "/pause", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_PAUSE, "reason for",
      "Watch, but do not act."},
     {"POST", CLUSTER "/resume", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_RESUME, "",

@@ -366,18 +366,24 @@ static json_t *show_evidence(struct api *api, const struct core *core)
     return evidence;
 }
 
-/* What a forced failover would lose, by the node that it is to lead to. */
-static json_t *show_losses(const struct core *core)
+/* Of a forced failover to @wanted. */
+static json_t *show_price(const struct core *core, uint32_t wanted)
 {
-    json_t *losses = json_object();
+    char loss[TEXT_SIZE], kept[LSN_TEXT_SIZE];
+    (void)lsn_format(core_loss_bound(core, wanted, loss, sizeof loss), kept, sizeof kept);
+    return json_pack("{s:o, s:s}", "loses", SHOW_TEXT(loss), "keeps", kept);
+}
+
+/* The same, by the node that it is to lead to. */
+static json_t *show_prices(const struct core *core)
+{
+    json_t *prices = json_object();
     for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
-        char loss[TEXT_SIZE];
         if (core->record.nodes[slot].spec.name[0] != '\0') {
-            (void)core_loss_bound(core, slot, loss, sizeof loss);
-            (void)json_object_set_new(losses, core->record.nodes[slot].spec.name, SHOW_TEXT(loss));
+            (void)json_object_set_new(prices, core->record.nodes[slot].spec.name, show_price(core, slot));
         }
     }
-    return losses;
+    return prices;
 }
 
 void view_explanation(struct exchange *exchange)
@@ -386,15 +392,15 @@ void view_explanation(struct exchange *exchange)
     if (core == NULL) {
         return;
     }
-    char loss[TEXT_SIZE];
     bool is_ready;
-    json_t *ready = show_ready(core, &is_ready);
-    (void)core_loss_bound(core, NO_NODE, loss, sizeof loss);
+    json_t *ready = show_ready(core, &is_ready), *price = show_price(core, NO_NODE);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:s, s:o, s:o, s:o, s:o, s:o}", "cluster", core->cluster, "phase",
+                json_pack("{s:s, s:s, s:o, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
                           phase_of(core, is_ready), "reason", SHOW_TEXT(core->reason), "failover_ready",
-                          ready, "forced_failover_loses", SHOW_TEXT(loss), "forced_failover_to",
-                          show_losses(core), "evidence", show_evidence(exchange->api, core)));
+                          ready, "forced_failover_loses", json_object_get(price, "loses"),
+                          "forced_failover_keeps", json_object_get(price, "keeps"), "forced_failover_to",
+                          show_prices(core), "evidence", show_evidence(exchange->api, core)));
+    json_decref(price);
 }
 
 void view_specification(struct exchange *exchange)

@@ -135,6 +135,7 @@ struct request {
     bool flag;
     enum hook_event event;
     uint32_t committed_epoch; /* For a failover: of the primary to be replaced; 0: whichever there is. */
+    uint64_t kept_lsn;        /* For a forced one: the price that was agreed to, as in a recovery; 0: any. */
     struct spec spec;
 };
 

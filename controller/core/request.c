@@ -71,6 +71,27 @@ static bool check_spec(struct core *core, struct commands *out, const struct req
     return !spec_is_barred(&core->record, &request->spec, why, sizeof why) || refuse(out, request, why);
 }
 
+/* R14: somebody has to be left, and at the price that was agreed to. */
+static bool check_forced(struct core *core, struct commands *out, const struct request *request,
+                         uint32_t wanted)
+{
+    char why[TEXT_SIZE], loss[TEXT_SIZE];
+    /* A former primary or candidate may be all that is left. */
+    bool is_possible = view_standbys(core) != 0 || wanted != NO_NODE;
+    for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
+        is_possible |= view_is_up(core, i);
+    }
+    if (!is_possible) {
+        return refuse(out, request, "no standby is up: name a server that is (--to NODE), if any is left");
+    }
+    if (core_loss_bound(core, wanted, loss, sizeof loss) < request->kept_lsn) {
+        (void)snprintf(why, sizeof why,
+                       "more would be lost than you were told; ask again to accept this: %.180s", loss);
+        return refuse(out, request, why);
+    }
+    return true;
+}
+
 static bool check_move(struct core *core, struct commands *out, const struct request *request)
 {
     const struct record *record = &core->record;
@@ -112,13 +133,7 @@ static bool check_move(struct core *core, struct commands *out, const struct req
         }
     }
     if (forced) {
-        /* A former primary or candidate may be all that is left. */
-        bool is_possible = view_standbys(core) != 0 || wanted != NO_NODE;
-        for (uint32_t i = 0; record_is_unsettled(record) && i < NODES_MAX; i++) {
-            is_possible |= view_is_up(core, i);
-        }
-        return is_possible ||
-               refuse(out, request, "no standby is up: name a server that is (--to NODE), if any is left");
+        return check_forced(core, out, request, wanted);
     }
     if (move_is_barred(core, view_standbys(core), why, sizeof why)) {
         return refuse(out, request, why);

@@ -287,6 +287,7 @@ static const struct field request_fields[] = {
     FIELD_BOOL(struct request, flag),
     FIELD_ENUM(struct request, event, hook_event_names),
     FIELD_U32(struct request, committed_epoch),
+    FIELD_LSN(struct request, kept_lsn),
     FIELD_STRUCT(struct request, spec, spec_schema),
     FIELD_END,
 };

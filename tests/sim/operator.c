@@ -120,6 +120,14 @@ void operator_see_addresses(struct world *world)
 
 /* --- Requests. */
 
+/* R14: they are told first. */
+static uint64_t agree_to_price(const struct world *world, unsigned leader, const struct request *request)
+{
+    const struct core *core = &world->controllers[leader].core;
+    char loss[TEXT_SIZE];
+    return core_loss_bound(core, record_find(&core->record, request->node), loss, sizeof loss);
+}
+
 static bool send(struct world *world, struct request *request)
 {
     unsigned leader = 0;
@@ -134,6 +142,8 @@ static bool send(struct world *world, struct request *request)
     request->id = ++world->last_request;
     (void)snprintf(request->cluster, sizeof request->cluster, "main");
     (void)snprintf(request->operator_name, sizeof request->operator_name, "sim");
+    request->kept_lsn =
+        request->kind == REQUEST_FAILOVER && request->flag ? agree_to_price(world, leader, request) : 0;
     controller_step(world, leader, &(struct event){.kind = EVENT_REQUEST, .request = request});
     return true;
 }

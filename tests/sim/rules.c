@@ -138,6 +138,10 @@ void rules_check_proposal(struct world *world, unsigned by, const struct entry *
             "R10: pg%u is to be settled after a promotion that nobody recorded, and old stamps still count",
             candidate + 1);
     }
+    if (entry->row == 100 && entry->recovery.accept_loss &&
+        entry->recovery.kept_lsn < controller->core.waiting.kept_lsn) {
+        check_failed(world, "R14: c%u forces a failover at a higher price than was agreed to", by + 1);
+    }
     /* Row 100 does what an operator asks for, also twice. */
     if (entry->kind == ENTRY_DUTY && entry->row != 100 && entry->duty == record->nodes[entry->node].duty) {
         check_failed(world, "R1: c%u records what is on record, and will do so again: the duty of pg%u",

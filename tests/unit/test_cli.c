@@ -366,12 +366,15 @@ static void test_data_loss_has_a_price_tag_and_a_question(void **state)
     pgregent(world, EXIT_REFUSED, "failover main --to pg3 --accept-data-loss"); /* Nobody there to answer. */
     expect_text(run.err.text, "This may lose commits: 16777216 bytes known");
     expect_nothing_asked(world);
+    pgregent(world, EXIT_DONE, "failover main --to pg3 --accept-data-loss --yes");
+    assert_int_equal(world->request.kept_lsn, 0x4000000);
     world->on_request = on_move;
     world->core.record.committed_epoch = 7;
     pgregent_as(world, "operator", "y\n", EXIT_DONE, "failover main --accept-data-loss");
     assert_int_equal(world->request.committed_epoch, 7);
     assert_int_equal(world->request.kind, REQUEST_FAILOVER);
     assert_true(world->request.flag);
+    assert_int_equal(world->request.kept_lsn, 0x5000000);
 }
 
 static void test_a_primary_that_answers_is_not_replaced_unasked(void **state)

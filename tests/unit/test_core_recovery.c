@@ -269,6 +269,32 @@ static void test_r14_no_more_is_lost_than_was_stated(void **state)
     assert_non_null(strstr(w->core.record.recovery.loss, "4096 bytes known"));
 }
 
+static void test_r14_the_price_does_not_rise_while_the_question_is_open(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    char loss[TEXT_SIZE];
+    w->servers[PG1].position.lsn = w->servers[PG3].position.lsn = 0x6000;
+    w->core.record.settings.failover_mode = FAILOVER_MANUAL;
+    pass(w, 1000);
+    w->servers[PG1].alive = false;
+    pass(w, 3000);
+    struct request request = {.id = 1, .kind = REQUEST_FAILOVER, .flag = true};
+    request.kept_lsn = core_loss_bound(&w->core, NO_NODE, loss, sizeof loss);
+    w->servers[PG3].alive = false;
+    pass(w, 3000);
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 3000);
+    assert_int_equal(w->reply_code, ERR_REFUSED);
+    assert_non_null(strstr(w->reply, "4096 bytes known"));
+    assert_false(record_is_recovering(&w->core.record));
+    w->servers[PG3].alive = true;
+    pass(w, 3000);
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 5000);
+    assert_int_equal(w->core.record.primary, PG3);
+}
+
 static void test_r13_without_acknowledgements_no_more_than_max_lag_is_lost(void **state)
 {
     (void)state;
@@ -826,6 +852,7 @@ int main(void)
         cmocka_unit_test(test_r14_a_forced_failover_passes_over_who_cannot_be_frozen),
         cmocka_unit_test(test_r14_the_price_is_that_of_the_server_which_is_named),
         cmocka_unit_test(test_r14_no_more_is_lost_than_was_stated),
+        cmocka_unit_test(test_r14_the_price_does_not_rise_while_the_question_is_open),
         cmocka_unit_test(test_r13_without_acknowledgements_no_more_than_max_lag_is_lost),
         cmocka_unit_test(test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number),
         cmocka_unit_test(test_r14_a_loss_is_accepted_when_the_candidate_is_promoted),
