@@ -292,10 +292,10 @@ static int follow(struct world *world, struct run *run, struct server *server)
         if (!server->in_recovery) {
             return refuse_diverged(server, "it is out of recovery");
         }
-        for (unsigned i = 0; i < SENDERS; i++) { /* Its own slots go, and with them who streams from it. */
+        for (unsigned i = 0; i < SENDERS; i++) { /* All its own slots go, and who streams through them. */
             server->senders[i].pid = server->senders[i].has_slot ? 0 : server->senders[i].pid;
         }
-        drop_slots(server, 0);
+        server->slots = server->used_slots = 0;
         if (postgres_receives(server, run->command.upstream) &&
             server->disk.file.upstream == run->command.upstream &&
             server->disk.file.name.epoch == run->command.epoch && server->disk.file.has_slot == needs_slot) {
