@@ -99,12 +99,43 @@ int run_apply(struct cli *cli)
 
 /* --- Clusters and nodes */
 
+/* Only the record can tell a standby that has diverged on a timeline of the same number (R10), and that is gone now. */
+static void warn_of_strays(const json_t *cluster)
+{
+    const json_t *node;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        const char *problem = strcmp(text_of(node, "duty"), "none") != 0 ? "was in need of repair"
+                              : !json_is_true(json_object_get(node, "streaming"))
+                                  ? "was not streaming from the primary"
+                                  : NULL;
+        if (problem != NULL && strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0) {
+            (void)fprintf(stderr,
+                          "warning: %s %s. Nobody can tell any more whether it has diverged: "
+                          "clone it before you use it again\n",
+                          text_of(node, "name"), problem);
+        }
+    }
+}
+
 int run_forget(struct cli *cli)
 {
     char target[256];
+    json_t *cluster;
+    int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/forget", cli->arguments[0]);
     target_add(target, sizeof target, "release", cli->options[OPTION_RELEASE] == NULL ? NULL : "true");
-    return change(cli, target);
+    exit_code = change(cli, target);
+    if (exit_code == EXIT_DONE &&
+        number_of(cluster, "committed_epoch") > 0) { /* Else it was never adopted. */
+        warn_of_strays(cluster);
+    }
+    json_decref(cluster);
+    return exit_code;
 }
 
 int run_pause(struct cli *cli)

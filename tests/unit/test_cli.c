@@ -388,6 +388,22 @@ static void test_a_primary_that_answers_is_not_replaced_unasked(void **state)
     assert_false(world->request.flag);
 }
 
+static void test_forget_names_the_standbys_that_may_have_diverged(void **state)
+{
+    struct world *world = *state;
+    world->core.streaming = NODE_BIT(PG2) | NODE_BIT(PG3);
+    pgregent(world, EXIT_DONE, "forget main");
+    assert_string_equal(run.err.text, "");
+    world->core.record.nodes[PG2].duty = DUTY_RECLONE;
+    world->core.attached = world->core.streaming = NODE_BIT(PG2);
+    pgregent(world, EXIT_DONE, "forget main");
+    expect_text(run.err.text, "warning: pg2 was in need of repair");
+    expect_text(run.err.text, "warning: pg3 was not streaming from the primary");
+    world->code = ERR_REFUSED;
+    pgregent(world, EXIT_REFUSED, "forget main --release");
+    assert_null(strstr(run.err.text, "warning"));
+}
+
 /* --- Files */
 
 static void write_file(const struct world *world, const char *name, const char *text, char *ret_path,
@@ -479,6 +495,7 @@ int main(void)
         TEST(test_a_move_is_over_although_a_hook_never_succeeds),
         TEST(test_data_loss_has_a_price_tag_and_a_question),
         TEST(test_a_primary_that_answers_is_not_replaced_unasked),
+        TEST(test_forget_names_the_standbys_that_may_have_diverged),
         TEST(test_apply_shows_the_difference_first),
         TEST(test_a_file_at_home_spares_the_options),
         TEST(test_certificates_take_no_controller),
