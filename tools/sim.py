@@ -27,12 +27,13 @@ SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse\(|give_up\(|wait_because\(|
 UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run again",
            "a recovery is in progress, and would leave servers fenced or clients held: try again ",
            "no standby is up: name a server that is (--to NODE), if any is left"}
-KEPT = ROOT / "tests/sim/schedules"
+KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
 # After 600 events a schedule ends, and its cluster may have to get well: 1,000 in all. Some defects take a longer chain of accidents.
 # To explore is to go on from whatever led to a new situation; at first from what once broke an invariant, for where there was one
 # defect the next is near.
 SHORT, LONG = ["--events", "600"], ["--events", "3000"]
-NEAR_KEPT, ANYWHERE = ["--events", "300", "--explore", KEPT], ["--events", "1500", "--explore", "--set", "settle=1"]
+NEAR_KEPT = ["--events", "300", "--explore", KEPT, GUARDS]
+ANYWHERE = ["--events", "1500", "--explore", "--set", "settle=1"]
 SORTS = (LONG, NEAR_KEPT, SHORT, SHORT, ANYWHERE, NEAR_KEPT, SHORT, SHORT)  # Chunk after chunk.
 
 

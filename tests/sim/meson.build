@@ -16,6 +16,9 @@ test('seeds', sim, args: ['--seeds', '1-500'], suite: 'unit', timeout: 120)
 # What once broke one, by the rule that was broken.
 test('schedules', sim, args: ['--replay', meson.current_source_dir() / 'schedules'], suite: ['sim', 'unit'])
 
+# What breaks one when a single condition of the core is left out: tools/conditions.py writes these.
+test('conditions', sim, args: ['--replay', meson.current_source_dir() / 'conditions'], suite: ['sim', 'unit'])
+
 # Raft engines alone: many more entries, letters out of order, and members that join and leave.
 test('raft_group', executable('raft_group', 'raft_disk.c', 'raft_group.c', dependencies: raftlog_dep), args: ['1', '50'],
   suite: 'unit', timeout: 300)
