@@ -63,7 +63,7 @@ MUTANTS = [
     Mutant("r10-candidate-unchecked", "who was promoted is the candidate, whatever became of it since its freeze",
            simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r11-mended-while-listed", "a standby is cloned while commits may wait for it", simulator=True,
-           run="build/mutants/tests/unit/test_core"),
+           run="build/mutants/tests/unit/test_core_followers"),
     Mutant("r12-one-says-so", "the primary is down when one controller says so", simulator=True),
     Mutant("r12-standbys-unheard", "nobody asks whether standbys hear from the primary", simulator=True),
     Mutant("r12-stall-unnoticed", "a controller that stood still believes what it sees first", simulator=True,

@@ -45,7 +45,7 @@ struct spec the_spec(void)
 /* What a real node would do, done at once. */
 static int carry_out(struct world *w, const struct command *command, struct result *ret_result)
 {
-    struct server *server = command->node < NODES ? &w->servers[command->node] : NULL;
+    struct server *server = command->node < w->n_servers ? &w->servers[command->node] : NULL;
     if (command->kind == w->failing || (server != NULL && server->is_deaf)) {
         (void)snprintf(ret_result->text, sizeof ret_result->text, "it refuses");
         return ERR_REFUSED;
@@ -53,6 +53,13 @@ static int carry_out(struct world *w, const struct command *command, struct resu
     if (server != NULL && !server->alive && command->kind != COMMAND_REJOIN &&
         command->kind != COMMAND_LIFT) {
         return ERR_UNREACHABLE;
+    }
+    if (server != NULL && server->diverged == command->kind) {
+        ret_result->diverged = true;
+        ret_result->needs_clone = server->is_unfit;
+        ret_result->position = server->position;
+        (void)snprintf(ret_result->text, sizeof ret_result->text, "it has diverged");
+        return ERR_REFUSED;
     }
     switch ((int)command->kind) {
     case COMMAND_SURVEY: ret_result->survey = (struct survey){.node = PG1, .system_identifier = 7}; break;
@@ -96,6 +103,13 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         break;
     case COMMAND_PROVE:
         ret_result->position = server->position;
+        for (uint32_t i = 0; i < w->n_servers; i++) {
+            if (w->servers[i].alive && w->servers[i].follows == command->node) {
+                struct frozen *holder = &ret_result->frozen[ret_result->n_frozen++];
+                holder->position = w->servers[i].position;
+                (void)snprintf(holder->node, NAME_SIZE, "pg%u", i + 1);
+            }
+        }
         return server->in_recovery ? ERR_REFUSED : ERR_OK;
     case COMMAND_HALT:
         w->now_ms += w->halt_ms;
@@ -126,12 +140,14 @@ static void obey(struct world *w, const struct commands *commands)
     for (unsigned i = 0; i < commands->n; i++) {
         const struct command command = commands->list[i];
         w->ran[command.kind]++;
+        w->last[command.kind] = command;
         if (command.kind == COMMAND_REPLY) {
             w->reply_code = command.code;
             (void)snprintf(w->reply, sizeof w->reply, "%s", command.text);
             continue;
         }
-        if (w->stuck != COMMAND_NONE && command.kind == w->stuck) {
+        if (command.kind == w->stuck || command.kind == COMMAND_TRANSFER ||
+            (command.kind == COMMAND_HOOKS && command.hook == w->slow)) {
             continue;
         }
         struct result result = {0};
@@ -157,16 +173,21 @@ void feed(struct world *w, const struct event *event)
 static void observe(struct world *w)
 {
     for (uint32_t controller = 1; controller <= 3; controller++) {
-        for (unsigned i = 0; i < NODES; i++) {
+        for (unsigned i = 0; (w->silent >> controller & 1) == 0 && i < w->n_servers; i++) {
             const struct server *s = &w->servers[w->servers[i].is_misnamed ? PG1 : i];
-            struct observation o = {.verdict = s->alive && !s->is_cut ? VERDICT_UP : VERDICT_DOWN,
+            bool is_reached = s->alive && !s->is_cut && (s->cut_from >> controller & 1) == 0;
+            struct observation o = {.verdict = s->is_hung   ? VERDICT_HUNG
+                                               : is_reached ? VERDICT_UP
+                                                            : VERDICT_DOWN,
                                     .starting_ms = s->starting_ms,
                                     .answered = !s->is_unheard,
                                     .answer_age_ms = !s->alive           ? 60000
                                                      : s->closed_ms != 0 ? w->now_ms - s->closed_ms
                                                                          : 0,
                                     .answer_took_ms = s->took_ms,
-                                    .system_identifier = 7,
+                                    .system_identifier = s->is_foreign ? 8 : 7,
+                                    .replay_paused = s->replay_paused,
+                                    .receiver_silent_ms = s->silent_ms,
                                     .in_recovery = s->in_recovery,
                                     .position = s->position,
                                     .receiver_streaming =
@@ -177,7 +198,7 @@ static void observe(struct world *w)
             (void)snprintf(o.sync_names, sizeof o.sync_names, "%s", s->list);
             (void)snprintf(o.receiver_name, sizeof o.receiver_name, "%s", s->name);
             (void)snprintf(o.stamp, sizeof o.stamp, "%s", s->stamp);
-            for (unsigned n = 0; n < NODES; n++) {
+            for (unsigned n = 0; n < w->n_servers; n++) {
                 if (w->servers[n].alive && w->servers[n].in_recovery && w->servers[n].follows == i) {
                     struct sender *sender = &o.senders[o.n_senders++];
                     sender->streaming = true;
@@ -200,7 +221,7 @@ void pass(struct world *w, uint64_t ms)
 
 void lead(struct world *w, uint64_t term)
 {
-    feed(w, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = term});
+    feed(w, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = term, .controller = 1});
 }
 
 void ask(struct world *w, enum request_kind kind, const char *node, bool flag)
@@ -213,25 +234,55 @@ void ask(struct world *w, enum request_kind kind, const char *node, bool flag)
     feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
 }
 
-/* The controller that leads starts anew, from a snapshot of its record. */
-void restart(struct world *w)
+static void start_anew(struct world *w)
 {
     static struct record record;
     record = w->core.record;
     core_init(&w->core, "main");
     w->core.record = record;
     feed(w, &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}});
+}
+
+void restart(struct world *w)
+{
+    start_anew(w);
     lead(w, 6);
 }
 
-/* A cluster that was adopted and follows its policy. */
-struct world *new_world(void)
+void take_over(struct world *w)
+{
+    start_anew(w);
+    pass(w, TICK_MS);
+    lead(w, 6);
+}
+
+static struct world *empty_world(unsigned n_servers)
 {
     static struct world world;
-    struct world *w = &world;
-    (void)memset(w, 0, sizeof *w);
-    w->now_ms = 1000000;
-    core_init(&w->core, "main");
+    (void)memset(&world, 0, sizeof world);
+    world.now_ms = 1000000;
+    world.n_servers = n_servers;
+    core_init(&world.core, "main");
+    return &world;
+}
+
+struct world *new_world_of(unsigned n_servers, uint32_t acks)
+{
+    struct world *w = empty_world(n_servers);
+    struct record *record = &w->core.record;
+    entries_adopt(record, n_servers, acks);
+    record->system_identifier = 7;
+    record->settings = the_spec().settings;
+    record->settings.acks = acks;
+    for (unsigned i = 0; i < n_servers; i++) {
+        w->servers[i] = (struct server){.is_unheard = true, .follows = NO_NODE};
+    }
+    return w;
+}
+
+struct world *new_world(void)
+{
+    struct world *w = empty_world(NODES);
     for (unsigned i = 0; i < NODES; i++) {
         w->servers[i] = (struct server){.alive = true, .in_recovery = i != PG1, .position = {1, 0x5000}};
         w->servers[i].follows = i == PG1 ? NO_NODE : PG1;
@@ -256,4 +307,29 @@ void ask_hook_again(struct world *w)
     struct request request = {.id = 2, .kind = REQUEST_RETRY_HOOK, .text = "hook"};
     w->refused = HOOK_NONE;
     feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+}
+
+static void expect_words(const char *text, const char *words)
+{
+    if (strstr(text, words) == NULL) {
+        fail_msg("\"%s\" does not say \"%s\"", text, words);
+    }
+}
+
+void expect_reason(const struct world *w, const char *words)
+{
+    expect_words(w->core.reason, words);
+}
+
+void expect_refusal(const struct world *w, const char *words)
+{
+    assert_int_equal(w->reply_code, ERR_REFUSED);
+    expect_words(w->reply, words);
+}
+
+void expect_not_ready(const struct world *w, const char *words)
+{
+    char why[TEXT_SIZE];
+    assert_false(core_failover_ready(&w->core, why, sizeof why));
+    expect_words(why, words);
 }

@@ -5,8 +5,9 @@
 #define TESTS_CORE_WORLD_H
 
 #include "controller/core/core.h"
+#include "tests/unit/entries.h"
 
-enum { PG1, PG2, PG3, NODES };
+enum { NODES = 3, SERVERS_MAX = 5 }; /* Of the_spec(), and of any world. */
 
 struct server {
     bool alive;
@@ -26,12 +27,21 @@ struct server {
     uint64_t took_ms;       /* An answer is under way for so long. */
     uint64_t starting_ms;   /* It lets nobody in, for so long. */
     uint64_t closed_ms;     /* It refuses the controllers' logins since then; 0: it does not. */
+    bool is_hung;           /* Its storage or its postmaster. */
+    bool is_foreign;        /* It belongs to another database cluster. */
+    bool replay_paused;
+    uint64_t silent_ms;         /* Since it heard from its upstream. */
+    unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */
+    enum command_kind diverged; /* Commands of this kind find it on another history. */
 };
 
 struct world {
     struct core core;
     uint64_t now_ms;
-    struct server servers[NODES];
+    unsigned n_servers;
+    struct server servers[SERVERS_MAX];
+    unsigned silent; /* Controllers that report nothing, by bits like those of cut_from. */
+    struct command last[COMMAND_KIND_NR];
     uint64_t halt_ms;              /* What it takes to stop a primary. */
     unsigned ran[COMMAND_KIND_NR]; /* How often each kind of command was given. */
     unsigned hooks[HOOK_EVENT_NR];
@@ -40,6 +50,7 @@ struct world {
     char reply[TEXT_SIZE];
     enum command_kind stuck;   /* Commands of this kind never end. */
     enum command_kind failing; /* Those of this one fail. */
+    enum hook_event slow;      /* Its hooks never end. */
     enum hook_event refused;   /* Its hooks exit with 2. */
     enum hook_event repaired;  /* What the last server was repaired by. */
     uint64_t hook_deadline_ms; /* Of the last command that was refused. */
@@ -47,6 +58,8 @@ struct world {
 
 /* A cluster that was adopted and follows its policy: pg1 is the primary. */
 struct world *new_world(void);
+/* Only its record, to which entries.h adds. No server is there, and nobody leads before take_over(). */
+struct world *new_world_of(unsigned n_servers, uint32_t acks);
 struct spec the_spec(void);
 
 void feed(struct world *w, const struct event *event);
@@ -58,5 +71,12 @@ void apply(struct world *w, struct spec spec);
 void ask_hook_again(struct world *w);
 /* The controller that leads starts anew, from a snapshot of its record. */
 void restart(struct world *w);
+/* Another one leads, which has the same record and has seen all servers. */
+void take_over(struct world *w);
+
+/* These words are in what `explain` says; in the answer to the last request; in why a failover could not end. */
+void expect_reason(const struct world *w, const char *words);
+void expect_refusal(const struct world *w, const char *words);
+void expect_not_ready(const struct world *w, const char *words);
 
 #endif

@@ -6,9 +6,11 @@ test('hooks_runner', executable('test_hooks_runner', 'test_hooks_runner.c', depe
 test('address', executable('test_address', 'test_address.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('units', executable('test_units', 'test_units.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('log', executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka]), suite: 'unit')
-test('core', executable('test_core', 'test_core.c', 'core_world.c', dependencies: [core_dep, cmocka]), suite: 'unit')
-test('core_recovery', executable('test_core_recovery', 'test_core_recovery.c', 'core_world.c',
-  dependencies: [core_dep, cmocka]), suite: 'unit')
+core_world = static_library('core_world', 'core_world.c', 'entries.c', dependencies: [core_dep, cmocka])
+foreach name : ['record', 'core', 'core_choice', 'core_followers', 'core_recovery', 'core_request', 'core_suspicion',
+  'core_switchover', 'core_synchronous']
+  test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit')
+endforeach
 test('daemon', executable('test_daemon', 'test_daemon.c', dependencies: [daemon_dep, cmocka],
   link_args: ['-Wl,--wrap=log_line', '-Wl,--wrap=raftlog_submit']), suite: 'unit')
 test('peers', executable('test_peers', 'test_peers.c', dependencies: [daemon_dep, cmocka],

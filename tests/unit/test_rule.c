@@ -1,5 +1,5 @@
 /* The arithmetic of acknowledgements against brute force: every rule with up to
- * seven names, every frozen set. */
+ * seven names, every frozen set. And how rules are written on a node. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "controller/core/rule.h"
+#include "controller/core/core.h"
 
 enum { NAMES_MOST = 7, PRIMARY = 9 };
 
@@ -62,8 +62,61 @@ static void test_rules_are_equal_when_they_demand_the_same(void **state)
     assert_false(rule_equals(&any, &other));
     any.acks = other.acks = 0;
     assert_true(rule_equals(&any, &other));
+    other.primary++;
+    assert_false(rule_equals(&any, &other));
+    other = any;
     other.epoch++;
     assert_false(rule_equals(&any, &other));
+}
+
+static const struct record record = {.settings.cluster = "main",
+                                     .nodes = {{.spec.name = "pg1"}, {.spec.name = "pg10"}}};
+
+static void test_r9_a_name_is_that_of_one_node_in_one_epoch(void **state)
+{
+    (void)state;
+    static const char *const others[] = {"pg1",
+                                         "pg1_e",
+                                         "pg1_e1",
+                                         "pg1_e121",
+                                         "pg1_e12 ",
+                                         "pg1-e12",
+                                         "pg1_x12",
+                                         "pg10_e12",
+                                         "pg_e12",
+                                         "pg1_e<",
+                                         "pg1_e18446744073709551628" /* 2^64 + 12 */};
+    assert_true(standby_name_matches(&record, 0, 12, "pg1_e12"));
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        assert_false(standby_name_matches(&record, 0, 12, others[i]));
+    }
+}
+
+static void test_r13_a_list_is_empty_only_where_nobody_is_to_be_waited_for(void **state)
+{
+    (void)state;
+    char text[LIST_SIZE];
+    struct rule rule = make_rule(2, 1, METHOD_FIRST);
+    assert_string_equal(rule_format(&record, &rule, text, sizeof text), "FIRST 1 (\"pg10_e1\", \"pg1_e1\")");
+    assert_string_equal(rule_format(&record, &rule, text, sizeof "FIRST"), "FIRST");
+    rule.acks = 0;
+    assert_string_equal(rule_format(&record, &rule, text, sizeof text), "");
+    rule = make_rule(0, 1, METHOD_ANY);
+    assert_string_equal(rule_format(&record, &rule, text, sizeof text), RULE_NOBODY_YET);
+}
+
+static void test_r8_a_stamp_is_read_as_it_was_written(void **state)
+{
+    (void)state;
+    char text[STAMP_SIZE];
+    struct stamp stamp;
+    assert_true(stamp_parse(stamp_format("group", &record, 1, 7, 12, text, sizeof text), &stamp));
+    assert_string_equal(stamp.node, "pg10");
+    assert_int_equal(stamp.epoch, 7);
+    assert_int_equal(stamp.rule_number, 12);
+    assert_true(stamp_parse("none", &stamp));
+    assert_int_equal(stamp.epoch, 0);
+    assert_false(stamp_parse("group/main/pg1/e7", &stamp));
 }
 
 int main(void)
@@ -71,6 +124,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rule_is_blocked_when_nobody_may_acknowledge),
         cmocka_unit_test(test_rules_are_equal_when_they_demand_the_same),
+        cmocka_unit_test(test_r9_a_name_is_that_of_one_node_in_one_epoch),
+        cmocka_unit_test(test_r13_a_list_is_empty_only_where_nobody_is_to_be_waited_for),
+        cmocka_unit_test(test_r8_a_stamp_is_read_as_it_was_written),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,592 @@
+/* Whom a new leader chooses, from a record in the middle of a failover and from what the servers show (rows 305 – 350).
+ * The simulator comes to such states by long chains of accidents; here the entries lead straight there. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/error.h"
+#include "tests/unit/core_world.h"
+
+/* pg1 is lost; nobody is frozen yet. */
+static struct world *new_failover(unsigned n_servers, uint32_t acks)
+{
+    struct world *w = new_world_of(n_servers, acks);
+    begin_failover();
+    return w;
+}
+
+static void is_standby(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
+{
+    w->servers[node] =
+        (struct server){.alive = true, .in_recovery = true, .position = {timeline, lsn}, .follows = NO_NODE};
+}
+
+static void is_serving(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
+{
+    is_standby(w, node, timeline, lsn);
+    w->servers[node].in_recovery = false;
+}
+
+/* By a new leader, in so much time; NO_NODE: it waits. */
+static uint32_t chosen_within(struct world *w, uint64_t ms)
+{
+    w->stuck = COMMAND_INSTALL;
+    take_over(w);
+    pass(w, ms);
+    return w->core.record.recovery.candidate;
+}
+
+static uint32_t chosen(struct world *w)
+{
+    return chosen_within(w, 5000);
+}
+
+/* --- Who counts as frozen (R3, R4, R10). */
+
+static void test_row_320_freezes_no_server_that_is_out_of_recovery(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG2, 2, 0x200);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+    assert_int_equal(w->ran[COMMAND_FREEZE], 1);
+    expect_reason(w, "frozen: pg3; under 1 of 1 rules in force others could still acknowledge");
+}
+
+static void test_row_320_who_came_by_another_promotion_is_cloned_and_not_waited_for(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 2);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    is_standby(w, PG4, 2, 0x900);
+    w->servers[PG4].diverged = COMMAND_FREEZE;
+    assert_int_equal(chosen_within(w, 2 * TICK_MS), PG2);
+    assert_int_equal(w->core.record.nodes[PG4].duty, DUTY_RECLONE);
+}
+
+static void test_r10_a_promotion_that_nobody_recorded_compares_with_nothing(void **state)
+{
+    (void)state;
+    for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(1, 0x100);
+        choose(PG2);
+        COMMIT(.kind = ENTRY_PROMOTING);
+        if (is_recorded) {
+            COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
+        }
+        again();
+        is_standby(w, PG2, 2, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG2].duty, is_recorded ? DUTY_NONE : DUTY_RECLONE);
+        assert_int_equal(w->core.record.nodes[PG2].frozen.timeline, is_recorded ? 2 : 0);
+    }
+}
+
+/* pg2 made timeline 2, and was lost. Then pg3 was to be promoted, and was found a standby afterwards: that promotion may still
+ * come to its end, with the same number. pg4 shows timeline 2 now. */
+static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(void **state)
+{
+    (void)state;
+    static const struct {
+        bool is_promoted; /* pg3, at all. */
+        uint32_t source_on, last_on,
+            shown_on; /* Timelines: of the last freeze of pg3 and pg4, and now. 0: none since. */
+        enum duty duty;
+    } cases[] = {{true, 1, 1, 2, DUTY_RECLONE}, {false, 1, 1, 2, DUTY_NONE}, {true, 0, 1, 2, DUTY_NONE},
+                 {true, 2, 1, 2, DUTY_NONE},    {true, 1, 2, 2, DUTY_NONE},  {true, 1, 0, 2, DUTY_NONE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(4, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        freeze(PG3, 1, 0x100);
+        if (cases[i].is_promoted) {
+            choose(PG3);
+            COMMIT(.kind = ENTRY_PROMOTING);
+        }
+        again();
+        if (cases[i].source_on != 0) {
+            freeze(PG3, cases[i].source_on, 0x100);
+        }
+        if (cases[i].last_on != 0) {
+            freeze(PG4, cases[i].last_on, 0x100);
+        }
+        again();
+        is_standby(w, PG4, cases[i].shown_on, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG4].duty, cases[i].duty);
+    }
+}
+
+/* --- How long standbys are waited for (row 330). */
+
+/* Two of three suffice. pg4 answers, and its freeze fails. */
+static struct world *new_failover_with_a_straggler(uint32_t acks)
+{
+    struct world *w = new_failover(4, acks);
+    is_standby(w, PG2, 1, 0x1000);
+    is_standby(w, PG3, 1, 0x1000);
+    is_standby(w, PG4, 1, 0x9000);
+    w->servers[PG4].is_deaf = true;
+    return w;
+}
+
+static void test_row_330_gives_a_standby_that_no_rule_needs_a_moment(void **state)
+{
+    (void)state;
+    assert_int_equal(chosen_within(new_failover_with_a_straggler(2), 200), NO_NODE);
+    assert_int_equal(chosen_within(new_failover_with_a_straggler(2), 400), PG2);
+}
+
+static void test_row_330_without_acknowledgements_waits_for_who_holds_too_much_to_lose(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_with_a_straggler(0);
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "freezing the standbys; pg4: it refuses");
+    w = new_failover_with_a_straggler(0);
+    w->servers[PG4].position.lsn = 0x1000 + w->core.record.settings.max_lag_bytes;
+    assert_int_equal(chosen(w), PG2);
+    w = new_failover_with_a_straggler(0);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_REJOIN); /* What it has more was given up before. */
+    assert_int_equal(chosen(w), PG2);
+}
+
+static void test_row_330_accepts_a_loss_only_after_all_standbys_were_tried(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 2900; ms <= 3200; ms += 300) {
+        struct world *w = new_failover_with_a_straggler(1);
+        force(NO_NODE, 0);
+        assert_int_equal(chosen_within(w, ms), ms < 3000 ? NO_NODE : PG2);
+    }
+}
+
+static void test_row_330_a_failover_does_not_wait_for_a_goal_that_cannot_be_frozen(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_with_a_straggler(2);
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG4);
+    assert_int_equal(chosen_within(w, 400), PG2);
+}
+
+static void test_r11_a_primary_that_answers_is_fenced_when_somebody_can_take_its_place(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG1, 1, 0x100);
+    is_standby(w, PG2, 1, 0x100);
+    assert_int_equal(chosen_within(w, 1000), NO_NODE);
+    assert_int_equal(w->ran[COMMAND_FENCE] + w->hooks[HOOK_FENCE], 0);
+    is_standby(w, PG3, 1, 0x100);
+    pass(w, 100);
+    assert_string_equal(w->servers[PG1].list, RULE_FENCED);
+    assert_int_equal(w->hooks[HOOK_FENCE], 1);
+}
+
+static void test_r11_a_primary_that_is_silent_or_has_lost_its_wal_is_fenced_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    (void)chosen_within(w, 100);
+    assert_int_equal(w->hooks[HOOK_FENCE], 1);
+    w = new_failover(3, 1);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_RECLONE);
+    is_serving(w, PG1, 1, 0x100);
+    (void)chosen_within(w, 100);
+    assert_string_equal(w->servers[PG1].list, RULE_FENCED);
+}
+
+static void test_row_330_waits_for_no_fence_hook_that_is_not_required(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    w->slow = HOOK_FENCE;
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen_within(w, 100), PG2);
+}
+
+/* --- Who holds all that was acknowledged (R5). */
+
+static void test_r5_the_list_of_a_candidate_has_who_can_follow_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(5, 1);
+    for (uint32_t i = PG2; i <= PG5; i++) {
+        is_standby(w, i, 1, 0x100);
+    }
+    w->core.record.nodes[PG5].drained = true;
+    w->core.record.nodes[PG4].promoted_epoch = 1; /* In vain: it will be cloned. */
+    assert_int_equal(chosen(w), PG2);
+    assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
+}
+
+/* An earlier failover led from timeline 1 to 2 at 0x100, with pg1 on top again. */
+static struct world *new_failover_on_timeline_2(void)
+{
+    struct world *w = new_failover(3, 1);
+    freeze(PG1, 1, 0x100);
+    promote(PG1, 1, 2, 0x100);
+    COMMIT(.kind = ENTRY_RULE, .rule = next_rule(PG1, 1, NODE_BIT(PG2) | NODE_BIT(PG3)));
+    prove();
+    begin_failover();
+    return w;
+}
+
+static void test_r5_who_never_got_onto_the_timeline_has_acknowledged_nothing_there(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_on_timeline_2();
+    freeze(PG2, 1, 0x900); /* And has died since. */
+    is_standby(w, PG3, 2, 0x200);
+    assert_int_equal(chosen(w), PG3);
+
+    w = new_failover_on_timeline_2();
+    freeze(PG2, 0, 0x900); /* Nobody can tell where that is. */
+    is_standby(w, PG3, 2, 0x200);
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "the last acknowledged commits may be on pg2 only");
+}
+
+static void test_r5_a_lost_candidate_has_acknowledged_nothing_by_who_never_followed_it(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    freeze(PG3, 1, 0x900);
+    is_standby(w, PG4, 2, 0x200);
+    assert_int_equal(chosen(w), PG4);
+}
+
+static void test_r5_the_best_is_who_holds_most_wherever_it_stands(void **state)
+{
+    (void)state;
+    for (uint32_t best = PG2; best <= PG4; best++) {
+        struct world *w = new_failover(4, 2); /* Any two vouch for all that was acknowledged. */
+        for (uint32_t i = PG2; i <= PG4; i++) {
+            is_standby(w, i, 1, i == best ? 0x200 : 0x100);
+        }
+        assert_int_equal(chosen(w), best);
+    }
+}
+
+static void test_r10_nobody_fetches_from_a_server_in_quarantine(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 2);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    is_standby(w, PG4, 1, 0x200);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_RECLONE);
+    freeze(PG4, 1, 0x200);
+    assert_int_equal(chosen(w), PG2);
+    assert_int_equal(w->ran[COMMAND_FORWARD], 0);
+}
+
+/* pg3 holds more than pg2, which is to lead and cannot fetch it. */
+static void test_r5_a_candidate_goes_without_the_rest_only_where_none_of_that_is_promised(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t acks;
+        uint64_t best_lsn;
+        bool is_forced;
+        uint32_t chosen;
+    } cases[] = {{1, 0x1001, false, NO_NODE},
+                 {2, 0x9000, false, PG2},
+                 {0, 0x3000, false, PG2},
+                 {0, 0x3001, false, NO_NODE},
+                 {2, 0x1001, true, NO_NODE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, cases[i].acks);
+        COMMIT(.kind = ENTRY_AGAIN, .node = PG2, .recovery.accept_loss = cases[i].is_forced);
+        is_standby(w, PG2, 1, 0x1000);
+        is_standby(w, PG3, 1, cases[i].best_lsn);
+        w->failing = COMMAND_FORWARD;
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+static void test_r5_who_is_still_fetching_is_not_in_the_first_list(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x200);
+    is_standby(w, PG4, 1, 0x100);
+    w->core.record.nodes[PG3].spec.promote = PROMOTE_NEVER;
+    w->stuck = COMMAND_FORWARD;
+    take_over(w);
+    pass(w, 1000);
+    expect_reason(w, "pg2 fetches what pg3 has more");
+    w->core.record.nodes[PG4].spec.promote = PROMOTE_PREFER;
+    w->stuck = COMMAND_INSTALL;
+    pass(w, 100);
+    assert_int_equal(w->core.record.recovery.candidate, PG4);
+    assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
+}
+
+static void test_r14_only_force_promotes_who_may_not_lead_and_at_the_stated_price(void **state)
+{
+    (void)state;
+    static const struct {
+        bool is_forced;
+        uint64_t kept_lsn;
+        uint32_t chosen;
+    } cases[] = {{false, 0, PG3}, {true, 0x100, PG2}, {true, 0x200, PG3}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        COMMIT(.kind = ENTRY_AGAIN, .node = PG2,
+               .recovery = {.accept_loss = cases[i].is_forced, .kept_lsn = cases[i].kept_lsn});
+        w->core.record.nodes[PG2].drained = true;
+        is_standby(w, PG2, 1, 0x100);
+        is_standby(w, PG3, 1, 0x200);
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+static void test_r14_who_is_forced_and_may_lead_still_fetches_the_rest(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    force(PG2, 0);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x200);
+    assert_int_equal(chosen(w), PG2);
+    assert_int_equal(w->core.record.nodes[PG2].frozen.lsn, 0x200);
+}
+
+static void test_row_340_says_why_the_only_standby_cannot_be_promoted(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(2, 1);
+    is_standby(w, PG2, 1, 0x100);
+    w->servers[PG2].is_unfit = true;
+    w->servers[PG2].diverged = COMMAND_INSTALL;
+    take_over(w);
+    pass(w, 1000);
+    assert_string_equal(w->core.reason, "pg2: it has diverged");
+}
+
+static void test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    w->servers[PG2].diverged = COMMAND_INSTALL;
+    take_over(w);
+    pass(w, 1000);
+    assert_string_equal(w->core.record.recovery.again, "pg2: it has diverged");
+    assert_int_equal(w->core.record.primary, PG3);
+}
+
+/* --- The way back (R6). */
+
+static void test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen_within(w, 2900), NO_NODE);
+    assert_int_equal(chosen_within(w, 3200), PG1);
+
+    w = new_failover(3, 2);
+    freeze(PG3, 1, 0x100);
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
+    is_serving(w, PG2, 1, 0x100); /* By hand. */
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+static void test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG1, 1, 0x100);
+    w->servers[PG1].is_cut = true;
+    assert_int_equal(chosen(w), NO_NODE);
+    w = new_failover(3, 1);
+    is_standby(w, PG1, 1, 0x100);
+    w->servers[PG1].is_deaf = true;
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 was frozen further on than pg1 is now, and has died. */
+static void test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        enum duty duty;
+        bool is_forced;
+        uint32_t chosen;
+    } cases[] = {{1, DUTY_NONE, false, NO_NODE},
+                 {2, DUTY_NONE, false, PG1},
+                 {1, DUTY_RECLONE, false, PG1},
+                 {1, DUTY_NONE, true, PG1}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, cases[i].timeline, 0x200);
+        COMMIT(.kind = ENTRY_DUTY, .node = PG2, .duty = cases[i].duty);
+        COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .recovery.accept_loss = cases[i].is_forced);
+        is_serving(w, PG1, 1, 0x100);
+        assert_int_equal(chosen(w), cases[i].chosen);
+        assert_int_equal(w->core.record.nodes[PG1].duty,
+                         DUTY_NONE); /* Its answer may be older than that freeze. */
+    }
+}
+
+/* pg2 was promoted at 0x100 and lost, and pg3 with it. */
+static void test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing(void **state)
+{
+    (void)state;
+    static const struct {
+        struct position heard; /* From pg3; timeline 0: nothing. */
+        uint32_t chosen;
+    } cases[] = {{{1, 0x100}, PG1}, {{2, 0x200}, NO_NODE}, {{0, 0}, NO_NODE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        if (cases[i].heard.timeline != 0) {
+            freeze(PG3, cases[i].heard.timeline, cases[i].heard.lsn);
+        }
+        is_serving(w, PG1, 1, 0x180);
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+static void test_r6_a_candidate_that_comes_back_goes_on(void **state)
+{
+    (void)state;
+    for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(1, 0x100);
+        choose(PG2);
+        COMMIT(.kind = ENTRY_PROMOTING);
+        if (is_recorded) {
+            COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
+        }
+        again();
+        is_serving(w, PG2, 2, 0x200);
+        assert_int_equal(chosen(w), PG2);
+    }
+}
+
+/* pg2 and pg3 were both promoted from 0x100 to a timeline 2, and lost. pg4 followed pg3; pg2 is back. */
+static void test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline(void **state)
+{
+    (void)state;
+    for (int followed = 0; followed <= 1; followed++) {
+        struct world *w = new_failover(4, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        freeze(PG3, 1, 0x100);
+        freeze(PG4, 1, 0x100);
+        promote(PG3, 1, 2, 0x100);
+        again();
+        freeze(PG4, followed ? 2 : 1, followed ? 0x180 : 0x100);
+        is_serving(w, PG2, 2, 0x900);
+        assert_int_equal(chosen(w), followed ? NO_NODE : PG2);
+    }
+}
+
+static void test_r14_force_goes_back_to_nobody_but_whom_it_names(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    force(PG2, 0);
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+
+    w = new_failover(3, 1);
+    force(PG1, 0);
+    is_serving(w, PG1, 1, 0x100);
+    is_standby(w, PG2, 1, 0x100);
+    assert_int_equal(chosen_within(w, 1000), NO_NODE);
+    expect_reason(w, "pg1 is out of recovery, and about to go on");
+    assert_int_equal(chosen(w), PG1);
+}
+
+static void test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    (void)chosen(w);
+    assert_int_equal(w->ran[COMMAND_LIFT], 0);
+
+    w = new_failover(3, 1);
+    w->slow = HOOK_FENCE; /* Not while that still runs. */
+    take_over(w);
+    feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_LIFT], 0);
+}
+
+/* --- Who leads meanwhile (R12). */
+
+static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    w->servers[PG2].cut_from = 1U << 2;
+    w->servers[PG3].cut_from = 1U << 1;
+    w->servers[PG3].is_deaf = true;
+    (void)chosen_within(w, 1900);
+    assert_int_equal(w->ran[COMMAND_TRANSFER], 0);
+    pass(w, 200);
+    assert_int_equal(w->last[COMMAND_TRANSFER].controller, 3);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_row_320_freezes_no_server_that_is_out_of_recovery),
+        cmocka_unit_test(test_row_320_who_came_by_another_promotion_is_cloned_and_not_waited_for),
+        cmocka_unit_test(test_r10_a_promotion_that_nobody_recorded_compares_with_nothing),
+        cmocka_unit_test(test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined),
+        cmocka_unit_test(test_row_330_gives_a_standby_that_no_rule_needs_a_moment),
+        cmocka_unit_test(test_row_330_without_acknowledgements_waits_for_who_holds_too_much_to_lose),
+        cmocka_unit_test(test_row_330_accepts_a_loss_only_after_all_standbys_were_tried),
+        cmocka_unit_test(test_row_330_a_failover_does_not_wait_for_a_goal_that_cannot_be_frozen),
+        cmocka_unit_test(test_r11_a_primary_that_answers_is_fenced_when_somebody_can_take_its_place),
+        cmocka_unit_test(test_r11_a_primary_that_is_silent_or_has_lost_its_wal_is_fenced_at_once),
+        cmocka_unit_test(test_row_330_waits_for_no_fence_hook_that_is_not_required),
+        cmocka_unit_test(test_r5_the_list_of_a_candidate_has_who_can_follow_at_once),
+        cmocka_unit_test(test_r5_who_never_got_onto_the_timeline_has_acknowledged_nothing_there),
+        cmocka_unit_test(test_r5_a_lost_candidate_has_acknowledged_nothing_by_who_never_followed_it),
+        cmocka_unit_test(test_r5_the_best_is_who_holds_most_wherever_it_stands),
+        cmocka_unit_test(test_r10_nobody_fetches_from_a_server_in_quarantine),
+        cmocka_unit_test(test_r5_a_candidate_goes_without_the_rest_only_where_none_of_that_is_promised),
+        cmocka_unit_test(test_r5_who_is_still_fetching_is_not_in_the_first_list),
+        cmocka_unit_test(test_r14_only_force_promotes_who_may_not_lead_and_at_the_stated_price),
+        cmocka_unit_test(test_r14_who_is_forced_and_may_lead_still_fetches_the_rest),
+        cmocka_unit_test(test_row_340_says_why_the_only_standby_cannot_be_promoted),
+        cmocka_unit_test(test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch),
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does),
+        cmocka_unit_test(test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back),
+        cmocka_unit_test(test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some),
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing),
+        cmocka_unit_test(test_r6_a_candidate_that_comes_back_goes_on),
+        cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
+        cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
+        cmocka_unit_test(test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped),
+        cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

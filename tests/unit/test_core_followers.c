@@ -1,0 +1,504 @@
+/* Standbys follow, are repaired, and are read from (R9, R11, rows 600 – 699). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/error.h"
+#include "tests/unit/core_world.h"
+
+static void test_r11_a_standby_leaves_the_list_before_it_is_cloned(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 3000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+
+    w = new_world();
+    w->stuck = COMMAND_INSTALL;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 3000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+}
+
+static void test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_says_so(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_RECLONE] = 24 * 3600000}});
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 20000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+    assert_in_range(w->hook_deadline_ms, 24 * 3600000, 25 * 3600000); /* Terabytes take their time. */
+    assert_string_equal(w->core.reason, "pg2 could not be cloned: no space");
+    ask_hook_again(w);
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
+}
+
+static void test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 3000);
+    assert_non_null(strstr(w->core.reason, "pg2 could not be cloned: no space"));
+    w->servers[PG2] = w->servers[PG1]; /* As pg_basebackup leaves it. */
+    w->servers[PG2].in_recovery = true;
+    /* One from before the promotion may need more than to follow. */
+    (void)snprintf(w->servers[PG2].stamp, STAMP_SIZE, "group/main/pg1/e0/r1");
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_RECLONE);
+    (void)snprintf(w->servers[PG2].stamp, STAMP_SIZE, "group/main/pg1/e1/r2");
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+}
+
+static void test_row_620_who_streams_is_a_standby_whatever_its_name_leads_to(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    uint64_t version = w->core.record.version;
+    w->servers[PG2].is_misnamed = true;
+    pass(w, 10000);
+    assert_int_equal(w->core.record.version, version);
+    assert_int_equal(w->ran[COMMAND_FENCE], 0);
+}
+
+static void test_row_620_a_standby_that_never_gets_up_is_led_back_by_a_hook(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->core.record.settings.crash_restart_grace_ms = 2000;
+    w->servers[PG3].alive = false;
+    w->servers[PG3].starting_ms = 30000;
+    pass(w, 3000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+    w->servers[PG3].starting_ms = 30001;
+    pass(w, 200);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
+static void test_row_625_a_fence_that_was_undone_is_put_up_again(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    ask(w, REQUEST_FENCE, "pg3", false);
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_FENCE], 1);
+    w->servers[PG3].list[0] = '\0'; /* By a command that had been given before. */
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_FENCE], 2);
+    assert_string_equal(w->servers[PG3].list, RULE_FENCED);
+}
+
+static void expect_readable(const struct world *w, nodeset expected)
+{
+    nodeset readable = 0;
+    for (uint32_t i = 0; i < NODES; i++) {
+        struct node_status status;
+        core_node_status(&w->core, i, &status);
+        readable |= status.readable ? NODE_BIT(i) : 0;
+    }
+    assert_int_equal(readable, expected);
+}
+
+static void test_row_640_clients_read_from_standbys_that_are_well_and_not_late(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG1].position.lsn += 0x1001;
+    w->servers[PG3].position.lsn += 0x1001;
+    pass(w, 500);
+    expect_readable(w, NODE_BIT(PG2) | NODE_BIT(PG3));
+    unsigned announced = w->hooks[HOOK_REPLICAS];
+    w->servers[PG1].position.lsn += 0x1000; /* More than max_lag in all. */
+    w->servers[PG3].position.lsn += 0x1000;
+    pass(w, 500);
+    expect_readable(w, NODE_BIT(PG3));
+    assert_int_equal(w->hooks[HOOK_REPLICAS], announced + 1);
+    w->servers[PG2].position.lsn += 0x800; /* Not enough yet, or it would come and go. */
+    pass(w, 500);
+    expect_readable(w, NODE_BIT(PG3));
+    ask(w, REQUEST_FENCE, "pg3", false);
+    pass(w, 500);
+    expect_readable(w, NODE_BIT(PG2)); /* Nobody else is left. */
+}
+
+static void test_row_642_runs_a_hook_again_for_an_operator(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct request request = {.id = 2, .kind = REQUEST_RETRY_HOOK, .text = "pgbouncer"};
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 1000);
+    assert_int_equal(w->reply_code, ERR_REFUSED); /* Nothing has failed, */
+    request.event = HOOK_SWITCH;                  /* but whoever names the event gets it. */
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 1000);
+    assert_int_equal(w->reply_code, ERR_OK);
+    assert_int_equal(w->hooks[HOOK_SWITCH], 1);
+    assert_string_equal(w->core.record.ledger[0].name, "pgbouncer");
+    assert_int_equal(w->core.record.ledger[0].epoch, w->core.record.epoch);
+    request.event = HOOK_PAUSE; /* This one holds the clients, and nobody would let them go on. */
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    assert_int_equal(w->reply_code, ERR_REFUSED);
+    w->core.record.ledger[0].event = HOOK_PAUSE; /* As if it had failed. */
+    w->core.record.ledger[0].done = false;
+    pass(w, 1000);
+    assert_int_equal(w->hooks[HOOK_PAUSE], 0);
+}
+
+static void test_row_610_whoever_streams_gets_a_slot_when_two_have_to_acknowledge(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    assert_false(w->servers[PG2].has_slot || w->servers[PG3].has_slot);
+    struct request request = {.id = 2, .kind = REQUEST_APPLY, .spec = the_spec()};
+    request.spec.settings.acks = 2;
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 3000);
+    assert_true(w->servers[PG2].has_slot && w->servers[PG3].has_slot);
+    unsigned follows = w->ran[COMMAND_FOLLOW];
+    pass(w, 10000);
+    assert_int_equal(w->ran[COMMAND_FOLLOW], follows);
+}
+
+static void test_row_610_leaves_a_standby_time_to_come_back_by_itself(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].follows = NO_NODE;
+    w->servers[PG3].is_deaf = true;
+    w->ran[COMMAND_FOLLOW] = 0;
+    pass(w, 900);
+    assert_int_equal(w->ran[COMMAND_FOLLOW], 0);
+    pass(w, 200);
+    expect_reason(w, "pg3 does not follow pg1: it refuses");
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
+}
+
+static void test_row_610_points_standbys_at_a_new_primary_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG1].alive = false;
+    pass(w, TICK_MS);
+    assert_int_equal(w->servers[PG3].follows, PG2);
+}
+
+static void test_row_610_sets_up_again_whose_first_list_is_not_confirmed(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->ran[COMMAND_FOLLOW] = 0;
+    (void)snprintf(w->servers[PG3].list, LIST_SIZE, " " RULE_NOBODY_YET);
+    pass(w, 3000);
+    assert_int_not_equal(w->ran[COMMAND_FOLLOW], 0);
+}
+
+static void test_row_610_goes_on_after_a_timeout_although_the_standby_streams(void **state)
+{
+    (void)state;
+    for (int is_timeout = 0; is_timeout <= 1; is_timeout++) {
+        struct world *w = new_world();
+        w->stuck = COMMAND_FOLLOW;
+        w->servers[PG3].follows = NO_NODE;
+        pass(w, 3000);
+        w->servers[PG3].follows = PG1;
+        pass(w, 100);
+        w->ran[COMMAND_FOLLOW] = 0;
+        feed(w, &(struct event){.kind = EVENT_DONE,
+                                .id = w->last[COMMAND_FOLLOW].id,
+                                .code = is_timeout ? ERR_TIMEOUT : ERR_REFUSED});
+        pass(w, 10000);
+        assert_int_equal(w->ran[COMMAND_FOLLOW], is_timeout);
+    }
+}
+
+static void test_who_is_fenced_by_an_operator_is_neither_pointed_nor_repaired_nor_promoted(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].follows = NO_NODE;
+    ask(w, REQUEST_FENCE, "pg2", false);
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+    w = new_world();
+    w->servers[PG2].follows = NO_NODE;
+    ask(w, REQUEST_FENCE, "pg2", false);
+    pass(w, 5000);
+    assert_int_equal(w->servers[PG2].follows, NO_NODE);
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    expect_refusal(w, "may not be promoted");
+}
+
+/* pg2 is the primary, on timeline 2. */
+static void test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        bool in_recovery, needs_clone;
+        enum hook_event repair;
+    } cases[] = {{1, true, false, HOOK_REJOIN},
+                 {2, true, false, HOOK_RECLONE},
+                 {1, true, true, HOOK_RECLONE},
+                 {3, false, false, HOOK_REJOIN},
+                 {2, false, false, HOOK_RECLONE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_world();
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        w->repaired = HOOK_NONE;
+        w->servers[PG3] = (struct server){.alive = true,
+                                          .in_recovery = cases[i].in_recovery,
+                                          .position = {cases[i].timeline, 0x5000},
+                                          .follows = NO_NODE,
+                                          .is_unfit = cases[i].needs_clone,
+                                          .diverged = COMMAND_FOLLOW};
+        pass(w, 5000);
+        assert_int_equal(w->repaired, cases[i].repair);
+        assert_non_null(strstr(w->told, cases[i].in_recovery ? "it has diverged"
+                                                             : "is out of recovery, but not the primary"));
+    }
+}
+
+static void test_row_620_a_standby_that_streams_or_answers_somebody_is_not_locked_up(void **state)
+{
+    (void)state;
+    for (int streams = 0; streams <= 1; streams++) {
+        struct world *w = new_world();
+        w->stuck = COMMAND_FOLLOW;
+        w->servers[PG3].starting_ms = 60000;
+        w->servers[PG3].is_cut = streams;
+        w->servers[PG3].follows = streams ? PG1 : NO_NODE;
+        pass(w, 3000);
+        assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+        assert_null(strstr(w->told, "pg3 needs"));
+    }
+}
+
+static void test_row_625_fences_a_second_primary_as_soon_as_it_answers(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_REJOIN;
+    w->servers[PG3].is_cut = true;
+    pass(w, 100);
+    w->servers[PG3].in_recovery = false;
+    w->servers[PG3].follows = NO_NODE;
+    pass(w, 1000);
+    assert_int_equal(w->ran[COMMAND_FENCE], 0);
+    w->servers[PG3].is_cut = false;
+    pass(w, 100);
+    assert_string_equal(w->servers[PG3].list, RULE_FENCED);
+}
+
+static void test_row_630_clones_what_cannot_be_rewound(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->refused = HOOK_REJOIN;
+    w->servers[PG3] = (struct server){.alive = true, .follows = NO_NODE, .position = {2, 0x5000}};
+    pass(w, 3000);
+    assert_int_equal(w->repaired, HOOK_RECLONE);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 2);
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
+}
+
+static void test_row_630_tries_in_a_new_epoch_what_was_refused_in_the_last(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 3000);
+    w->refused = HOOK_NONE;
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
+}
+
+static void test_row_630_rewinds_nobody_who_can_just_follow(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].follows = NO_NODE;
+    pass(w, 100);
+    ask(w, REQUEST_REJOIN, "pg3", false);
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+}
+
+static void test_row_630_says_why_a_repair_fails(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->failing = COMMAND_REJOIN;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 1000);
+    expect_reason(w, "pg3 has to be cloned: it refuses");
+}
+
+/* Each has the stamp that the primary got. */
+static void test_row_630_takes_only_a_standby_that_waits_to_be_pointed_for_a_copy(void **state)
+{
+    (void)state;
+    static const struct {
+        struct server server;
+        enum command_kind stuck;
+    } cases[] = {
+        {{.in_recovery = false, .follows = NO_NODE, .stamp = "group/main/pg1/e1/r2"}, COMMAND_NONE},
+        {{.in_recovery = true, .follows = NO_NODE, .stamp = "group/main/pg1/e1/r2", .is_cut = true},
+         COMMAND_NONE},
+        {{.in_recovery = true, .follows = NO_NODE, .stamp = "group/other/pg1/e1/r2"}, COMMAND_NONE},
+        {{.in_recovery = true, .follows = PG1, .stamp = "group/main/pg1/e1/r2", .name = "pg2_e1"},
+         COMMAND_NONE},
+        {{.in_recovery = true, .follows = NO_NODE, .stamp = "group/main/pg1/e1/r2"},
+         COMMAND_REJOIN}, /* Half done. */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_world();
+        w->refused = HOOK_RECLONE;
+        w->stuck = cases[i].stuck;
+        w->servers[PG2].is_cut = cases[i].server.is_cut;
+        ask(w, REQUEST_RECLONE, "pg2", false);
+        pass(w, 1000);
+        w->servers[PG2] = cases[i].server;
+        w->servers[PG2].alive = true;
+        pass(w, 1000);
+        assert_null(strstr(w->told, "pg2 is repaired"));
+    }
+}
+
+static void test_clients_are_moved_before_servers_are_repaired_and_readers_told(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const unsigned announced = w->hooks[HOOK_REPLICAS];
+    w->slow = HOOK_SWITCH;
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+    assert_int_equal(w->hooks[HOOK_REPLICAS], announced);
+    w = new_world();
+    w->refused = HOOK_SWITCH; /* Once they have run, for better or worse. */
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
+static void test_r6_the_old_primary_is_not_rewound_at_once_while_it_may_be_the_way_back(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROVE;
+    w->servers[PG1].alive = false;
+    pass(w, 1900);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+    pass(w, 300);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
+static void test_row_640_nobody_reads_from_a_standby_that_is_down_hangs_or_needs_repair(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].is_cut = true;
+    pass(w, 100);
+    expect_readable(w, NODE_BIT(PG2));
+    w->servers[PG3].is_hung = true;
+    pass(w, 100);
+    expect_readable(w, NODE_BIT(PG2));
+    w->stuck = COMMAND_REJOIN;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    expect_readable(w, 0);
+}
+
+static void test_row_640_who_streams_is_not_known_once_the_primary_is_silent(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG1].closed_ms = w->now_ms;
+    pass(w, 2100);
+    expect_readable(w, 0);
+}
+
+static void test_row_642_runs_only_what_is_open_in_this_epoch(void **state)
+{
+    (void)state;
+    static const struct {
+        struct hook_result result;
+        unsigned runs;
+    } cases[] = {{{.event = HOOK_RESUME, .epoch = 1}, 1},
+                 {{.event = HOOK_RESUME, .epoch = 0}, 0},
+                 {{.event = HOOK_RESUME, .epoch = 1, .done = true}, 0},
+                 {{.event = HOOK_RESUME, .epoch = 1, .final = true}, 0}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_world();
+        w->core.record.ledger[w->core.record.n_ledger++] = cases[i].result;
+        pass(w, 1000);
+        assert_int_equal(w->hooks[HOOK_RESUME], cases[i].runs);
+    }
+}
+
+static void test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_REJOIN;
+    w->servers[PG1].alive = w->servers[PG3].alive = false;
+    pass(w, 1000);
+    ask(w, REQUEST_FAILOVER, "", true);
+    pass(w, 40000);
+    assert_int_equal(w->core.record.n_unrevoked, 1);
+    w->servers[PG3].alive = true;
+    pass(w, 5000);
+    assert_int_equal(w->core.record.n_unrevoked, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_r11_a_standby_leaves_the_list_before_it_is_cloned),
+        cmocka_unit_test(test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_says_so),
+        cmocka_unit_test(test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back),
+        cmocka_unit_test(test_row_620_who_streams_is_a_standby_whatever_its_name_leads_to),
+        cmocka_unit_test(test_row_620_a_standby_that_never_gets_up_is_led_back_by_a_hook),
+        cmocka_unit_test(test_row_625_a_fence_that_was_undone_is_put_up_again),
+        cmocka_unit_test(test_row_640_clients_read_from_standbys_that_are_well_and_not_late),
+        cmocka_unit_test(test_row_642_runs_a_hook_again_for_an_operator),
+        cmocka_unit_test(test_row_610_whoever_streams_gets_a_slot_when_two_have_to_acknowledge),
+        cmocka_unit_test(test_row_610_leaves_a_standby_time_to_come_back_by_itself),
+        cmocka_unit_test(test_row_610_points_standbys_at_a_new_primary_at_once),
+        cmocka_unit_test(test_row_610_sets_up_again_whose_first_list_is_not_confirmed),
+        cmocka_unit_test(test_row_610_goes_on_after_a_timeout_although_the_standby_streams),
+        cmocka_unit_test(test_who_is_fenced_by_an_operator_is_neither_pointed_nor_repaired_nor_promoted),
+        cmocka_unit_test(test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive),
+        cmocka_unit_test(test_row_620_a_standby_that_streams_or_answers_somebody_is_not_locked_up),
+        cmocka_unit_test(test_row_625_fences_a_second_primary_as_soon_as_it_answers),
+        cmocka_unit_test(test_row_630_clones_what_cannot_be_rewound),
+        cmocka_unit_test(test_row_630_tries_in_a_new_epoch_what_was_refused_in_the_last),
+        cmocka_unit_test(test_row_630_rewinds_nobody_who_can_just_follow),
+        cmocka_unit_test(test_row_630_says_why_a_repair_fails),
+        cmocka_unit_test(test_row_630_takes_only_a_standby_that_waits_to_be_pointed_for_a_copy),
+        cmocka_unit_test(test_clients_are_moved_before_servers_are_repaired_and_readers_told),
+        cmocka_unit_test(test_r6_the_old_primary_is_not_rewound_at_once_while_it_may_be_the_way_back),
+        cmocka_unit_test(test_row_640_nobody_reads_from_a_standby_that_is_down_hangs_or_needs_repair),
+        cmocka_unit_test(test_row_640_who_streams_is_not_known_once_the_primary_is_silent),
+        cmocka_unit_test(test_row_642_runs_only_what_is_open_in_this_epoch),
+        cmocka_unit_test(test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

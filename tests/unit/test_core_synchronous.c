@@ -1,0 +1,276 @@
+/* The list of synchronous standbys (R2, R13, rows 500 – 599). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/error.h"
+#include "tests/unit/core_world.h"
+
+static void test_row_520_who_is_drained_acknowledges_until_commits_go_on_without(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].alive = false;
+    pass(w, 10000);
+    ask(w, REQUEST_DRAIN, "pg2", true);
+    pass(w, 29000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "");
+}
+
+/* A mistake in pg_hba.conf, or no connection is left. All goes on, and nobody sees how. */
+static void test_row_520_a_primary_that_lets_no_controller_in_keeps_its_list(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    pass(w, 5000);
+    const unsigned announced = w->hooks[HOOK_REPLICAS];
+    w->servers[PG1].closed_ms = w->now_ms;
+    pass(w, 120000);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+    assert_int_equal(w->hooks[HOOK_REPLICAS], announced);
+    assert_non_null(strstr(w->core.reason, "pg1 answers no controller"));
+}
+
+static void test_row_510_a_list_changed_by_hand_is_recorded_and_put_right(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    uint64_t number = w->core.record.rule_number;
+    (void)snprintf(w->servers[PG1].list, LIST_SIZE, "%s", "");
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+    assert_int_equal(w->core.record.rule_number, number + 2); /* The unknown one, then the right one. */
+    assert_int_equal(w->core.record.n_rules, 1);
+}
+
+static void test_row_510_a_list_changed_by_hand_while_it_is_being_proven(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROVE;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    pass(w, 1000);
+    (void)snprintf(w->servers[PG1].list, LIST_SIZE, "%s", "");
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+}
+
+static void test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct request request = {.id = 2, .kind = REQUEST_APPLY, .spec = the_spec()};
+    request.spec.settings.acks = 0;
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 3000);
+    (void)snprintf(w->servers[PG1].list, LIST_SIZE, "%s", "ANY 1 (pg2, pg3)");
+    pass(w, 3000);
+    assert_string_equal(w->servers[PG1].list, "");
+}
+
+static void test_row_520_degrades_only_after_its_time(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 30000);
+    assert_string_not_equal(w->servers[PG1].list, "");
+    pass(w, 8000);
+    assert_string_equal(w->servers[PG1].list, "");
+    w->servers[PG2].alive = true;
+    w->servers[PG2].follows = NO_NODE;
+    pass(w, 8000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+}
+
+static void test_row_520_never_degrades_where_commits_are_to_wait(void **state)
+{
+    (void)state;
+    static const char policy[] = "ANY 1 (\"pg2_e1\", \"pg3_e1\")";
+    struct world *w = new_world();
+    struct spec spec = the_spec();
+    spec.settings.on_shortage = ON_SHORTAGE_BLOCK;
+    apply(w, spec);
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 10 * spec.settings.degrade_after_ms);
+    assert_string_equal(w->servers[PG1].list, policy);
+    assert_string_equal(w->core.reason, "0 standbys stream, 1 have to acknowledge each commit");
+    w->servers[PG1].list[0] = '\0'; /* By hand: commits would wait for nobody. */
+    pass(w, 10000);
+    assert_string_equal(w->servers[PG1].list, policy);
+}
+
+static void
+test_row_520_a_standby_keeps_its_place_over_a_restart_and_none_gets_one_before_it_streams(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    pass(w, 5000);
+    w->stuck = COMMAND_FOLLOW;
+    w->servers[PG3].follows = NO_NODE;
+    pass(w, 4900);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+    pass(w, 200);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    ask(w, REQUEST_PAUSE, "", false);
+    w->servers[PG3].follows = PG1;
+    pass(w, 100);
+    w->servers[PG3].follows = NO_NODE;
+    pass(w, 100);
+    ask(w, REQUEST_RESUME, "", false);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+}
+
+static void test_row_520_a_new_controller_takes_nobody_for_unreachable_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint64_t number = w->core.record.rule_number;
+    w->servers[PG3].is_cut = true;
+    restart(w);
+    pass(w, 4900);
+    assert_int_equal(w->core.record.rule_number, number);
+    pass(w, 200);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+}
+
+static void test_row_520_first_waits_for_the_highest_priority(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct spec spec = the_spec();
+    spec.settings.method = METHOD_FIRST;
+    spec.nodes[PG3].priority = 1;
+    apply(w, spec);
+    assert_string_equal(w->servers[PG1].list, "FIRST 1 (\"pg3_e1\")");
+    struct node_status status;
+    core_node_status(&w->core, PG2, &status);
+    assert_false(status.synchronous);
+}
+
+static void test_row_520_who_is_fenced_or_no_longer_specified_leaves_the_list(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    ask(w, REQUEST_FENCE, "pg3", false);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    w = new_world();
+    struct spec spec = the_spec();
+    spec.n_nodes--;
+    apply(w, spec);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    assert_int_equal(record_find(&w->core.record, "pg3"), NO_NODE);
+}
+
+static void test_row_520_the_last_standby_leaves_the_list_to_be_repaired(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->core.record.settings.on_shortage = ON_SHORTAGE_BLOCK;
+    w->servers[PG3].alive = false;
+    pass(w, 10000);
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 1000);
+    assert_string_equal(w->servers[PG1].list, RULE_NOBODY_YET);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
+static void test_row_520_gives_nothing_up_for_a_primary_that_is_down_or_a_standby(void **state)
+{
+    (void)state;
+    for (int is_standby = 0; is_standby <= 1; is_standby++) {
+        struct world *w = new_world();
+        const uint64_t number = w->core.record.rule_number;
+        w->core.record.settings.failover_mode = FAILOVER_MANUAL;
+        w->servers[PG1].in_recovery = is_standby;
+        w->servers[PG1].is_cut = !is_standby;
+        w->servers[PG2].alive = w->servers[PG3].alive = false;
+        pass(w, 60000);
+        assert_int_equal(w->core.record.rule_number, number);
+    }
+}
+
+static void test_row_520_gives_a_change_its_time_before_the_next(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint64_t number = w->core.record.rule_number;
+    w->stuck = COMMAND_PROVE;
+    pass(w, 2000);
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    ask(w, REQUEST_DRAIN, "pg3", false);
+    pass(w, 900);
+    assert_int_equal(w->core.record.rule_number, number + 1);
+    pass(w, 200);
+    assert_int_equal(w->core.record.rule_number, number + 2);
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    pass(w, 500);
+    assert_int_equal(w->core.record.rule_number, number + 2);
+}
+
+static void test_row_510_either_list_may_show_until_the_new_one_is_installed(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint64_t number = w->core.record.rule_number;
+    w->stuck = COMMAND_INSTALL;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    pass(w, 5000);
+    assert_int_equal(w->core.record.rule_number, number + 1);
+}
+
+static void test_r2_only_a_step_away_from_the_empty_list_needs_a_checkpoint(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    assert_true(w->last[COMMAND_INSTALL].was_empty); /* As adopted. */
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    assert_false(w->last[COMMAND_INSTALL].was_empty);
+    w->core.record.settings.acks = 0;
+    pass(w, 100);
+    assert_int_equal(w->last[COMMAND_INSTALL].rule.n_names, 0);
+    assert_false(w->last[COMMAND_INSTALL].was_empty);
+}
+
+static void test_r4_what_standbys_hold_when_a_rule_is_proven_is_on_record(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].position.lsn = w->servers[PG1].position.lsn = 0x6000;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    assert_int_equal(w->core.record.nodes[PG2].floor.lsn, 0x6000);
+    assert_int_equal(w->core.record.nodes[PG3].floor.lsn, 0x5000);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_row_520_who_is_drained_acknowledges_until_commits_go_on_without),
+        cmocka_unit_test(test_row_520_a_primary_that_lets_no_controller_in_keeps_its_list),
+        cmocka_unit_test(test_row_510_a_list_changed_by_hand_is_recorded_and_put_right),
+        cmocka_unit_test(test_row_510_a_list_changed_by_hand_while_it_is_being_proven),
+        cmocka_unit_test(test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with),
+        cmocka_unit_test(test_row_520_degrades_only_after_its_time),
+        cmocka_unit_test(test_row_520_never_degrades_where_commits_are_to_wait),
+        cmocka_unit_test(
+            test_row_520_a_standby_keeps_its_place_over_a_restart_and_none_gets_one_before_it_streams),
+        cmocka_unit_test(test_row_520_a_new_controller_takes_nobody_for_unreachable_at_once),
+        cmocka_unit_test(test_row_520_first_waits_for_the_highest_priority),
+        cmocka_unit_test(test_row_520_who_is_fenced_or_no_longer_specified_leaves_the_list),
+        cmocka_unit_test(test_row_520_the_last_standby_leaves_the_list_to_be_repaired),
+        cmocka_unit_test(test_row_520_gives_nothing_up_for_a_primary_that_is_down_or_a_standby),
+        cmocka_unit_test(test_row_520_gives_a_change_its_time_before_the_next),
+        cmocka_unit_test(test_row_510_either_list_may_show_until_the_new_one_is_installed),
+        cmocka_unit_test(test_r2_only_a_step_away_from_the_empty_list_needs_a_checkpoint),
+        cmocka_unit_test(test_r4_what_standbys_hold_when_a_rule_is_proven_is_on_record),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
