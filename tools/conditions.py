@@ -24,7 +24,7 @@ KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
 SIMULATOR = "tests/sim/sim"
 UNIT_TESTS = [f"tests/unit/{path.stem}" for path in sorted((ROOT / "tests/unit").glob("test_*.c"))
               if re.match(r"test_(core|record|rule)", path.name)]
-HANGS_SECONDS = 60  # Without some conditions a loop never ends.
+HANGS_SECONDS = 30  # Without some conditions a loop never ends.
 TOKEN = re.compile(r"""/\*.*?\*/|^\#(?:\\\n|[^\n])*|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|&&|\|\||[=!<>]=|[-+|&^*/]?=|\S""",
                    re.DOTALL | re.MULTILINE)
 BOUNDARY = re.compile(r"&&|\|\||[,;?:]|return|[-+|&^*/]?=")  # Nothing that binds less than these is within an operand.
@@ -86,9 +86,8 @@ def add_mutants(source, conditions):
 def build(*targets):
     """Returns all conditions."""
     conditions = {}
-    listed = subprocess.run(["git", "ls-files", "--cached", "--others", "--exclude-standard"], cwd=ROOT, text=True,
-                            stdout=subprocess.PIPE, check=True).stdout.splitlines()
-    for path in (path for path in listed if (ROOT / path).is_file()):
+    rooms = [room for room in ROOT.iterdir() if not room.name.startswith((".", "build"))]
+    for path in sorted(str(path.relative_to(ROOT)) for room in rooms for path in (room, *room.rglob("*")) if path.is_file()):
         content, copy = (ROOT / path).read_bytes(), COPY / path
         if re.fullmatch(r"controller/core/(?!schema)\w+\.c", path):
             found = find_conditions(content.decode())

@@ -19,7 +19,8 @@ def main():
     parser.add_argument("--seconds", type=int, default=3600, help="for each decoder; two are fuzzed at a time")
     arguments = parser.parse_args()
     size = ["--minutes", arguments.minutes] if arguments.minutes else ["--schedules", arguments.schedules]
-    parts = {"sim": size, "model": ["--large"], "fuzz": ["--seconds", arguments.seconds], "disk": [], "mutants": []}
+    parts = {"sim": size, "model": ["--large"], "fuzz": ["--seconds", arguments.seconds], "disk": [], "mutants": [],
+             "conditions": []}
     subprocess.run(["./dev", "build"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
     codes, lines = [], []
     for name, options in parts.items():

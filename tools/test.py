@@ -20,14 +20,14 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 SUITES = {}
 ON_REQUEST = ("versions",)  # It fetches several hundred megabytes of packages.
 # They go by a processor's seconds and by no clock. In a whole run they get those that the tests of integration spend waiting.
-BESIDE_INTEGRATION = ("model", "fuzz")
+BESIDE_INTEGRATION = ("conditions", "model", "fuzz")
 OTHER_VERSIONS = (13, 14, 16, 17, 18)
 # Under valgrind everything is twenty times slower: who races a clock loses, and some take too long. Failpoints are in no build
 # without sanitizers.
 MEMCHECK = ("position", "address", "units", "schema", "config", "record", "core", "core_choice", "core_followers", "core_recovery",
             "core_request", "core_suspicion", "core_switchover", "core_synchronous", "executor", "detector",
             "raftlog_logfile", "hooks_runner", "pg_session", "log", "rule", "daemon", "documentation", "certificates",
-            "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules")
+            "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules", "conditions")
 
 
 def suite(function):
@@ -92,6 +92,11 @@ def sim(_options):
         script_code, script_count = program(sys.executable, *script)
         code, count = code or script_code, count + script_count
     return code, count
+
+
+@suite
+def conditions(_options):
+    return program(sys.executable, "tools/conditions.py", "--check")
 
 
 @suite

@@ -201,7 +201,7 @@ static void observe(struct world *w)
             for (unsigned n = 0; n < w->n_servers; n++) {
                 if (w->servers[n].alive && w->servers[n].in_recovery && w->servers[n].follows == i) {
                     struct sender *sender = &o.senders[o.n_senders++];
-                    sender->streaming = true;
+                    sender->streaming = !w->servers[n].is_catching_up;
                     sender->replay_lsn = w->servers[n].position.lsn;
                     (void)snprintf(sender->name, sizeof sender->name, "%s", w->servers[n].name);
                 }

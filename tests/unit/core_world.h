@@ -30,6 +30,7 @@ struct server {
     bool is_hung;           /* Its storage or its postmaster. */
     bool is_foreign;        /* It belongs to another database cluster. */
     bool replay_paused;
+    bool is_catching_up;        /* Connected, and not streaming yet. */
     uint64_t silent_ms;         /* Since it heard from its upstream. */
     unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */
     enum command_kind diverged; /* Commands of this kind find it on another history. */

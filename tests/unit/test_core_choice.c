@@ -392,6 +392,88 @@ static void test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_ne
     assert_int_equal(w->core.record.primary, PG3);
 }
 
+static void
+test_r3_a_lost_candidate_that_is_frozen_blocks_its_own_rule_and_the_old_primary_does_not(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    is_standby(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), PG2);
+
+    w = new_failover(3, 1); /* It may be a copy of pg2 now. */
+    is_standby(w, PG1, 1, 0x100);
+    is_standby(w, PG2, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "others could still acknowledge");
+    freeze(PG3, 1, 0x200);
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "may be on pg3 only");
+}
+
+static void test_r13_a_policy_without_acknowledgements_gives_up_none_from_before(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    w->core.record.settings.acks = 0;
+    is_standby(w, PG2, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 was promoted at 0x200, and lost. pg3 never had that much, and a witness shows no more than pg3 now. */
+static void test_r5_a_later_candidate_or_a_server_in_quarantine_vouches_for_nobody(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t witness;
+        enum duty duty;
+        uint32_t chosen;
+    } cases[] = {{PG4, DUTY_NONE, PG3}, {PG4, DUTY_RECLONE, NO_NODE}, {PG2, DUTY_NONE, NO_NODE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(4, 2);
+        freeze(PG2, 1, 0x200);
+        freeze(PG3, 1, 0x100);
+        promote(PG2, 1, 2, 0x200);
+        again();
+        freeze(cases[i].witness, 1, 0x100);
+        w->core.record.nodes[cases[i].witness].duty = cases[i].duty;
+        is_standby(w, PG3, 1, 0x100);
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+static void test_r5_who_was_left_behind_is_not_chosen_however_much_it_holds(void **state)
+{
+    (void)state;
+    for (uint32_t behind = PG2; behind <= PG3; behind++) {
+        for (int is_forced = 0; is_forced <= 1; is_forced++) {
+            struct world *w = new_failover_on_timeline_2();
+            const uint32_t other = PG2 + PG3 - behind;
+            COMMIT(.kind = ENTRY_AGAIN, .node = is_forced ? NO_NODE : behind,
+                   .recovery.accept_loss = is_forced);
+            is_standby(w, behind, 1, 0x900);
+            is_standby(w, other, 2, 0x200);
+            assert_int_equal(chosen(w), other);
+        }
+    }
+}
+
+static void test_r14_a_candidate_that_was_changed_is_taken_as_it_is_only_by_force(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    force(PG2, 0);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    is_standby(w, PG2, 1, 0x180);
+    w->stuck = COMMAND_PROVE;
+    take_over(w);
+    assert_int_equal(w->core.record.recovery.step, STEP_PROMOTED);
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_RECLONE);
+}
+
 /* --- The way back (R6). */
 
 static void test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does(void **state)
@@ -536,6 +618,88 @@ static void test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped(void
     assert_int_equal(w->ran[COMMAND_LIFT], 0);
 }
 
+static void test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does(void **state)
+{
+    (void)state;
+    for (int is_cut = 0; is_cut <= 1; is_cut++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, 1, 0x200); /* So it cannot go on. */
+        is_serving(w, PG1, 1, 0x100);
+        w->servers[PG1].is_cut = is_cut;
+        take_over(w);
+        feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
+        pass(w, 10000);
+        assert_int_equal(w->ran[COMMAND_LIFT], is_cut ? 3 : 0);
+    }
+}
+
+static void test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    freeze(PG3, 1, 0x100);
+    freeze(PG4, 1, 0x100);
+    promote(PG3, 1, 3, 0x100);
+    again();
+    freeze(PG4, 1, 0x100);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), PG1);
+}
+
+/* pg2 made timeline 2. Each is in quarantine and out of recovery, and is named at a price. */
+static void test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t node, timeline;
+        bool is_chosen;
+    } cases[] = {{PG2, 2, true}, {PG1, 1, true}, {PG1, 2, false}, {PG3, 1, false}, {PG3, 2, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, 1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        force(cases[i].node, 0x100);
+        COMMIT(.kind = ENTRY_DUTY, .node = cases[i].node, .duty = DUTY_RECLONE);
+        is_serving(w, cases[i].node, cases[i].timeline, 0x200);
+        assert_int_equal(chosen(w), cases[i].is_chosen ? cases[i].node : NO_NODE);
+    }
+}
+
+static void expect_price(struct world *w, uint32_t wanted, const char *end)
+{
+    char loss[TEXT_SIZE];
+    (void)core_loss_bound(&w->core, wanted, loss, sizeof loss);
+    assert_in_range(strlen(end), 0, strlen(loss));
+    assert_string_equal(loss + strlen(loss) - strlen(end), end);
+}
+
+static void test_r14_the_price_names_lost_candidates_and_who_was_not_heard(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    w->servers[PG1] = (struct server){.position = {1, 0x100}, .follows = NO_NODE};
+    (void)chosen_within(w, 100);
+    expect_price(w, NO_NODE, "everything: no standby is up that could take over");
+    is_standby(w, PG3, 1, 0x100);
+    pass(w, 100);
+    expect_price(w, NO_NODE,
+                 "answered, and what was written after the promotion of pg2; not heard: pg2, pg4");
+    is_serving(w, PG2, 2, 0x200); /* Its stamp is not one that a promotion of ours leaves. */
+    pass(w, 100);
+    expect_price(w, PG2,
+                 "nobody can tell what is missing on pg2: the loss cannot be bounded; not heard: pg4");
+    stamp_format("group", &w->core.record, PG2, 2, w->core.record.recovery.rule_number, w->servers[PG2].stamp,
+                 STAMP_SIZE);
+    pass(w, 100);
+    expect_price(w, PG2, "since it last answered; not heard: pg4");
+}
+
 /* --- Who leads meanwhile (R12). */
 
 static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does(void **state)
@@ -578,6 +742,12 @@ int main(void)
         cmocka_unit_test(test_r14_who_is_forced_and_may_lead_still_fetches_the_rest),
         cmocka_unit_test(test_row_340_says_why_the_only_standby_cannot_be_promoted),
         cmocka_unit_test(test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch),
+        cmocka_unit_test(
+            test_r3_a_lost_candidate_that_is_frozen_blocks_its_own_rule_and_the_old_primary_does_not),
+        cmocka_unit_test(test_r13_a_policy_without_acknowledgements_gives_up_none_from_before),
+        cmocka_unit_test(test_r5_a_later_candidate_or_a_server_in_quarantine_vouches_for_nobody),
+        cmocka_unit_test(test_r5_who_was_left_behind_is_not_chosen_however_much_it_holds),
+        cmocka_unit_test(test_r14_a_candidate_that_was_changed_is_taken_as_it_is_only_by_force),
         cmocka_unit_test(test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does),
         cmocka_unit_test(test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back),
         cmocka_unit_test(test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some),
@@ -586,6 +756,10 @@ int main(void)
         cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
         cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
         cmocka_unit_test(test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped),
+        cmocka_unit_test(test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does),
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
+        cmocka_unit_test(test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline),
+        cmocka_unit_test(test_r14_the_price_names_lost_candidates_and_who_was_not_heard),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -479,6 +479,36 @@ static void test_row_100_runs_only_a_hook_again_that_has_failed(void **state)
     assert_non_null(strstr(w->told, "ann tries out the notify hooks"));
 }
 
+static void test_row_100_proposes_again_what_another_entry_has_overtaken(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROPOSE;
+    ask(w, REQUEST_DRAIN, "pg2", true);
+    const struct entry late = {.kind = ENTRY_DRAIN,
+                               .id = w->core.waiting_entry_id,
+                               .version = w->core.record.version,
+                               .node = PG2,
+                               .flag = true};
+    feed(w, &(struct event){.kind = EVENT_APPLIED,
+                            .entry = &(struct entry){.kind = ENTRY_RESUME, .version = late.version}});
+    feed(w, &(struct event){.kind = EVENT_APPLIED, .entry = &late});
+    w->stuck = COMMAND_NONE;
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_PROPOSE].id});
+    assert_int_equal(w->reply_code, ERR_OK);
+    assert_true(w->core.record.nodes[PG2].drained);
+}
+
+static void test_r2_a_release_is_recorded_before_any_server_is_let_go(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROPOSE;
+    ask(w, REQUEST_FORGET, "", true);
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_PROPOSE].id}); /* It was passed over. */
+    assert_int_equal(w->ran[COMMAND_RELEASE], 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -510,6 +540,8 @@ int main(void)
         cmocka_unit_test(test_row_100_releases_too_few_standbys_as_the_policy_wants),
         cmocka_unit_test(test_an_operator_gets_the_repair_that_was_asked_for),
         cmocka_unit_test(test_row_100_runs_only_a_hook_again_that_has_failed),
+        cmocka_unit_test(test_row_100_proposes_again_what_another_entry_has_overtaken),
+        cmocka_unit_test(test_r2_a_release_is_recorded_before_any_server_is_let_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -279,11 +279,11 @@ static void test_row_410_the_cool_down_is_for_who_has_failed(void **state)
     }
 }
 
-/* All three standbys of pg1 are detached, and nobody can point them at it. */
+/* All four standbys of pg1 are detached, and nobody can point them at it. */
 static struct world *new_lonely_world(uint32_t acks)
 {
-    struct world *w = new_world_of(4, acks);
-    for (uint32_t i = PG1; i <= PG4; i++) {
+    struct world *w = new_world_of(5, acks);
+    for (uint32_t i = PG1; i <= PG5; i++) {
         w->servers[i] = (struct server){
             .alive = true, .in_recovery = i != PG1, .position = {1, 0x5000}, .follows = NO_NODE};
     }
@@ -300,7 +300,7 @@ static void test_row_415_moves_a_primary_that_no_standby_reaches_before_it_degra
     pass(w, 29900);
     assert_false(has_failed_over(w));
     pass(w, 200);
-    assert_string_equal(w->core.record.recovery.cause, "pg1 answers, but pg2, pg3, pg4 cannot reach it");
+    assert_string_equal(w->core.record.recovery.cause, "pg1 answers, but pg2, pg3, pg4, pg5 cannot reach it");
 }
 
 static void test_row_415_leaves_a_primary_where_a_move_would_not_help(void **state)
@@ -312,11 +312,11 @@ static void test_row_415_leaves_a_primary_where_a_move_would_not_help(void **sta
 
     w = new_lonely_world(2); /* The next one would have too few as well. */
     w->core.record.settings.on_shortage = ON_SHORTAGE_BLOCK;
-    w->core.record.nodes[PG4].spec.sync = false;
+    w->core.record.nodes[PG4].spec.sync = w->core.record.nodes[PG5].spec.sync = false;
     pass(w, 60000);
     assert_false(has_failed_over(w));
 
-    w = new_lonely_world(1); /* One has got there, if not under its name. */
+    w = new_lonely_world(2); /* One has got there, if not under its name. */
     w->core.record.settings.on_shortage = ON_SHORTAGE_BLOCK;
     w->servers[PG4].follows = PG1;
     pass(w, 60000);
@@ -358,6 +358,28 @@ static void test_status_knows_of_a_standby_that_was_put_back_and_of_a_recovery(v
     expect_not_ready(w, "a switchover is under way");
 }
 
+static void test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_was_put_back(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        enum duty duty;
+        bool in_recovery, is_replaced;
+    } cases[] = {{1, DUTY_NONE, true, true},
+                 {2, DUTY_NONE, true, false},
+                 {1, DUTY_RECLONE, true, false},
+                 {1, DUTY_NONE, false, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_world();
+        w->stuck = COMMAND_REJOIN;
+        w->core.record.nodes[PG3].duty = cases[i].duty;
+        w->servers[PG3].position = (struct position){cases[i].timeline, 0x9000};
+        w->servers[PG3].in_recovery = cases[i].in_recovery;
+        pass(w, 5000);
+        assert_int_equal(has_failed_over(w), cases[i].is_replaced);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -382,6 +404,7 @@ int main(void)
         cmocka_unit_test(test_row_415_leaves_a_primary_where_a_move_would_not_help),
         cmocka_unit_test(test_row_415_waits_for_the_standby_that_left_last),
         cmocka_unit_test(test_status_knows_of_a_standby_that_was_put_back_and_of_a_recovery),
+        cmocka_unit_test(test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_was_put_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

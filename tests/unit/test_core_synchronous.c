@@ -250,6 +250,26 @@ static void test_r4_what_standbys_hold_when_a_rule_is_proven_is_on_record(void *
     assert_int_equal(w->core.record.nodes[PG3].floor.lsn, 0x5000);
 }
 
+static void test_row_520_lists_no_standby_that_still_catches_up(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].is_catching_up = true;
+    w->stuck = COMMAND_FOLLOW;
+    pass(w, 6000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+}
+
+static void test_row_510_a_list_that_was_emptied_is_put_right_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    pass(w, 2000);
+    w->servers[PG1].list[0] = '\0';
+    pass(w, 2 * TICK_MS);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +291,8 @@ int main(void)
         cmocka_unit_test(test_row_510_either_list_may_show_until_the_new_one_is_installed),
         cmocka_unit_test(test_r2_only_a_step_away_from_the_empty_list_needs_a_checkpoint),
         cmocka_unit_test(test_r4_what_standbys_hold_when_a_rule_is_proven_is_on_record),
+        cmocka_unit_test(test_row_520_lists_no_standby_that_still_catches_up),
+        cmocka_unit_test(test_row_510_a_list_that_was_emptied_is_put_right_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -75,17 +75,9 @@ static const struct record record = {.settings.cluster = "main",
 static void test_r9_a_name_is_that_of_one_node_in_one_epoch(void **state)
 {
     (void)state;
-    static const char *const others[] = {"pg1",
-                                         "pg1_e",
-                                         "pg1_e1",
-                                         "pg1_e121",
-                                         "pg1_e12 ",
-                                         "pg1-e12",
-                                         "pg1_x12",
-                                         "pg10_e12",
-                                         "pg_e12",
-                                         "pg1_e<",
-                                         "pg1_e18446744073709551628" /* 2^64 + 12 */};
+    static const char *const others[] = {
+        "pg1",     "pg1_e",    "pg1_e1", "pg1_e121", "pg1_e12 ", "pg1-e12",
+        "pg1_x12", "pg10_e12", "pg_e12", "_e12",     "pg1_e<",   "pg1_e18446744073709551628" /* 2^64 + 12 */};
     assert_true(standby_name_matches(&record, 0, 12, "pg1_e12"));
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         assert_false(standby_name_matches(&record, 0, 12, others[i]));
