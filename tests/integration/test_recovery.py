@@ -7,6 +7,7 @@ import contextlib
 import os
 import re
 import signal
+import subprocess
 import time
 
 import pytest
@@ -256,6 +257,24 @@ def test_r14_forced_failover_states_its_price(cluster):
     near.start()
     cluster.wait_whole()
     assert not check(cluster.operations(), *cluster.servers).overlaps  # What is lost was stated; nobody else acknowledges.
+
+
+def test_r14_price_does_not_rise_while_the_question_is_open(cluster):
+    old, (near, far) = cluster.primary, cluster.standbys
+    cluster.lab.cut(old.host, far.host)
+    wait_for(lambda: far.value("SELECT pg_last_wal_receive_lsn() < %s", [cluster.explain()["forced_failover_keeps"]]),
+             "it has fallen behind", every=POLL)
+    command = cluster.group.shell_command("failover", "main", "--accept-data-loss").split()
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as operator:
+        assert "This may lose commits" in operator.stderr.readline()
+        near.kill()
+        wait_for(lambda: cluster.node(near.name)["health"] == "down", "its loss is noticed", every=POLL)
+        said = operator.communicate("y\n", timeout=60)[1]
+    assert operator.returncode == 3 and "more would be lost than you were told" in said, said
+    cluster.lab.heal()
+    near.start()
+    cluster.judge()
+    assert cluster.primary is old
 
 
 def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
