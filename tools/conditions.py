@@ -161,9 +161,9 @@ def search(condition, seconds, stories):
         for path in pathlib.Path(directory).glob("*.schedule"):
             if not run(None, SIMULATOR, "--replay", path)[0]:
                 sys.exit(f"not ok - {shutil.copy(path, ROOT / 'build')} breaks an invariant with all conditions in place")
-            if not run(condition, SIMULATOR, "--replay", path)[0]:
-                title, _, moves = path.read_text().partition("\n")
-                condition.guard.write_text(f"# {condition}: {title.partition(': ')[2].strip()}\n{moves}")
+            violation, moves = re.fullmatch(r"# seed \d+: ([^\n]*)\n(.*)", path.read_text(), re.DOTALL).groups()
+            if not violation.startswith("signal"):  # A stray pointer may do no harm on another machine.
+                condition.guard.write_text(f"# {condition}: {violation.strip()}\n{moves}")
                 return "a schedule"
     return None
 
