@@ -154,8 +154,9 @@ static bool change_rule(struct core *core, struct commands *out)
                               : core->shortage_since_ms != 0 ? core->shortage_since_ms
                                                              : core->now_ms;
     if (is_short) {
+        /* By an answer from after that time: it may have failed just before, and could not be replaced any more. */
         bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE &&
-                       core->now_ms - core->shortage_since_ms >= record->settings.degrade_after_ms;
+                       view_asked_ms(primary) >= core->shortage_since_ms + record->settings.degrade_after_ms;
         /* A primary that waits for nobody, against the policy: as adopted, or after a change by hand. */
         bool restore = record->settings.on_shortage == ON_SHORTAGE_BLOCK && newest->acks == 0 &&
                        core->now_ms - core->shortage_since_ms >= GONE_GRACE_MS;

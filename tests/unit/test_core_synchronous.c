@@ -270,6 +270,21 @@ static void test_row_510_a_list_that_was_emptied_is_put_right_at_once(void **sta
     assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
 }
 
+/* With a rule that waits for nobody on record, nobody could replace it. */
+static void test_row_520_does_not_degrade_a_primary_that_has_just_failed(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 34000);
+    w->servers[PG1].closed_ms = w->now_ms; /* It takes a while until anybody calls it down. */
+    pass(w, 1500);
+    w->servers[PG1].alive = false;
+    w->servers[PG2].alive = w->servers[PG3].alive = true;
+    pass(w, 5000);
+    assert_int_equal(w->core.record.primary, PG2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,6 +308,7 @@ int main(void)
         cmocka_unit_test(test_r4_what_standbys_hold_when_a_rule_is_proven_is_on_record),
         cmocka_unit_test(test_row_520_lists_no_standby_that_still_catches_up),
         cmocka_unit_test(test_row_510_a_list_that_was_emptied_is_put_right_at_once),
+        cmocka_unit_test(test_row_520_does_not_degrade_a_primary_that_has_just_failed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
