@@ -47,13 +47,16 @@ static void lose_primary(struct world *world, enum sequel how)
 }
 
 /* Does the leader say so, knowing all there is to know, and with no request under way? Of a list that was emptied by hand a new
- * leader knows only after its next probe (R2). */
+ * leader knows only after its next probe (R2). A primary whose postmaster or storage hangs still answers for a while, and
+ * degrade_after may pass meanwhile (R13). */
 static bool is_failover_promised(const struct world *world)
 {
     const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
     char why[TEXT_SIZE];
-    return leader->leads && leader->record.version == world->truth.version && leader->proposal_id == 0 &&
-           leader->waiting.id == 0 && operator_is_heard(world) &&
+    bool may_degrade = leader->shortage_since_ms != 0 && world->options.block == 0 &&
+                       (world->options.fate == FATE_DEAF || world->options.fate == FATE_HUNG);
+    return !may_degrade && leader->leads && leader->record.version == world->truth.version &&
+           leader->proposal_id == 0 && leader->waiting.id == 0 && operator_is_heard(world) &&
            !check_is_by_hand(&world->servers[world->truth.primary % SERVERS_MAX]) &&
            core_failover_ready(leader, why, sizeof why);
 }
