@@ -603,6 +603,19 @@ static void test_r14_force_goes_back_to_nobody_but_whom_it_names(void **state)
     assert_int_equal(chosen(w), PG1);
 }
 
+static void test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    force(PG2, 0x100);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+    force(NO_NODE, 0x100);
+    assert_int_equal(chosen(w), PG3);
+}
+
 static void test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped(void **state)
 {
     (void)state;
@@ -755,6 +768,7 @@ int main(void)
         cmocka_unit_test(test_r6_a_candidate_that_comes_back_goes_on),
         cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
         cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
+        cmocka_unit_test(test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named),
         cmocka_unit_test(test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped),
         cmocka_unit_test(test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does),
         cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
