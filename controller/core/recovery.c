@@ -717,13 +717,6 @@ static bool choose_best_heard(struct core *core, struct commands *out)
                    ? wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted))
                    : wait_for_new_price(core);
     }
-    if (record->recovery.accept_loss && wanted != NO_NODE && (ready & NODE_BIT(wanted)) == 0 &&
-        record->nodes[wanted].promoted_epoch > record->committed_epoch) {
-        return wait_because(
-            core,
-            "what %s wrote since its promotion was to be kept: if it does not go on, force the failover anew",
-            view_name(core, wanted));
-    }
     uint32_t best = find_best(core, ready);
     if (best == NO_NODE && record->recovery.kept_lsn != 0) {
         return wait_for_new_price(core);
@@ -742,6 +735,13 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     }
     if (candidate == NO_NODE) {
         return wait_because(core, "no standby that is up may be promoted");
+    }
+    if (record->recovery.accept_loss && wanted != NO_NODE && candidate != wanted &&
+        record->nodes[wanted].promoted_epoch > record->committed_epoch) {
+        return wait_because(
+            core,
+            "what %s wrote since its promotion was to be kept: if it does not go on, force the failover anew",
+            view_name(core, wanted));
     }
     bool is_behind =
         record_compare(record, record->nodes[candidate].frozen, record->nodes[best].frozen) == -1;
