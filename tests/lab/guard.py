@@ -107,6 +107,14 @@ def unmount(place):
         time.sleep(0.01)
 
 
+def remove_cgroup(group):
+    """A process that ends leaves its network, and with that pids(), before it leaves its cgroup."""
+    deadline = time.monotonic() + 30
+    while "populated 1" in (group / "cgroup.events").read_text() and time.monotonic() < deadline:
+        time.sleep(0.01)
+    group.rmdir()
+
+
 def sweep(lab, keep_files):
     mounts = [pathlib.Path(line.split()[1]) for line in pathlib.Path("/proc/self/mounts").read_text().splitlines()]
     mounts = [place for place in mounts if directory(lab) in place.parents]
@@ -121,7 +129,7 @@ def sweep(lab, keep_files):
     for namespace in namespaces:
         subprocess.run(["ip", "netns", "delete", namespace.name], check=True)
     for group in (cgroups() or directory(lab)).glob(f"{lab}.*"):
-        group.rmdir()
+        remove_cgroup(group)
     with contextlib.suppress(BrokenPipeError):  # The lab need not wait for its files to go, and may be dead.
         os.write(sys.stdout.fileno(), b"gone\n")
         os.close(sys.stdout.fileno())
