@@ -20,6 +20,20 @@ static struct world *new_failover(unsigned n_servers, uint32_t acks)
     return w;
 }
 
+/* pg2 was promoted to timeline 2 and lost, perhaps before that was recorded. */
+static struct world *new_failover_after_a_promotion(bool is_recorded)
+{
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    if (is_recorded) {
+        COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
+    }
+    again();
+    return w;
+}
+
 static void is_standby(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
 {
     w->servers[node] =
@@ -75,14 +89,7 @@ static void test_r10_a_promotion_that_nobody_recorded_compares_with_nothing(void
 {
     (void)state;
     for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
-        struct world *w = new_failover(3, 1);
-        freeze_all(1, 0x100);
-        choose(PG2);
-        COMMIT(.kind = ENTRY_PROMOTING);
-        if (is_recorded) {
-            COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
-        }
-        again();
+        struct world *w = new_failover_after_a_promotion(is_recorded);
         is_standby(w, PG2, 2, 0x200);
         (void)chosen(w);
         assert_int_equal(w->core.record.nodes[PG2].duty, is_recorded ? DUTY_NONE : DUTY_RECLONE);
@@ -554,14 +561,7 @@ static void test_r6_a_candidate_that_comes_back_goes_on(void **state)
 {
     (void)state;
     for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
-        struct world *w = new_failover(3, 1);
-        freeze_all(1, 0x100);
-        choose(PG2);
-        COMMIT(.kind = ENTRY_PROMOTING);
-        if (is_recorded) {
-            COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
-        }
-        again();
+        struct world *w = new_failover_after_a_promotion(is_recorded);
         is_serving(w, PG2, 2, 0x200);
         assert_int_equal(chosen(w), PG2);
     }
