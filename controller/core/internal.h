@@ -147,10 +147,33 @@ void task_reply(struct commands *out, uint64_t request_id, int code, const char 
  * has on disk, so it has lost some of that: its files were put back from a backup, or the disk lied. */
 uint32_t suspicion_better_standby(const struct core *core);
 
-/* --- recovery.c */
+/* --- choice.c: who may become the primary. @serving: what @node shows, if it is out of recovery; NULL: it is taken as it
+ * was frozen. @ready: the standbys that were frozen in this epoch, and are up. */
+
+/* Under how many rules in force could others than the frozen ones still acknowledge commits (R3)? */
+unsigned choice_count_unblocked(const struct core *core);
+
+/* Would no more be lost with @node than was accepted (R13, R14)? Whoever held that much then may be out of sight by now. */
+bool choice_keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving);
+
+/* Does @node hold every commit that was acknowledged (R5), but for those whose loss was accepted? */
+bool choice_holds_acknowledged(const struct core *core, uint32_t node, const struct observation *serving);
+
+/* Does it show less than a standby had from it? That may still be about to change: it was asked before the
+ * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */
+bool choice_shows_less(const struct record *record, uint32_t shown, const struct observation *serving);
+
+/* It was chosen before in this recovery, and turned out to be one that a promotion would end. */
+bool choice_is_unfit(const struct core *core, uint32_t node);
+
+/* Who holds everything that was acknowledged, and the most of those; NO_NODE: nobody does. */
+uint32_t choice_find_best(const struct core *core, nodeset ready);
+
+/* Who is to be promoted, if need be after it has fetched what @best has more; NO_NODE: nobody may be. */
+uint32_t choice_find_candidate(const struct core *core, nodeset ready, uint32_t best);
 
 /* Whom a switchover would make the primary now; NO_NODE: nobody could be. */
-uint32_t recovery_likely_choice(const struct core *core);
+uint32_t choice_find_likely(const struct core *core);
 
 /* --- notices.c */
 

@@ -1,5 +1,4 @@
 #include <stdio.h>
-#include <string.h>
 
 #include "controller/core/internal.h"
 
@@ -10,7 +9,7 @@
  *       └─── a new epoch ────┴──────────┴────────────┘  the candidate died, or a roll-back
  *
  * From PROMOTED on the rows that serve the settled cluster are at work too: that its standbys follow the new
- * primary (followers.c), and that its first rule is proven, which settles it (synchronous.c). */
+ * primary (followers.c), and that its first rule is proven, which settles it (synchronous.c). Who may be chosen: choice.c. */
 
 enum {
     /* After the arithmetic is satisfied, standbys that answer may still be on their way to frozen; with them
@@ -225,32 +224,6 @@ static bool freeze_standbys(struct core *core, struct commands *out)
     return false;
 }
 
-/* Who is a standby now acknowledges nothing. But a settled primary may have been made into one from a copy of
- * another node, and then what it acknowledged is with others only. */
-static bool holds_its_own(const struct core *core, uint32_t node, bool is_serving)
-{
-    return is_serving || node != core->record.primary;
-}
-
-/* Can nobody acknowledge a commit under @rule any more, and is what was acknowledged on one of @frozen? */
-static bool is_blocked(const struct core *core, const struct rule *rule, nodeset frozen)
-{
-    /* With `acks: 0` as the policy there is nothing to block: loss is accepted within max_lag (R13). */
-    return (rule->acks == 0 && (core->record.settings.acks == 0 || MUTANT("r13-degraded-fails-over"))) ||
-           rule_is_blocked(rule, frozen) ||
-           ((frozen & NODE_BIT(rule->primary)) != 0 && holds_its_own(core, rule->primary, false));
-}
-
-static unsigned count_unblocked(const struct core *core)
-{
-    unsigned count = 0;
-    for (unsigned i = 0; i < core->record.n_rules; i++) {
-        const struct rule *rule = &core->record.rules[i];
-        count += !is_blocked(core, rule, record_frozen_since(&core->record, rule->epoch));
-    }
-    return count;
-}
-
 /* Alongside: nobody waits for a dead host. Only a `fence` hook that is required holds the recovery up. A primary that answers,
  * and has done nothing wrong, is spared until somebody can take its place: the fault may be with its standbys. */
 static bool fence_old_primary(struct core *core, struct commands *out)
@@ -258,7 +231,7 @@ static bool fence_old_primary(struct core *core, struct commands *out)
     const struct recovery *recovery = recovery_of(core);
     uint32_t old = recovery->old_primary;
     bool is_spared = view_is_up(core, old) && core->record.nodes[old].duty == DUTY_NONE &&
-                     !recovery->accept_loss && count_unblocked(core) > 0;
+                     !recovery->accept_loss && choice_count_unblocked(core) > 0;
     if (is_planned(core) || is_going_back(core) || is_spared) {
         return false;
     }
@@ -337,7 +310,7 @@ static bool revoke(struct core *core, struct commands *out)
     uint64_t halted_ms = is_planned(core) ? core->tasks[COMMAND_HALT][recovery->old_primary].ended_ms : 0;
     uint64_t waited_ms = core->now_ms - (halted_ms > core->epoch_since_ms ? halted_ms : core->epoch_since_ms);
     nodeset missing = find_unfrozen(core);
-    unsigned unblocked = count_unblocked(core);
+    unsigned unblocked = choice_count_unblocked(core);
     char names[TEXT_SIZE / 2], trouble[TEXT_SIZE];
     view_names(core, frozen, names, sizeof names);
     (void)freeze_trouble(core, trouble, sizeof trouble);
@@ -392,130 +365,6 @@ static bool choose(struct core *core, struct commands *out, uint32_t candidate)
     return true;
 }
 
-/* Does the record mean the same by the number of the timeline that @node shows, out of recovery? Quarantined, it may be
- * on another one (R10), unless that began with its own promotion, or it is the old primary, and never left its own. */
-static bool is_on_record(const struct record *record, uint32_t node, const struct observation *serving)
-{
-    uint32_t timeline = serving->position.timeline;
-    return record->nodes[node].duty != DUTY_RECLONE || record_is_its_own(record, node, timeline) ||
-           (node == record->recovery.old_primary && timeline == record->timeline);
-}
-
-/* Is @heard in the history of @node? */
-static bool contains_heard(const struct record *record, uint32_t node, struct position heard,
-                           const struct observation *serving)
-{
-    const struct node *it = &record->nodes[node];
-    /* Out of recovery, it goes on from where it was frozen, on a timeline that perhaps nobody recorded. */
-    bool is_frozen = it->frozen_epoch > record->committed_epoch &&
-                     (serving == NULL || it->promoted_epoch != 0) &&
-                     !record_was_given_since(record, it->frozen.timeline, it->frozen_epoch);
-    return (is_frozen && record_compare(record, heard, it->frozen) <= 0) ||
-           (serving != NULL && is_on_record(record, node, serving) &&
-            record_contains(record, serving->position.timeline, heard));
-}
-
-/* Did @other never get onto the timeline that the primary of @rule writes? Then it has acknowledged nothing under that rule,
- * however much it holds: some of that its last primary alone had. */
-static bool was_left_behind(const struct record *record, const struct rule *rule, uint32_t other)
-{
-    uint32_t first = rule->primary == record->primary ? record->timeline : 0;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        const struct timeline *timeline = &record->timelines[i];
-        bool is_its_own = timeline->node == rule->primary && timeline->epoch > record->committed_epoch;
-        first = is_its_own && (first == 0 || timeline->number < first) ? timeline->number : first;
-    }
-    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14). */
-    const struct node *it = &record->nodes[other];
-    return it->frozen.timeline != 0 && it->frozen.timeline < first && it->chosen_epoch <= rule->epoch;
-}
-
-/* Where its parent compares with nothing, only who got onto @timeline itself is known to hold that. */
-static struct position beginning_of(const struct record *record, const struct timeline *timeline)
-{
-    bool is_by_number =
-        timeline->parent == 0 && !record_was_given_since(record, timeline->number, timeline->epoch + 1);
-    return (struct position){is_by_number ? timeline->number : timeline->parent, timeline->switch_lsn};
-}
-
-/* Does @node hold all that @other may have acknowledged under @rule? That is no more than anybody held who was promoted since,
- * whatever @other has written or fetched after that. Nor is it more than where @other was frozen; but what it shows in quarantine,
- * or after a promotion of its own, compares with nothing (R10). */
-static bool is_vouched_for(const struct record *record, const struct rule *rule, uint32_t other,
-                           uint32_t node, const struct observation *serving)
-{
-    const struct node *it = &record->nodes[node];
-    if (serving != NULL && it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE) {
-        return true; /* It was the last one itself, perhaps without a new timeline (R6). */
-    }
-    bool freeze_counts = true;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        const struct timeline *later = &record->timelines[i];
-        if (later->epoch <= rule->epoch || later->node == rule->primary) {
-            continue;
-        }
-        bool is_on_it = later->node == node && serving != NULL &&
-                        serving->position.timeline == later->number &&
-                        record_is_its_own(record, node, later->number);
-        if (is_on_it || contains_heard(record, node, beginning_of(record, later), serving)) {
-            return true;
-        }
-        freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;
-    }
-    return was_left_behind(record, rule, other) ||
-           (freeze_counts && contains_heard(record, node, record->nodes[other].frozen, serving));
-}
-
-/* Would no more be lost with @node than was accepted (R13, R14)? Whoever held that much then may be out of sight by now. */
-static bool keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving)
-{
-    const struct position held = serving != NULL ? serving->position : record->nodes[node].frozen;
-    bool compares =
-        serving != NULL ? is_on_record(record, node, serving) : record->nodes[node].duty != DUTY_RECLONE;
-    return (compares ? record_shared_lsn(record, held) : 0) >= record->recovery.kept_lsn ||
-           MUTANT("r14-price-exceeded");
-}
-
-/* Every commit that was acknowledged under a rule is on so many of its members that those which were frozen
- * and are in the history of @node cannot all have missed it (R5). So the most advanced one need not be there
- * when others suffice.
- * @serving: what @node shows, if it is out of recovery. */
-static bool holds_acknowledged(const struct core *core, uint32_t node, const struct observation *serving)
-{
-    const struct record *record = &core->record;
-    for (unsigned r = 0; !record->recovery.accept_loss && !MUTANT("r5-best-alive") && r < record->n_rules;
-         r++) {
-        const struct rule *rule = &record->rules[r];
-        nodeset frozen = record_frozen_since(record, rule->epoch), inside = 0;
-        for (uint32_t i = 0; i < core->n_slots; i++) {
-            bool counts =
-                i == node || ((frozen & NODE_BIT(i)) != 0 && is_vouched_for(record, rule, i, node, serving));
-            inside |= counts ? NODE_BIT(i) : 0;
-        }
-        bool is_its_own = rule->primary == node && holds_its_own(core, node, serving != NULL);
-        if (!is_its_own && !is_blocked(core, rule, inside)) {
-            return false;
-        }
-    }
-    return keeps_the_price(record, node, serving);
-}
-
-/* Does it show less than a standby had from it? That may still be about to change: it was asked before the
- * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */
-static bool shows_less(const struct record *record, uint32_t shown, const struct observation *serving)
-{
-    nodeset frozen = record_frozen_since(record, record->committed_epoch);
-    for (uint32_t i = 0; is_on_record(record, shown, serving) && i < NODES_MAX; i++) {
-        const struct node *node = &record->nodes[i];
-        if ((frozen & NODE_BIT(i)) != 0 && node->duty == DUTY_NONE &&
-            node->frozen.timeline == serving->position.timeline && node->frozen.lsn > serving->position.lsn &&
-            !record_was_given_since(record, node->frozen.timeline, node->frozen_epoch)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* May a hook have stopped the old primary, to fence or to rewind it? Even one that failed may, and one whose leader fell before it
  * could record that. Where the fence is required the server stays as it is. */
 static bool may_be_cut_off(const struct core *core)
@@ -547,8 +396,8 @@ static bool go_back(struct core *core, struct commands *out)
         if (seen == NULL || seen->in_recovery) {
             continue;
         }
-        bool has_lost = shows_less(&core->record, i, seen) && !recovery->accept_loss;
-        if (MUTANT("r6-whoever-is-back") || (holds_acknowledged(core, i, seen) && !has_lost)) {
+        bool has_lost = choice_shows_less(&core->record, i, seen) && !recovery->accept_loss;
+        if (MUTANT("r6-whoever-is-back") || (choice_holds_acknowledged(core, i, seen) && !has_lost)) {
             return choose(core, out, i);
         }
         /* It may write anew on the same timeline, which pg_rewind would not notice. */
@@ -570,98 +419,6 @@ static bool go_back(struct core *core, struct commands *out)
     return false;
 }
 
-/* Higher is better. Any standby that may lead can be brought up to the best one; who is there already saves
- * the time. Then preference, site, priority (R5). */
-static uint64_t rank(const struct core *core, uint32_t node, bool is_best)
-{
-    static const uint64_t by_promote[] = {
-        [PROMOTE_PREFER] = 3, [PROMOTE_NEUTRAL] = 2, [PROMOTE_PREFER_NOT] = 1, [PROMOTE_NEVER] = 0};
-    const struct node_spec *spec = &core->record.nodes[node].spec;
-    const struct node_spec *old = &core->record.nodes[core->record.primary].spec;
-    return (uint64_t)is_best << 38 | by_promote[spec->promote] << 36 |
-           (uint64_t)(strcmp(spec->site, old->site) == 0) << 32 | spec->priority;
-}
-
-uint32_t recovery_likely_choice(const struct core *core)
-{
-    nodeset standbys = view_standbys(core), streaming = view_streaming(core);
-    uint32_t likely = NO_NODE;
-    uint64_t highest = 0;
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        uint64_t its = rank(core, i, (streaming & NODE_BIT(i)) != 0);
-        if ((standbys & NODE_BIT(i)) != 0 && view_may_lead(core, i) && (likely == NO_NODE || its > highest)) {
-            likely = i;
-            highest = its;
-        }
-    }
-    return likely;
-}
-
-/* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
- * kept one from becoming the primary may last. */
-static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, uint32_t best)
-{
-    const struct record *record = &core->record;
-    const struct node *a = &record->nodes[node], *b = &record->nodes[to];
-    uint32_t a_tried = a->chosen_epoch > record->committed_epoch ? a->chosen_epoch : 0;
-    uint32_t b_tried = b->chosen_epoch > record->committed_epoch ? b->chosen_epoch : 0;
-    if (node == record->recovery.wanted || to == record->recovery.wanted) {
-        return node == record->recovery.wanted;
-    }
-    if (a_tried != b_tried) {
-        return a_tried < b_tried;
-    }
-    const struct position there = record->nodes[best].frozen;
-    return rank(core, node, record_compare(record, a->frozen, there) == 0) >
-           rank(core, to, record_compare(record, b->frozen, there) == 0);
-}
-
-/* Does @node hold more than @other? Where their histories parted, who got further through them: the other one was left behind
- * in an earlier failover, and what it has more was given up then. */
-static bool holds_more(const struct record *record, uint32_t node, uint32_t other)
-{
-    const struct position its = record->nodes[node].frozen, others = record->nodes[other].frozen;
-    int beyond = record_compare(record, its, others);
-    return beyond == 1 || (beyond == 2 && its.timeline > others.timeline);
-}
-
-/* Who holds everything that was acknowledged, and the most of those. */
-static uint32_t find_best(const struct core *core, nodeset ready)
-{
-    const struct record *record = &core->record;
-    uint32_t best = NO_NODE;
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        /* What is on a quarantined one may come from another promotion (R10): nobody fetches it. */
-        if ((ready & NODE_BIT(i)) != 0 && record->nodes[i].duty != DUTY_RECLONE &&
-            holds_acknowledged(core, i, NULL) && (best == NO_NODE || holds_more(record, i, best))) {
-            best = i;
-        }
-    }
-    return best;
-}
-
-/* It was chosen before in this recovery, and turned out to be one that a promotion would end. */
-static bool is_unfit(const struct core *core, uint32_t node)
-{
-    const struct task *install = &core->tasks[COMMAND_INSTALL][node];
-    return install->state == TASK_FAILED && install->needs_clone;
-}
-
-static uint32_t find_candidate(const struct core *core, nodeset ready, uint32_t best)
-{
-    const struct record *record = &core->record;
-    uint32_t candidate = NO_NODE;
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        int beyond = record_compare(record, record->nodes[i].frozen, record->nodes[best].frozen);
-        if ((ready & NODE_BIT(i)) != 0 && view_may_lead(core, i) && !is_unfit(core, i) &&
-            (beyond <= 0 || holds_acknowledged(core, i, NULL)) &&
-            (candidate == NO_NODE || is_preferred(core, i, candidate, best))) {
-            candidate = i;
-        }
-    }
-    return candidate;
-}
-
 /* Then it is as good as the best, and chosen in the next pass. Where that fails the best one itself will do, unless
  * an operator asked for the other; or the candidate as it is, when nothing that it lacks was acknowledged. */
 static bool fetch_rest(struct core *core, struct commands *out, uint32_t candidate, uint32_t best)
@@ -676,7 +433,7 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
     bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
     const struct settings *settings = &core->record.settings;
     uint64_t lag_bytes = core->record.nodes[best].frozen.lsn - core->record.nodes[candidate].frozen.lsn;
-    bool will_do = !core->record.recovery.accept_loss && holds_acknowledged(core, candidate, NULL) &&
+    bool will_do = !core->record.recovery.accept_loss && choice_holds_acknowledged(core, candidate, NULL) &&
                    (settings->acks > 0 || lag_bytes <= settings->max_lag_bytes);
     if (task->state == TASK_FAILED && (may_choose_best || will_do)) {
         return choose(core, out, may_choose_best ? best : candidate);
@@ -707,17 +464,17 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     uint32_t wanted = record->recovery.wanted;
     /* Who accepts a loss may name any standby, also one that nobody would choose: it may be all there is (R14). */
     if (record->recovery.accept_loss && wanted != NO_NODE && (ready & NODE_BIT(wanted)) != 0 &&
-        !view_may_lead(core, wanted) && keeps_the_price(record, wanted, NULL)) {
+        !view_may_lead(core, wanted) && choice_keeps_the_price(record, wanted, NULL)) {
         return choose(core, out, wanted);
     }
     const struct seen *seen =
         record->recovery.accept_loss && view_is_up(core, wanted) ? view_latest(core, wanted) : NULL;
     if (seen != NULL && !seen->observation.in_recovery) {
-        return keeps_the_price(record, wanted, &seen->observation)
+        return choice_keeps_the_price(record, wanted, &seen->observation)
                    ? wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted))
                    : wait_for_new_price(core);
     }
-    uint32_t best = find_best(core, ready);
+    uint32_t best = choice_find_best(core, ready);
     if (best == NO_NODE && record->recovery.kept_lsn != 0) {
         return wait_for_new_price(core);
     }
@@ -728,8 +485,8 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",
                             view_names(core, missing, names, sizeof names));
     }
-    uint32_t candidate = find_candidate(core, ready, best);
-    if (candidate == NO_NODE && is_unfit(core, best)) {
+    uint32_t candidate = choice_find_candidate(core, ready, best);
+    if (candidate == NO_NODE && choice_is_unfit(core, best)) {
         return wait_because(core, "%s: %.200s", view_name(core, best),
                             core->tasks[COMMAND_INSTALL][best].text);
     }
@@ -740,7 +497,8 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         record->nodes[wanted].promoted_epoch > record->committed_epoch) {
         return wait_because(
             core,
-            "what %s wrote since its promotion was to be kept: if it does not go on, force the failover anew",
+            "what %s wrote since its promotion was to be kept: if it does not go on, force the failover anew, "
+            "without --to",
             view_name(core, wanted));
     }
     bool is_behind =
@@ -759,7 +517,7 @@ static bool replace_candidate(struct core *core, struct commands *out)
         (void)snprintf(why, sizeof why, "%s died at step %s", name, step_names[recovery->step]);
         return again(core, out, is_planned(core) && recovery->step == STEP_CHOSEN, why);
     }
-    if (recovery->step == STEP_CHOSEN && is_unfit(core, recovery->candidate)) {
+    if (recovery->step == STEP_CHOSEN && choice_is_unfit(core, recovery->candidate)) {
         (void)snprintf(why, sizeof why, "%s: %.200s", name,
                        core->tasks[COMMAND_INSTALL][recovery->candidate].text);
         return again(core, out, is_planned(core), why);

@@ -292,7 +292,7 @@ static bool end_dry_run(struct core *core, struct commands *out)
 {
     uint32_t wanted = record_find(&core->record, core->waiting.node);
     task_reply(out, core->waiting.id, ERR_OK, "%s would become the primary; nothing was changed",
-               view_name(core, wanted != NO_NODE ? wanted : recovery_likely_choice(core)));
+               view_name(core, wanted != NO_NODE ? wanted : choice_find_likely(core)));
     core->waiting.id = 0;
     return false;
 }
