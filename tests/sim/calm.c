@@ -71,6 +71,12 @@ static void tidy_up(struct world *world)
             operator_has(world, i) && !record_is_recovering(&world->truth)) {
             (void)operator_ask(world, REQUEST_REJOIN, i, false);
         }
+        /* Or the cluster was let go before that hook came to its end: adoption waits until somebody starts the server. */
+        if (world->servers[i].stopped && !world->truth.adopted && !world_is_gone(world, i) &&
+            !command_is_on_host(world, i, NULL)) {
+            world->servers[i].stopped = false;
+            (void)postgres_start(world, i);
+        }
     }
 }
 

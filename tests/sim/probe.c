@@ -145,7 +145,8 @@ bool probe_node(struct world *world, unsigned at, unsigned node)
     probe->reported_ms = world->now_ms;
     probe->held = 0;
     for (unsigned c = 0; c < CONTROLLERS; c++) {
-        probe->held |= (unsigned)world->controllers[c].up << c;
+        bool is_told = c == at || (world->controllers[c].up && !controller->core.leads); /* As in daemon.c. */
+        probe->held |= (unsigned)is_told << c;
         (void)probe_report(world, at, c, node);
     }
     return true;
