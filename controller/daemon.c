@@ -204,7 +204,8 @@ static void on_observed(void *data, const struct observation *observation)
         daemon_feed(daemon, core,
                     &(struct event){
                         .kind = EVENT_OBSERVED, .controller = daemon->self_id, .observation = observation});
-        if (!daemon->is_leader) { /* Whoever succeeds a leader does so without it. */
+        if (!daemon
+                 ->is_leader) { /* Whoever succeeds a leader does so without it; and who reports has let go (R8). */
             peers_tell_observation(daemon->peers, observation);
         }
     }

@@ -91,6 +91,9 @@ static void note_observation(struct core *core, const struct event *event)
     if (node == NO_NODE || c == core->n_controllers) {
         return;
     }
+    if (core->now_ms > core->reported_ms[c] + event->late_ms) {
+        core->reported_ms[c] = core->now_ms - event->late_ms;
+    }
     struct opinion *opinion = &core->opinions[c][node];
     opinion->at_ms = core->now_ms;
     opinion->verdict = observation->verdict;
@@ -134,6 +137,7 @@ static void note_members(struct core *core, const struct event *event)
     (void)memcpy(core->controllers, event->controllers, sizeof core->controllers);
     /* Columns may mean others now; the next observations are due within a probe interval. */
     forget_observations(core);
+    core->role_since_ms = core->now_ms;
 }
 
 static void note_role(struct core *core, const struct event *event)
@@ -141,6 +145,7 @@ static void note_role(struct core *core, const struct event *event)
     core->leads = event->leads;
     core->term = event->term;
     core->self = event->controller;
+    core->role_since_ms = core->now_ms;
     task_reset_all(core);
     core->step_since_ms = core->epoch_since_ms = core->rules_since_ms = core->pause_since_ms = core->now_ms;
     core->shortage_since_ms = 0;

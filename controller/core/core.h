@@ -240,6 +240,9 @@ struct core {
     uint32_t self; /* Raft id; known while it leads. */
     unsigned n_controllers;
     uint32_t controllers[CONTROLLERS_MAX];
+    uint64_t role_since_ms; /* For so long it has had its role, among these controllers. */
+    /* When each of them sent its newest observation, at the earliest. A leader sends none, so it had no command under way then. */
+    uint64_t reported_ms[CONTROLLERS_MAX];
     uint64_t now_ms;
     int64_t wall_ms; /* To compare with the record's; nothing else may rest on it. */
     uint64_t last_tick_ms;

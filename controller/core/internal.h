@@ -70,6 +70,9 @@ const struct observation *view_after(const struct core *core, uint32_t node, uin
 uint64_t view_step_ms(const struct core *core, uint32_t node);
 const struct observation *view_since_step(const struct core *core, uint32_t node);
 
+/* An observation older than this says nothing any more: its controller is gone, or cut off from this one. */
+uint64_t view_stale_after_ms(const struct core *core);
+
 /* What the controller of that index says of the node; NULL: nothing, or nothing that still counts. */
 const struct opinion *view_opinion(const struct core *core, unsigned controller, uint32_t node);
 /* The verdict of a majority of controllers; UNKNOWN where there is none. */

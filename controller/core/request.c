@@ -167,6 +167,17 @@ static bool check_node(struct core *core, struct commands *out, const struct req
     return true;
 }
 
+/* Has every other controller shown that it does not lead? Nothing but the stamps keeps a former leader off the servers, should it
+ * go on where it stood, and a release takes them away (R8). */
+static bool is_undisputed(const struct core *core)
+{
+    bool have_reported = true;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        have_reported &= core->reported_ms[c] > core->role_since_ms;
+    }
+    return have_reported;
+}
+
 static bool check_release(struct core *core, struct commands *out, const struct request *request)
 {
     char why[TEXT_SIZE];
@@ -187,6 +198,13 @@ static bool check_release(struct core *core, struct commands *out, const struct 
                            view_name(core, i), problem);
             return refuse(out, request, why);
         }
+    }
+    if (request->flag && !is_undisputed(core) &&
+        core->now_ms - core->role_since_ms > view_stale_after_ms(core)) {
+        return refuse(
+            out, request,
+            "a controller has not been heard since the last election, and might still change the servers: "
+            "see `pgregent controller list`, and start or remove it, or forget without --release");
     }
     return true;
 }
@@ -408,6 +426,9 @@ bool request_continue(struct core *core, struct commands *out)
     }
     if (entry_of[request->kind] == ENTRY_BEGIN && !veto_is_answered(core, out)) {
         return false;
+    }
+    if (request->kind == REQUEST_FORGET && request->flag && !is_releasing(core) && !is_undisputed(core)) {
+        return false; /* Their reports are due. */
     }
     if (request->kind == REQUEST_FORGET && !release_is_done(core, out)) {
         return core->waiting.id != 0; /* What is let go must not be put right again. */

@@ -40,8 +40,7 @@ const struct observation *view_since_step(const struct core *core, uint32_t node
     return view_after(core, node, view_step_ms(core, node));
 }
 
-/* An observation older than this says nothing any more: its controller is gone, or cut off from this one. */
-static uint64_t stale_after_ms(const struct core *core)
+uint64_t view_stale_after_ms(const struct core *core)
 {
     return 2 * core->record.settings.probe_interval_ms + core->record.settings.probe_timeout_ms;
 }
@@ -49,7 +48,7 @@ static uint64_t stale_after_ms(const struct core *core)
 const struct opinion *view_opinion(const struct core *core, unsigned controller, uint32_t node)
 {
     const struct opinion *opinion = &core->opinions[controller][node];
-    return opinion->at_ms != 0 && core->now_ms - opinion->at_ms <= stale_after_ms(core) ? opinion : NULL;
+    return opinion->at_ms != 0 && core->now_ms - opinion->at_ms <= view_stale_after_ms(core) ? opinion : NULL;
 }
 
 enum verdict view_verdict(const struct core *core, uint32_t node)
@@ -77,7 +76,7 @@ enum verdict view_verdict(const struct core *core, uint32_t node)
 bool view_is_heard(const struct core *core, uint32_t node)
 {
     const struct seen *seen = view_latest(core, node);
-    return seen != NULL && core->now_ms - view_answered_ms(seen) <= stale_after_ms(core);
+    return seen != NULL && core->now_ms - view_answered_ms(seen) <= view_stale_after_ms(core);
 }
 
 bool view_is_up(const struct core *core, uint32_t node)
@@ -170,7 +169,7 @@ nodeset view_streaming(const struct core *core)
 {
     uint32_t primary = record_acting_primary(&core->record);
     const struct seen *seen = primary < NODES_MAX ? view_latest(core, primary) : NULL;
-    bool is_stale = seen == NULL || core->now_ms - view_answered_ms(seen) > stale_after_ms(core);
+    bool is_stale = seen == NULL || core->now_ms - view_answered_ms(seen) > view_stale_after_ms(core);
     return is_stale ? 0 : core->attached;
 }
 

@@ -255,3 +255,15 @@ def test_let_go_and_taken_back(group, servers):
     servers[0].sql("CREATE TABLE acknowledged (); DROP TABLE acknowledged")
     group.apply(*servers)
     assert group.status()["epoch"] > epoch  # Hooks refuse one that is over.
+
+
+def test_r8_not_let_go_while_a_former_leader_stands_still(group, servers):
+    former = group.leader()
+    former.host.pause()
+    try:
+        wait_for(lambda: group.leader() is not former and group.is_whole(), "another controller leads")
+        refused = group.run("forget", CLUSTER, "--release")
+    finally:
+        former.host.resume()
+    assert refused.returncode == 3 and "a controller has not been heard" in refused.stderr
+    assert all(server.value("SHOW pgregent.stamp") != "none" for server in servers)

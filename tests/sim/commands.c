@@ -128,6 +128,7 @@ static int write_stamp(struct world *world, const struct run *run, struct server
 {
     if (run->command.kind != COMMAND_REJOIN) { /* A rebuilt server begins anew. */
         check_stamp(world, run->server, run->command.epoch, run->stamp);
+        rules_check_stamp(world, run);
     }
     server->disk.file.stamp_epoch = run->command.epoch;
     server->disk.file.stamp_rule = run->stamp;
@@ -741,9 +742,10 @@ static int release(struct world *world, struct run *run, struct server *server)
         file->stamp_epoch = 0;
         file->stamp_rule = 0;
         (void)snprintf(file->stamp, sizeof file->stamp, "none");
+        server->release_term = run->term;
         return GO_ON;
     case 2: return reload(world, run, server);
-    default: return ERR_OK;
+    default: server->session = 0; return ERR_OK;
     }
 }
 

@@ -76,6 +76,14 @@ void rules_check_clone(struct world *world, unsigned at)
     }
 }
 
+void rules_check_stamp(struct world *world, const struct run *run)
+{
+    if (run->term < world->servers[run->server].release_term) {
+        check_failed(world, "R8: c%u is deposed, and changes pg%u after that was released",
+                     run->controller + 1, run->server + 1);
+    }
+}
+
 /* Is the newest rule what @server would enforce, unless people have changed that? */
 static bool has_its_list(const struct world *world, const struct record *record, const struct server *server)
 {

@@ -203,6 +203,7 @@ struct server {
     struct waiter waiters[WAITERS];
     uint32_t session; /* The claimed session; 0: none. */
     uint64_t session_term;
+    uint64_t release_term; /* Of the leader that took its stamp away last. */
     uint32_t fenced;  /* When a controller shut its clients out, as pids are counted; 0: they may come in. */
     bool given_up;    /* What it acknowledges may be lost: by an operator (R14), or an impostor. */
     bool was_demoted; /* By hand, at some time. */
@@ -656,8 +657,10 @@ void check_follow(struct world *world, unsigned at, unsigned upstream);
 
 /* --- rules.c: what single rules forbid. */
 void rules_check_command(struct world *world, unsigned by, const struct command *command);
-/* Its node is about to fetch WAL. */
 void rules_check_clone(struct world *world, unsigned at);
+/* Its node is about to get a stamp. */
+void rules_check_stamp(struct world *world, const struct run *run);
+/* Its node is about to fetch WAL. */
 void rules_check_forward(struct world *world, const struct run *run);
 void rules_check_proposal(struct world *world, unsigned by, const struct entry *entry);
 

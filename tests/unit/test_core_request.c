@@ -186,6 +186,38 @@ static void test_row_100_releases_with_a_list_of_all_standbys(void **state)
     assert_int_equal(rule_members(rule), NODE_BIT(PG2) | NODE_BIT(PG3));
 }
 
+static void test_r8_a_release_waits_for_every_controller_that_may_have_led(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const struct observation held_up = {.node = "pg1"};
+    const struct event late = {
+        .kind = EVENT_OBSERVED, .controller = 3, .late_ms = 1100, .observation = &held_up};
+    w->silent = 1U << 3;
+    lead(w, 7);
+    pass(w, 1000);
+    feed(w, &late); /* From before the election. */
+    ask(w, REQUEST_FORGET, "", true);
+    assert_int_equal(w->reply_code, -1); /* Its report may be about to come. */
+    pass(w, 1100);
+    expect_refusal(w, "a controller has not been heard since the last election");
+    w->silent = 0;
+    pass(w, TICK_MS);
+    w->silent = 1U << 3; /* It cannot have led since. */
+    feed(w, &late);
+    pass(w, 5000);
+    ask(w, REQUEST_FORGET, "", true);
+    assert_int_equal(w->reply_code, ERR_OK);
+
+    w = new_world();
+    feed(w, &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 4}});
+    pass(w, 3000);
+    ask(w, REQUEST_FORGET, "", true);
+    expect_refusal(w, "a controller has not been heard");
+    ask(w, REQUEST_FORGET, "", false); /* The stamps stay. */
+    assert_int_equal(w->reply_code, ERR_OK);
+}
+
 static void test_row_100_releases_nobody_during_a_recovery(void **state)
 {
     (void)state;
@@ -522,6 +554,7 @@ int main(void)
         cmocka_unit_test(test_a_veto_stops_whatever_would_begin),
         cmocka_unit_test(test_row_100_releases_all_nodes_or_none),
         cmocka_unit_test(test_row_100_releases_with_a_list_of_all_standbys),
+        cmocka_unit_test(test_r8_a_release_waits_for_every_controller_that_may_have_led),
         cmocka_unit_test(test_row_100_releases_nobody_during_a_recovery),
         cmocka_unit_test(test_r10_who_needs_a_clone_is_not_rewound_for_an_operator),
         cmocka_unit_test(test_row_100_refuses_what_makes_no_sense),
