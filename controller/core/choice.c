@@ -153,6 +153,13 @@ bool choice_shows_less(const struct record *record, uint32_t shown, const struct
     return false;
 }
 
+bool choice_is_old_copy(const struct record *record, uint32_t node, const struct observation *serving)
+{
+    struct stamp stamp;
+    (void)stamp_parse(serving->stamp, &stamp);
+    return stamp.epoch < record->nodes[node].promoted_epoch;
+}
+
 /* --- Who is preferred. */
 
 /* Higher is better. Any standby that may lead can be brought up to the best one; who is there already saves

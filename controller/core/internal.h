@@ -166,6 +166,9 @@ bool choice_holds_acknowledged(const struct core *core, uint32_t node, const str
  * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */
 bool choice_shows_less(const struct record *record, uint32_t shown, const struct observation *serving);
 
+/* Are its files from before it was promoted, whatever position they show? A candidate gets its stamp before that (R6). */
+bool choice_is_old_copy(const struct record *record, uint32_t node, const struct observation *serving);
+
 /* It was chosen before in this recovery, and turned out to be one that a promotion would end. */
 bool choice_is_unfit(const struct core *core, uint32_t node);
 

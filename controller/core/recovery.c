@@ -396,7 +396,9 @@ static bool go_back(struct core *core, struct commands *out)
         if (seen == NULL || seen->in_recovery) {
             continue;
         }
-        bool has_lost = choice_shows_less(&core->record, i, seen) && !recovery->accept_loss;
+        bool has_lost =
+            (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&
+            !recovery->accept_loss;
         if (MUTANT("r6-whoever-is-back") || (choice_holds_acknowledged(core, i, seen) && !has_lost)) {
             return choose(core, out, i);
         }

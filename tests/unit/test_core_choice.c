@@ -44,6 +44,8 @@ static void is_serving(struct world *w, uint32_t node, uint32_t timeline, uint64
 {
     is_standby(w, node, timeline, lsn);
     w->servers[node].in_recovery = false;
+    stamp_format("group", &w->core.record, node, w->core.record.nodes[node].promoted_epoch, 0,
+                 w->servers[node].stamp, STAMP_SIZE);
 }
 
 /* By a new leader, in so much time; NO_NODE: it waits. */
@@ -567,6 +569,21 @@ static void test_r6_a_candidate_that_comes_back_goes_on(void **state)
     }
 }
 
+/* pg3 has acknowledged commits of pg2, and both were lost. What answers as pg2 now shows more than either was frozen with. */
+static void test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2; timeline++) { /* Started as it is, or promoted by hand. */
+        struct world *w = new_failover_after_a_promotion(true);
+        freeze(PG3, 2, 0x180);
+        is_serving(w, PG2, timeline, 0x200);
+        stamp_format("group", &w->core.record, PG2, 1, 2, w->servers[PG2].stamp, STAMP_SIZE);
+        assert_int_equal(chosen(w), NO_NODE);
+        force(PG2, 0);
+        assert_int_equal(chosen(w), PG2);
+    }
+}
+
 /* pg2 and pg3 were both promoted from 0x100 to a timeline 2, and lost. pg4 followed pg3; pg2 is back. */
 static void test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline(void **state)
 {
@@ -766,6 +783,7 @@ int main(void)
         cmocka_unit_test(test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some),
         cmocka_unit_test(test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing),
         cmocka_unit_test(test_r6_a_candidate_that_comes_back_goes_on),
+        cmocka_unit_test(test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force),
         cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
         cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
         cmocka_unit_test(test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named),
