@@ -90,7 +90,8 @@ static bool has_newer_orders(const struct run *run, const struct server *server)
            server->disk.file.stamp_rule > run->command.rule_number;
 }
 
-/* R8: end every acting session that is not newer, take the lock, read the stamp. */
+/* R8: end the acting session, take the lock, read the stamp. The executor yields to the session of a newer leader; but that may
+ * have been lost just before, so nothing must rest on it. */
 static int claim(struct world *world, struct run *run, struct server *server)
 {
     uint32_t *mine = session_of(world, run);
@@ -98,11 +99,7 @@ static int claim(struct world *world, struct run *run, struct server *server)
         if (server->deaf) {
             return LOOK_AGAIN; /* No login is answered. */
         }
-        if (server->session != 0 && server->session_term > run->term) {
-            return command_fail(ERR_DEPOSED, "a newer leader is at work there");
-        }
         server->session = ++world->last_pid;
-        server->session_term = run->term;
         if (run->code == ERR_OK && !run->orphan) {
             *mine = server->session;
         }
@@ -745,7 +742,7 @@ static int release(struct world *world, struct run *run, struct server *server)
         server->release_term = run->term;
         return GO_ON;
     case 2: return reload(world, run, server);
-    default: server->session = 0; return ERR_OK;
+    default: return ERR_OK;
     }
 }
 

@@ -707,7 +707,6 @@ bool postgres_stop(struct world *world, unsigned at)
     }
     server->up = server->given_up = false;
     server->receiver = server->session = 0;
-    server->session_term = 0;
     server->released = server->n_waiters = 0;
     (void)memset(server->senders, 0, sizeof server->senders);
     return true;

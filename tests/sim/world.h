@@ -201,8 +201,7 @@ struct server {
     struct walsender senders[SENDERS];
     unsigned n_waiters;
     struct waiter waiters[WAITERS];
-    uint32_t session; /* The claimed session; 0: none. */
-    uint64_t session_term;
+    uint32_t session;      /* The claimed session; 0: none. */
     uint64_t release_term; /* Of the leader that took its stamp away last. */
     uint32_t fenced;  /* When a controller shut its clients out, as pids are counted; 0: they may come in. */
     bool given_up;    /* What it acknowledges may be lost: by an operator (R14), or an impostor. */
