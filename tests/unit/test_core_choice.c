@@ -698,7 +698,7 @@ static void test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeli
     }
 }
 
-static void expect_price(struct world *w, uint32_t wanted, const char *end)
+static void expect_price_end(struct world *w, uint32_t wanted, const char *end)
 {
     char loss[TEXT_SIZE];
     (void)core_loss_bound(&w->core, wanted, loss, sizeof loss);
@@ -715,19 +715,199 @@ static void test_r14_the_price_names_lost_candidates_and_who_was_not_heard(void 
     again();
     w->servers[PG1] = (struct server){.position = {1, 0x100}, .follows = NO_NODE};
     (void)chosen_within(w, 100);
-    expect_price(w, NO_NODE, "everything: no standby is up that could take over");
+    expect_price_end(w, NO_NODE, "everything: no standby is up that could take over");
     is_standby(w, PG3, 1, 0x100);
     pass(w, 100);
-    expect_price(w, NO_NODE,
-                 "answered, and what was written after the promotion of pg2; not heard: pg2, pg4");
+    expect_price_end(w, NO_NODE,
+                     "answered, and what was written after the promotion of pg2; not heard: pg2, pg4");
     is_serving(w, PG2, 2, 0x200); /* Its stamp is not one that a promotion of ours leaves. */
     pass(w, 100);
-    expect_price(w, PG2,
-                 "nobody can tell what is missing on pg2: the loss cannot be bounded; not heard: pg4");
+    expect_price_end(w, PG2,
+                     "nobody can tell what is missing on pg2: the loss cannot be bounded; not heard: pg4");
     stamp_format("group", &w->core.record, PG2, 2, w->core.record.recovery.rule_number, w->servers[PG2].stamp,
                  STAMP_SIZE);
     pass(w, 100);
-    expect_price(w, PG2, "since it last answered; not heard: pg4");
+    expect_price_end(w, PG2, "since it last answered; not heard: pg4");
+}
+
+/* --- After several candidates, or where people have changed servers. */
+
+/* pg2 and then pg3 were promoted, and lost. pg4 has got more from pg2 than pg3 ever had, and has died since. */
+static void test_r5_who_stayed_with_the_candidate_before_has_acknowledged_nothing_for_the_next(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(5, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    for (uint32_t i = PG3; i <= PG5; i++) {
+        freeze(i, 2, 0x200);
+    }
+    promote(PG3, 2, 3, 0x200);
+    again();
+    freeze(PG4, 2, 0x900);
+    is_standby(w, PG5, 3, 0x300);
+    assert_int_equal(chosen(w), PG5);
+}
+
+/* pg2 was the settled primary of timeline 2, long ago. Now it was promoted from timeline 3, and lost. */
+static void test_r5_a_timeline_from_an_earlier_term_of_office_counts_for_no_candidate(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    for (uint32_t timeline = 1; timeline <= 3; timeline++) {
+        const uint32_t next = timeline == 2 ? PG1 : PG2;
+        COMMIT(.kind = ENTRY_DUTY, .node = next, .duty = DUTY_NONE);
+        freeze_all(timeline, 0x100ULL * timeline);
+        promote(next, timeline, timeline + 1, 0x100ULL * timeline);
+        if (timeline < 3) {
+            prove();
+            begin_failover();
+        }
+    }
+    again();
+    freeze(PG3, 3, 0x900);
+    is_standby(w, PG4, 4, 0x400);
+    assert_int_equal(chosen(w), PG4);
+}
+
+/* pg2 was promoted twice, and lost. pg3 has acknowledged commits on its first timeline, and has died. */
+static void test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    freeze(PG2, 2, 0x180);
+    freeze(PG3, 2, 0x180);
+    freeze(PG4, 2, 0x140);
+    promote(PG2, 2, 3, 0x180);
+    again();
+    freeze(PG3, 2, 0x180);
+    is_standby(w, PG4, 2, 0x140);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 lacks timeline 2, was forced all the same, and lost. pg3 is a new copy, of less than pg2 held. */
+static void test_r14_what_a_forced_candidate_held_is_kept_even_on_an_earlier_timeline(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_on_timeline_2();
+    force(PG2, 0);
+    freeze(PG2, 1, 0x80);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
+    is_standby(w, PG3, 1, 0x40);
+    assert_int_equal(chosen(w), NO_NODE);
+    is_standby(w, PG3, 1, 0x80);
+    pass(w, 100);
+    again();
+    assert_int_equal(chosen(w), PG3);
+}
+
+static void test_r14_who_was_left_behind_is_chosen_where_an_operator_names_it(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_on_timeline_2();
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG2, .recovery.accept_loss = true);
+    is_standby(w, PG2, 1, 0x900);
+    is_standby(w, PG3, 2, 0x200);
+    assert_int_equal(chosen(w), PG2);
+}
+
+/* pg2 was promoted and lost; then pg1 was to go on. Since then pg3 has got what pg2 wrote when nobody acknowledged it. */
+static void test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    freeze(PG3, 1, 0x100);
+    choose(PG1);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), PG1);
+}
+
+static void test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE);
+    is_serving(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg1 was rewound, and then somebody started it as a primary. */
+static void test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_NONE);
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+static void test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_RECLONE);
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 was frozen further on, and an operator had pg1 go on all the same. That is settled. */
+static void test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze(PG2, 1, 0x900);
+    promote(PG1, 0, 1, 0);
+    prove();
+    begin_failover();
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen(w), PG1);
+}
+
+static void test_r14_force_without_a_name_takes_no_server_that_people_have_promoted(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    force(NO_NODE, 0);
+    is_serving(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+static void test_r14_a_drained_standby_is_not_forced_before_it_is_frozen(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    force(PG2, 0);
+    w->core.record.nodes[PG2].drained = true;
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), PG3);
+}
+
+static void test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_standby_too(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
+    is_standby(w, PG3, 2, 0x200);
+    assert_int_equal(chosen(w), PG3);
+
+    w = new_failover_after_a_promotion(true);
+    force(PG2, 0);
+    is_standby(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), PG2);
 }
 
 /* --- Who leads meanwhile (R12). */
@@ -792,6 +972,19 @@ int main(void)
         cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
         cmocka_unit_test(test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline),
         cmocka_unit_test(test_r14_the_price_names_lost_candidates_and_who_was_not_heard),
+        cmocka_unit_test(test_r5_who_stayed_with_the_candidate_before_has_acknowledged_nothing_for_the_next),
+        cmocka_unit_test(test_r5_a_timeline_from_an_earlier_term_of_office_counts_for_no_candidate),
+        cmocka_unit_test(test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind),
+        cmocka_unit_test(test_r14_what_a_forced_candidate_held_is_kept_even_on_an_earlier_timeline),
+        cmocka_unit_test(test_r14_who_was_left_behind_is_chosen_where_an_operator_names_it),
+        cmocka_unit_test(test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since),
+        cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
+        cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
+        cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
+        cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
+        cmocka_unit_test(test_r14_force_without_a_name_takes_no_server_that_people_have_promoted),
+        cmocka_unit_test(test_r14_a_drained_standby_is_not_forced_before_it_is_frozen),
+        cmocka_unit_test(test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_standby_too),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

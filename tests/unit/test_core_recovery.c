@@ -759,42 +759,20 @@ static void test_r10_an_old_primary_that_was_promoted_anew_has_left_its_timeline
     assert_int_equal(w->core.record.timelines[0].number, w->servers[PG1].position.timeline);
 }
 
-static void decide(struct record *record, struct entry entry)
-{
-    entry.version = record->version;
-    assert_true(record_apply(record, &entry));
-}
-
 /* Its names of the new epoch were given to nobody. So whoever was frozen before still counts against its old list. */
 static void test_r6_a_primary_that_was_to_go_on_and_died_first(void **state)
 {
     (void)state;
-    struct world *w = new_world();
-    struct spec spec = the_spec();
-    spec.settings.acks = 2;
-    apply(w, spec);
-    pass(w, 5000);
-    static struct record record;
-    record = w->core.record;
-    const struct rule settled = *record_newest_rule(&record);
-    assert_int_equal(record.n_rules, 1);
-    assert_int_equal(settled.acks, 2);
+    const struct record *record = &new_world_of(NODES, 2)->core.record;
+    const struct rule settled = *record_newest_rule(record);
+    begin_failover();
     for (unsigned i = 0; i < 2 * RULES_MAX; i++) { /* However often: there is room. */
         uint32_t candidate = i % NODES;
-        if (i == 0) {
-            decide(&record, (struct entry){.kind = ENTRY_BEGIN});
-        }
-        decide(&record, (struct entry){.kind = ENTRY_CHOSEN,
-                                       .node = candidate,
-                                       .rule = {.number = record.rule_number + 1,
-                                                .epoch = record.epoch,
-                                                .primary = candidate,
-                                                .acks = 2,
-                                                .n_names = 1,
-                                                .names = {(candidate + 1) % NODES}}});
-        decide(&record, (struct entry){.kind = ENTRY_AGAIN, .node = NO_NODE});
-        assert_in_range(record.n_rules, 1, NODES + 2);
-        assert_true(rule_equals(&record.rules[0], &settled));
+        COMMIT(.kind = ENTRY_CHOSEN, .node = candidate,
+               .rule = next_rule(candidate, 2, NODE_BIT((candidate + 1) % NODES)));
+        again();
+        assert_in_range(record->n_rules, 1, NODES + 2);
+        assert_true(rule_equals(&record->rules[0], &settled));
     }
 }
 
