@@ -70,8 +70,7 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
         return false;
     }
     nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary);
-    nodeset unheard = 0, damaged = 0, put_back = 0;
-    char names[TEXT_SIZE / 2];
+    nodeset unheard = 0, damaged = 0, put_back = 0, quarantined = 0;
     if (failover_is_barred(core, standbys, ret_why, size)) {
         return false;
     }
@@ -80,28 +79,28 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
             unheard |= view_is_heard(core, i) ? 0 : NODE_BIT(i);
             damaged |= view_latest(core, i)->observation.settings_damaged ? NODE_BIT(i) : 0;
             put_back |= is_put_back(core, i) ? NODE_BIT(i) : 0;
+            quarantined |= core->record.nodes[i].duty == DUTY_RECLONE ? NODE_BIT(i) : 0;
         }
     }
-    standbys &= ~unheard;
-    if (failover_is_barred(core, standbys, ret_why, size)) {
-        (void)snprintf(ret_why, size, "%s cannot be asked, so it could not take part: see `pgregent explain`",
-                       view_names(core, unheard, names, sizeof names));
-        return false;
-    }
-    standbys &= ~damaged;
-    if (failover_is_barred(core, standbys, ret_why, size)) {
-        (void)snprintf(ret_why, size,
-                       "the configuration files of %s have an error, so that no setting can be changed",
-                       view_names(core, damaged, names, sizeof names));
-        return false;
-    }
-    standbys &= ~put_back;
-    if (failover_is_barred(core, standbys, ret_why, size)) {
-        (void)snprintf(
-            ret_why, size,
-            "%s may not hold what it has acknowledged, and would not count: restored from a backup?",
-            view_names(core, put_back, names, sizeof names));
-        return false;
+    const struct {
+        nodeset nodes;
+        const char *before, *after; /* Their names. */
+    } useless[] = {
+        {unheard, "", " cannot be asked, so it could not take part: see `pgregent explain`"},
+        {damaged, "the configuration files of ", " have an error, so that no setting can be changed"},
+        {put_back, "",
+         " may not hold what it has acknowledged, and would not count: restored from a backup?"},
+        {quarantined, "",
+         " has to be cloned, so no other standby could get from it what it has acknowledged"},
+    };
+    for (size_t i = 0; i < sizeof useless / sizeof useless[0]; i++) {
+        char names[TEXT_SIZE / 2];
+        standbys &= ~useless[i].nodes;
+        if (failover_is_barred(core, standbys, ret_why, size)) {
+            (void)snprintf(ret_why, size, "%s%s%s", useless[i].before,
+                           view_names(core, useless[i].nodes, names, sizeof names), useless[i].after);
+            return false;
+        }
     }
     (void)snprintf(ret_why, size, "yes, unless the primary fails together with ");
     append_vital(core, standbys, ret_why, size);

@@ -380,6 +380,18 @@ static void test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_wa
     }
 }
 
+/* No other standby streams, so the list that names pg3 stays in force. */
+static void test_status_counts_on_no_standby_that_has_to_be_cloned(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROVE;
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 1000);
+    expect_not_ready(w, "pg3 has to be cloned");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -405,6 +417,7 @@ int main(void)
         cmocka_unit_test(test_row_415_waits_for_the_standby_that_left_last),
         cmocka_unit_test(test_status_knows_of_a_standby_that_was_put_back_and_of_a_recovery),
         cmocka_unit_test(test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_was_put_back),
+        cmocka_unit_test(test_status_counts_on_no_standby_that_has_to_be_cloned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
