@@ -84,13 +84,17 @@ void rules_check_stamp(struct world *world, const struct run *run)
     }
 }
 
-/* Is the newest rule what @server would enforce, unless people have changed that? */
+/* Is the newest rule what @server would enforce, unless people have changed that? Or a deposed leader, which installs the same
+ * rule once more and begins with a freeze: commits wait then, until the list is put right. */
 static bool has_its_list(const struct world *world, const struct record *record, const struct server *server)
 {
     char text[LIST_TEXT];
     rule_format(record, record_newest_rule(record), text, sizeof text);
-    return strcmp(world->lists[server->loaded.list].text, text) == 0 || check_is_by_hand(server) ||
-           server->disk.identifier != SYSTEM_IDENTIFIER || world->n_lists == LISTS_MAX;
+    bool is_frozen_again =
+        server->loaded.list == LIST_NONE && server->loaded.stamp_rule == record_newest_rule(record)->number;
+    return strcmp(world->lists[server->loaded.list].text, text) == 0 || is_frozen_again ||
+           check_is_by_hand(server) || server->disk.identifier != SYSTEM_IDENTIFIER ||
+           world->n_lists == LISTS_MAX;
 }
 
 /* Did its promotion begin where it was frozen? */
