@@ -105,6 +105,7 @@ static void note_hearing(struct hearing *known, const struct probe *probe)
     if (seen->answered && seen->system_identifier == SYSTEM_IDENTIFIER && at_ms >= known->at_ms) {
         known->heard_ms = known->at_ms == at_ms && known->heard_ms < heard_ms ? known->heard_ms : heard_ms;
         known->epoch = known->at_ms == at_ms && known->epoch != 0 ? known->epoch : probe->epoch;
+        known->is_unnamed = (known->at_ms == at_ms && known->is_unnamed) || probe->epoch == 0;
         known->at_ms = at_ms;
     }
 }

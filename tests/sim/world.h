@@ -228,6 +228,7 @@ struct hearing { /* What a controller was last told of a standby. */
     uint64_t at_ms;
     uint64_t heard_ms; /* When that had heard from the primary; 0: it did not stream. */
     uint32_t epoch;    /* In the name under which it did. */
+    bool is_unnamed;   /* In one of the answers of that time it had no name of ours. */
 };
 
 struct controller {
