@@ -93,6 +93,9 @@ static void move_on(struct world *world, enum sequel how)
 {
     const struct record *record = &world->truth;
     const uint32_t epoch = record->epoch, primary = record->primary;
+    /* Somebody made a standby of it as it was being settled, and a deposed leader has promoted it once more (R10). */
+    const bool is_off_record = world->servers[primary].was_demoted &&
+                               postgres_timeline(&world->servers[primary]) != record->timeline;
     world->cloned = 0;
     if (how == SEQUEL_SWITCHOVER || !can_lose(world, 1)) {
         trace(world, "--- pg%u is to hand over", primary + 1);
@@ -113,7 +116,7 @@ static void move_on(struct world *world, enum sequel how)
         check_failed(world, "L4: a promotion is late");
     }
     /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */
-    for (unsigned i = 0; i < world->options.servers; i++) {
+    for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
         bool was_there = (lost & NODE_BIT(i)) == 0 && i != record->primary;
         if (i == primary ? (world->cloned & NODE_BIT(i)) != 0
                          : was_there && record->nodes[i].duty_epoch > epoch) {
