@@ -333,3 +333,63 @@ void expect_not_ready(const struct world *w, const char *words)
     assert_false(core_failover_ready(&w->core, why, sizeof why));
     expect_words(why, words);
 }
+
+/* --- In the middle of a failover. */
+
+struct world *new_failover(unsigned n_servers, uint32_t acks)
+{
+    struct world *w = new_world_of(n_servers, acks);
+    begin_failover();
+    return w;
+}
+
+struct world *new_failover_after_a_promotion(bool is_recorded)
+{
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    if (is_recorded) {
+        COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
+    }
+    again();
+    return w;
+}
+
+struct world *new_failover_on_timeline_2(void)
+{
+    struct world *w = new_failover(3, 1);
+    freeze(PG1, 1, 0x100);
+    promote(PG1, 1, 2, 0x100);
+    COMMIT(.kind = ENTRY_RULE, .rule = next_rule(PG1, 1, NODE_BIT(PG2) | NODE_BIT(PG3)));
+    prove();
+    begin_failover();
+    return w;
+}
+
+void is_standby(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
+{
+    w->servers[node] =
+        (struct server){.alive = true, .in_recovery = true, .position = {timeline, lsn}, .follows = NO_NODE};
+}
+
+void is_serving(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
+{
+    is_standby(w, node, timeline, lsn);
+    w->servers[node].in_recovery = false;
+    stamp_format("group", &w->core.record, node, w->core.record.nodes[node].promoted_epoch, 0,
+                 w->servers[node].stamp, STAMP_SIZE);
+}
+
+uint32_t chosen_within(struct world *w, uint64_t ms)
+{
+    w->stuck = COMMAND_INSTALL;
+    take_over(w);
+    pass(w, ms);
+    return w->core.record.recovery.candidate;
+}
+
+uint32_t chosen(struct world *w)
+{
+    return chosen_within(w, 5000);
+}

@@ -80,4 +80,21 @@ void expect_reason(const struct world *w, const char *words);
 void expect_refusal(const struct world *w, const char *words);
 void expect_not_ready(const struct world *w, const char *words);
 
+/* --- In the middle of a failover: a record as of new_world_of(), in which pg1 is lost. */
+
+/* Nobody is frozen yet. */
+struct world *new_failover(unsigned n_servers, uint32_t acks);
+/* Of three servers. pg2 was promoted at 0x100 to timeline 2 and lost, perhaps before that was recorded. */
+struct world *new_failover_after_a_promotion(bool is_recorded);
+/* Of three servers. An earlier failover led from timeline 1 to 2 at 0x100, with pg1 on top again. */
+struct world *new_failover_on_timeline_2(void);
+
+/* From now on @node answers so: detached, or out of recovery with the stamp of its last promotion. */
+void is_standby(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn);
+void is_serving(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn);
+
+/* The candidate of a new leader, after @ms or five seconds; NO_NODE: it waits. */
+uint32_t chosen_within(struct world *w, uint64_t ms);
+uint32_t chosen(struct world *w);
+
 #endif

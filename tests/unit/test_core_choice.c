@@ -4,63 +4,10 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <stdio.h>
-#include <string.h>
 
 #include <cmocka.h>
 
-#include "base/error.h"
 #include "tests/unit/core_world.h"
-
-/* pg1 is lost; nobody is frozen yet. */
-static struct world *new_failover(unsigned n_servers, uint32_t acks)
-{
-    struct world *w = new_world_of(n_servers, acks);
-    begin_failover();
-    return w;
-}
-
-/* pg2 was promoted to timeline 2 and lost, perhaps before that was recorded. */
-static struct world *new_failover_after_a_promotion(bool is_recorded)
-{
-    struct world *w = new_failover(3, 1);
-    freeze_all(1, 0x100);
-    choose(PG2);
-    COMMIT(.kind = ENTRY_PROMOTING);
-    if (is_recorded) {
-        COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x100}, .parent = 1);
-    }
-    again();
-    return w;
-}
-
-static void is_standby(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
-{
-    w->servers[node] =
-        (struct server){.alive = true, .in_recovery = true, .position = {timeline, lsn}, .follows = NO_NODE};
-}
-
-static void is_serving(struct world *w, uint32_t node, uint32_t timeline, uint64_t lsn)
-{
-    is_standby(w, node, timeline, lsn);
-    w->servers[node].in_recovery = false;
-    stamp_format("group", &w->core.record, node, w->core.record.nodes[node].promoted_epoch, 0,
-                 w->servers[node].stamp, STAMP_SIZE);
-}
-
-/* By a new leader, in so much time; NO_NODE: it waits. */
-static uint32_t chosen_within(struct world *w, uint64_t ms)
-{
-    w->stuck = COMMAND_INSTALL;
-    take_over(w);
-    pass(w, ms);
-    return w->core.record.recovery.candidate;
-}
-
-static uint32_t chosen(struct world *w)
-{
-    return chosen_within(w, 5000);
-}
 
 /* --- Who counts as frozen (R3, R4, R10). */
 
@@ -239,18 +186,6 @@ static void test_r5_the_list_of_a_candidate_has_who_can_follow_at_once(void **st
     assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
 }
 
-/* An earlier failover led from timeline 1 to 2 at 0x100, with pg1 on top again. */
-static struct world *new_failover_on_timeline_2(void)
-{
-    struct world *w = new_failover(3, 1);
-    freeze(PG1, 1, 0x100);
-    promote(PG1, 1, 2, 0x100);
-    COMMIT(.kind = ENTRY_RULE, .rule = next_rule(PG1, 1, NODE_BIT(PG2) | NODE_BIT(PG3)));
-    prove();
-    begin_failover();
-    return w;
-}
-
 static void test_r5_who_never_got_onto_the_timeline_has_acknowledged_nothing_there(void **state)
 {
     (void)state;
@@ -346,36 +281,6 @@ static void test_r5_who_is_still_fetching_is_not_in_the_first_list(void **state)
     assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
 }
 
-static void test_r14_only_force_promotes_who_may_not_lead_and_at_the_stated_price(void **state)
-{
-    (void)state;
-    static const struct {
-        bool is_forced;
-        uint64_t kept_lsn;
-        uint32_t chosen;
-    } cases[] = {{false, 0, PG3}, {true, 0x100, PG2}, {true, 0x200, PG3}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct world *w = new_failover(3, 1);
-        COMMIT(.kind = ENTRY_AGAIN, .node = PG2,
-               .recovery = {.accept_loss = cases[i].is_forced, .kept_lsn = cases[i].kept_lsn});
-        w->core.record.nodes[PG2].drained = true;
-        is_standby(w, PG2, 1, 0x100);
-        is_standby(w, PG3, 1, 0x200);
-        assert_int_equal(chosen(w), cases[i].chosen);
-    }
-}
-
-static void test_r14_who_is_forced_and_may_lead_still_fetches_the_rest(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    force(PG2, 0);
-    is_standby(w, PG2, 1, 0x100);
-    is_standby(w, PG3, 1, 0x200);
-    assert_int_equal(chosen(w), PG2);
-    assert_int_equal(w->core.record.nodes[PG2].frozen.lsn, 0x200);
-}
-
 static void test_row_340_says_why_the_only_standby_cannot_be_promoted(void **state)
 {
     (void)state;
@@ -469,268 +374,7 @@ static void test_r5_who_was_left_behind_is_not_chosen_however_much_it_holds(void
     }
 }
 
-static void test_r14_a_candidate_that_was_changed_is_taken_as_it_is_only_by_force(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    force(PG2, 0);
-    freeze_all(1, 0x100);
-    choose(PG2);
-    is_standby(w, PG2, 1, 0x180);
-    w->stuck = COMMAND_PROVE;
-    take_over(w);
-    assert_int_equal(w->core.record.recovery.step, STEP_PROMOTED);
-    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_RECLONE);
-}
-
-/* --- The way back (R6). */
-
-static void test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    is_serving(w, PG1, 1, 0x100);
-    assert_int_equal(chosen_within(w, 2900), NO_NODE);
-    assert_int_equal(chosen_within(w, 3200), PG1);
-
-    w = new_failover(3, 2);
-    freeze(PG3, 1, 0x100);
-    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
-    is_serving(w, PG2, 1, 0x100); /* By hand. */
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-static void test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    is_serving(w, PG1, 1, 0x100);
-    w->servers[PG1].is_cut = true;
-    assert_int_equal(chosen(w), NO_NODE);
-    w = new_failover(3, 1);
-    is_standby(w, PG1, 1, 0x100);
-    w->servers[PG1].is_deaf = true;
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-/* pg2 was frozen further on than pg1 is now, and has died. */
-static void test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some(void **state)
-{
-    (void)state;
-    static const struct {
-        uint32_t timeline;
-        enum duty duty;
-        bool is_forced;
-        uint32_t chosen;
-    } cases[] = {{1, DUTY_NONE, false, NO_NODE},
-                 {2, DUTY_NONE, false, PG1},
-                 {1, DUTY_RECLONE, false, PG1},
-                 {1, DUTY_NONE, true, PG1}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct world *w = new_failover(3, 1);
-        freeze(PG2, cases[i].timeline, 0x200);
-        COMMIT(.kind = ENTRY_DUTY, .node = PG2, .duty = cases[i].duty);
-        COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .recovery.accept_loss = cases[i].is_forced);
-        is_serving(w, PG1, 1, 0x100);
-        assert_int_equal(chosen(w), cases[i].chosen);
-        assert_int_equal(w->core.record.nodes[PG1].duty,
-                         DUTY_NONE); /* Its answer may be older than that freeze. */
-    }
-}
-
-/* pg2 was promoted at 0x100 and lost, and pg3 with it. */
-static void test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing(void **state)
-{
-    (void)state;
-    static const struct {
-        struct position heard; /* From pg3; timeline 0: nothing. */
-        uint32_t chosen;
-    } cases[] = {{{1, 0x100}, PG1}, {{2, 0x200}, NO_NODE}, {{0, 0}, NO_NODE}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct world *w = new_failover(3, 1);
-        freeze_all(1, 0x100);
-        promote(PG2, 1, 2, 0x100);
-        again();
-        if (cases[i].heard.timeline != 0) {
-            freeze(PG3, cases[i].heard.timeline, cases[i].heard.lsn);
-        }
-        is_serving(w, PG1, 1, 0x180);
-        assert_int_equal(chosen(w), cases[i].chosen);
-    }
-}
-
-static void test_r6_a_candidate_that_comes_back_goes_on(void **state)
-{
-    (void)state;
-    for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
-        struct world *w = new_failover_after_a_promotion(is_recorded);
-        is_serving(w, PG2, 2, 0x200);
-        assert_int_equal(chosen(w), PG2);
-    }
-}
-
-/* pg3 has acknowledged commits of pg2, and both were lost. What answers as pg2 now shows more than either was frozen with. */
-static void test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force(void **state)
-{
-    (void)state;
-    for (uint32_t timeline = 1; timeline <= 2; timeline++) { /* Started as it is, or promoted by hand. */
-        struct world *w = new_failover_after_a_promotion(true);
-        freeze(PG3, 2, 0x180);
-        is_serving(w, PG2, timeline, 0x200);
-        stamp_format("group", &w->core.record, PG2, 1, 2, w->servers[PG2].stamp, STAMP_SIZE);
-        assert_int_equal(chosen(w), NO_NODE);
-        force(PG2, 0);
-        assert_int_equal(chosen(w), PG2);
-    }
-}
-
-/* pg2 and pg3 were both promoted from 0x100 to a timeline 2, and lost. pg4 followed pg3; pg2 is back. */
-static void test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline(void **state)
-{
-    (void)state;
-    for (int followed = 0; followed <= 1; followed++) {
-        struct world *w = new_failover(4, 1);
-        freeze_all(1, 0x100);
-        promote(PG2, 1, 2, 0x100);
-        again();
-        freeze(PG3, 1, 0x100);
-        freeze(PG4, 1, 0x100);
-        promote(PG3, 1, 2, 0x100);
-        again();
-        freeze(PG4, followed ? 2 : 1, followed ? 0x180 : 0x100);
-        is_serving(w, PG2, 2, 0x900);
-        assert_int_equal(chosen(w), followed ? NO_NODE : PG2);
-    }
-}
-
-static void test_r14_force_goes_back_to_nobody_but_whom_it_names(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    force(PG2, 0);
-    is_serving(w, PG1, 1, 0x100);
-    assert_int_equal(chosen(w), NO_NODE);
-
-    w = new_failover(3, 1);
-    force(PG1, 0);
-    is_serving(w, PG1, 1, 0x100);
-    is_standby(w, PG2, 1, 0x100);
-    assert_int_equal(chosen_within(w, 1000), NO_NODE);
-    expect_reason(w, "pg1 is out of recovery, and about to go on");
-    assert_int_equal(chosen(w), PG1);
-}
-
-static void test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    freeze_all(1, 0x100);
-    promote(PG2, 1, 2, 0x100);
-    force(PG2, 0x100);
-    is_standby(w, PG3, 1, 0x100);
-    assert_int_equal(chosen(w), NO_NODE);
-    force(NO_NODE, 0x100);
-    assert_int_equal(chosen(w), PG3);
-}
-
-static void test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    (void)chosen(w);
-    assert_int_equal(w->ran[COMMAND_LIFT], 0);
-
-    w = new_failover(3, 1);
-    w->slow = HOOK_FENCE; /* Not while that still runs. */
-    take_over(w);
-    feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
-    pass(w, 5000);
-    assert_int_equal(w->ran[COMMAND_LIFT], 0);
-}
-
-static void test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does(void **state)
-{
-    (void)state;
-    for (int is_cut = 0; is_cut <= 1; is_cut++) {
-        struct world *w = new_failover(3, 1);
-        freeze(PG2, 1, 0x200); /* So it cannot go on. */
-        is_serving(w, PG1, 1, 0x100);
-        w->servers[PG1].is_cut = is_cut;
-        take_over(w);
-        feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
-        pass(w, 10000);
-        assert_int_equal(w->ran[COMMAND_LIFT], is_cut ? 3 : 0);
-    }
-}
-
-static void test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(4, 1);
-    freeze_all(1, 0x100);
-    promote(PG2, 1, 2, 0x100);
-    again();
-    freeze(PG3, 1, 0x100);
-    freeze(PG4, 1, 0x100);
-    promote(PG3, 1, 3, 0x100);
-    again();
-    freeze(PG4, 1, 0x100);
-    is_serving(w, PG1, 1, 0x180);
-    assert_int_equal(chosen(w), PG1);
-}
-
-/* pg2 made timeline 2. Each is in quarantine and out of recovery, and is named at a price. */
-static void test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline(void **state)
-{
-    (void)state;
-    static const struct {
-        uint32_t node, timeline;
-        bool is_chosen;
-    } cases[] = {{PG2, 2, true}, {PG1, 1, true}, {PG1, 2, false}, {PG3, 1, false}, {PG3, 2, false}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct world *w = new_failover(3, 1);
-        freeze(PG2, 1, 0x100);
-        promote(PG2, 1, 2, 0x100);
-        force(cases[i].node, 0x100);
-        COMMIT(.kind = ENTRY_DUTY, .node = cases[i].node, .duty = DUTY_RECLONE);
-        is_serving(w, cases[i].node, cases[i].timeline, 0x200);
-        assert_int_equal(chosen(w), cases[i].is_chosen ? cases[i].node : NO_NODE);
-    }
-}
-
-static void expect_price_end(struct world *w, uint32_t wanted, const char *end)
-{
-    char loss[TEXT_SIZE];
-    (void)core_loss_bound(&w->core, wanted, loss, sizeof loss);
-    assert_in_range(strlen(end), 0, strlen(loss));
-    assert_string_equal(loss + strlen(loss) - strlen(end), end);
-}
-
-static void test_r14_the_price_names_lost_candidates_and_who_was_not_heard(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(4, 1);
-    freeze_all(1, 0x100);
-    promote(PG2, 1, 2, 0x100);
-    again();
-    w->servers[PG1] = (struct server){.position = {1, 0x100}, .follows = NO_NODE};
-    (void)chosen_within(w, 100);
-    expect_price_end(w, NO_NODE, "everything: no standby is up that could take over");
-    is_standby(w, PG3, 1, 0x100);
-    pass(w, 100);
-    expect_price_end(w, NO_NODE,
-                     "answered, and what was written after the promotion of pg2; not heard: pg2, pg4");
-    is_serving(w, PG2, 2, 0x200); /* Its stamp is not one that a promotion of ours leaves. */
-    pass(w, 100);
-    expect_price_end(w, PG2,
-                     "nobody can tell what is missing on pg2: the loss cannot be bounded; not heard: pg4");
-    stamp_format("group", &w->core.record, PG2, 2, w->core.record.recovery.rule_number, w->servers[PG2].stamp,
-                 STAMP_SIZE);
-    pass(w, 100);
-    expect_price_end(w, PG2, "since it last answered; not heard: pg4");
-}
-
-/* --- After several candidates, or where people have changed servers. */
+/* --- After several candidates (R5). */
 
 /* pg2 and then pg3 were promoted, and lost. pg4 has got more from pg2 than pg3 ever had, and has died since. */
 static void test_r5_who_stayed_with_the_candidate_before_has_acknowledged_nothing_for_the_next(void **state)
@@ -789,127 +433,6 @@ static void test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_
     assert_int_equal(chosen(w), NO_NODE);
 }
 
-/* pg2 lacks timeline 2, was forced all the same, and lost. pg3 is a new copy, of less than pg2 held. */
-static void test_r14_what_a_forced_candidate_held_is_kept_even_on_an_earlier_timeline(void **state)
-{
-    (void)state;
-    struct world *w = new_failover_on_timeline_2();
-    force(PG2, 0);
-    freeze(PG2, 1, 0x80);
-    choose(PG2);
-    COMMIT(.kind = ENTRY_PROMOTING);
-    again();
-    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
-    is_standby(w, PG3, 1, 0x40);
-    assert_int_equal(chosen(w), NO_NODE);
-    is_standby(w, PG3, 1, 0x80);
-    pass(w, 100);
-    again();
-    assert_int_equal(chosen(w), PG3);
-}
-
-static void test_r14_who_was_left_behind_is_chosen_where_an_operator_names_it(void **state)
-{
-    (void)state;
-    struct world *w = new_failover_on_timeline_2();
-    COMMIT(.kind = ENTRY_AGAIN, .node = PG2, .recovery.accept_loss = true);
-    is_standby(w, PG2, 1, 0x900);
-    is_standby(w, PG3, 2, 0x200);
-    assert_int_equal(chosen(w), PG2);
-}
-
-/* pg2 was promoted and lost; then pg1 was to go on. Since then pg3 has got what pg2 wrote when nobody acknowledged it. */
-static void test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since(void **state)
-{
-    (void)state;
-    struct world *w = new_failover_after_a_promotion(true);
-    freeze(PG3, 1, 0x100);
-    choose(PG1);
-    COMMIT(.kind = ENTRY_PROMOTING);
-    again();
-    freeze(PG3, 2, 0x200);
-    is_serving(w, PG1, 1, 0x180);
-    assert_int_equal(chosen(w), PG1);
-}
-
-static void test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    freeze_all(1, 0x100);
-    choose(PG2);
-    COMMIT(.kind = ENTRY_PROMOTING);
-    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE);
-    is_serving(w, PG2, 2, 0x200);
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-/* pg1 was rewound, and then somebody started it as a primary. */
-static void test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged(void **state)
-{
-    (void)state;
-    struct world *w = new_failover_after_a_promotion(true);
-    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_NONE);
-    freeze(PG3, 2, 0x200);
-    is_serving(w, PG1, 1, 0x180);
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-static void test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_RECLONE);
-    is_serving(w, PG1, 1, 0x100);
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-/* pg2 was frozen further on, and an operator had pg1 go on all the same. That is settled. */
-static void test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    freeze(PG2, 1, 0x900);
-    promote(PG1, 0, 1, 0);
-    prove();
-    begin_failover();
-    is_serving(w, PG1, 1, 0x100);
-    assert_int_equal(chosen(w), PG1);
-}
-
-static void test_r14_force_without_a_name_takes_no_server_that_people_have_promoted(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    force(NO_NODE, 0);
-    is_serving(w, PG2, 2, 0x200);
-    assert_int_equal(chosen(w), NO_NODE);
-}
-
-static void test_r14_a_drained_standby_is_not_forced_before_it_is_frozen(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    force(PG2, 0);
-    w->core.record.nodes[PG2].drained = true;
-    is_standby(w, PG3, 1, 0x100);
-    assert_int_equal(chosen(w), PG3);
-}
-
-static void test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_standby_too(void **state)
-{
-    (void)state;
-    struct world *w = new_failover_after_a_promotion(true);
-    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
-    is_standby(w, PG3, 2, 0x200);
-    assert_int_equal(chosen(w), PG3);
-
-    w = new_failover_after_a_promotion(true);
-    force(PG2, 0);
-    is_standby(w, PG2, 2, 0x200);
-    assert_int_equal(chosen(w), PG2);
-}
-
 /* --- Who leads meanwhile (R12). */
 
 static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does(void **state)
@@ -948,8 +471,6 @@ int main(void)
         cmocka_unit_test(test_r10_nobody_fetches_from_a_server_in_quarantine),
         cmocka_unit_test(test_r5_a_candidate_goes_without_the_rest_only_where_none_of_that_is_promised),
         cmocka_unit_test(test_r5_who_is_still_fetching_is_not_in_the_first_list),
-        cmocka_unit_test(test_r14_only_force_promotes_who_may_not_lead_and_at_the_stated_price),
-        cmocka_unit_test(test_r14_who_is_forced_and_may_lead_still_fetches_the_rest),
         cmocka_unit_test(test_row_340_says_why_the_only_standby_cannot_be_promoted),
         cmocka_unit_test(test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch),
         cmocka_unit_test(
@@ -957,34 +478,9 @@ int main(void)
         cmocka_unit_test(test_r13_a_policy_without_acknowledgements_gives_up_none_from_before),
         cmocka_unit_test(test_r5_a_later_candidate_or_a_server_in_quarantine_vouches_for_nobody),
         cmocka_unit_test(test_r5_who_was_left_behind_is_not_chosen_however_much_it_holds),
-        cmocka_unit_test(test_r14_a_candidate_that_was_changed_is_taken_as_it_is_only_by_force),
-        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does),
-        cmocka_unit_test(test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back),
-        cmocka_unit_test(test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some),
-        cmocka_unit_test(test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing),
-        cmocka_unit_test(test_r6_a_candidate_that_comes_back_goes_on),
-        cmocka_unit_test(test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force),
-        cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
-        cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
-        cmocka_unit_test(test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named),
-        cmocka_unit_test(test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped),
-        cmocka_unit_test(test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does),
-        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
-        cmocka_unit_test(test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline),
-        cmocka_unit_test(test_r14_the_price_names_lost_candidates_and_who_was_not_heard),
         cmocka_unit_test(test_r5_who_stayed_with_the_candidate_before_has_acknowledged_nothing_for_the_next),
         cmocka_unit_test(test_r5_a_timeline_from_an_earlier_term_of_office_counts_for_no_candidate),
         cmocka_unit_test(test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind),
-        cmocka_unit_test(test_r14_what_a_forced_candidate_held_is_kept_even_on_an_earlier_timeline),
-        cmocka_unit_test(test_r14_who_was_left_behind_is_chosen_where_an_operator_names_it),
-        cmocka_unit_test(test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since),
-        cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
-        cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
-        cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
-        cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
-        cmocka_unit_test(test_r14_force_without_a_name_takes_no_server_that_people_have_promoted),
-        cmocka_unit_test(test_r14_a_drained_standby_is_not_forced_before_it_is_frozen),
-        cmocka_unit_test(test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_standby_too),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,254 @@
+/* When a primary or a candidate that was lost may go on after all (R6), by the same means as test_core_choice.c. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tests/unit/core_world.h"
+
+static void test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen_within(w, 2900), NO_NODE);
+    assert_int_equal(chosen_within(w, 3200), PG1);
+
+    w = new_failover(3, 2);
+    freeze(PG3, 1, 0x100);
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
+    is_serving(w, PG2, 1, 0x100); /* By hand. */
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+static void test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    is_serving(w, PG1, 1, 0x100);
+    w->servers[PG1].is_cut = true;
+    assert_int_equal(chosen(w), NO_NODE);
+    w = new_failover(3, 1);
+    is_standby(w, PG1, 1, 0x100);
+    w->servers[PG1].is_deaf = true;
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 was frozen further on than pg1 is now, and has died. */
+static void test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        enum duty duty;
+        bool is_forced;
+        uint32_t chosen;
+    } cases[] = {{1, DUTY_NONE, false, NO_NODE},
+                 {2, DUTY_NONE, false, PG1},
+                 {1, DUTY_RECLONE, false, PG1},
+                 {1, DUTY_NONE, true, PG1}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, cases[i].timeline, 0x200);
+        COMMIT(.kind = ENTRY_DUTY, .node = PG2, .duty = cases[i].duty);
+        COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .recovery.accept_loss = cases[i].is_forced);
+        is_serving(w, PG1, 1, 0x100);
+        assert_int_equal(chosen(w), cases[i].chosen);
+        assert_int_equal(w->core.record.nodes[PG1].duty,
+                         DUTY_NONE); /* Its answer may be older than that freeze. */
+    }
+}
+
+/* pg2 was promoted at 0x100 and lost, and pg3 with it. */
+static void test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing(void **state)
+{
+    (void)state;
+    static const struct {
+        struct position heard; /* From pg3; timeline 0: nothing. */
+        uint32_t chosen;
+    } cases[] = {{{1, 0x100}, PG1}, {{2, 0x200}, NO_NODE}, {{0, 0}, NO_NODE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        if (cases[i].heard.timeline != 0) {
+            freeze(PG3, cases[i].heard.timeline, cases[i].heard.lsn);
+        }
+        is_serving(w, PG1, 1, 0x180);
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+static void test_r6_a_candidate_that_comes_back_goes_on(void **state)
+{
+    (void)state;
+    for (int is_recorded = 0; is_recorded <= 1; is_recorded++) {
+        struct world *w = new_failover_after_a_promotion(is_recorded);
+        is_serving(w, PG2, 2, 0x200);
+        assert_int_equal(chosen(w), PG2);
+    }
+}
+
+/* pg3 has acknowledged commits of pg2, and both were lost. What answers as pg2 now shows more than either was frozen with. */
+static void test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2; timeline++) { /* Started as it is, or promoted by hand. */
+        struct world *w = new_failover_after_a_promotion(true);
+        freeze(PG3, 2, 0x180);
+        is_serving(w, PG2, timeline, 0x200);
+        stamp_format("group", &w->core.record, PG2, 1, 2, w->servers[PG2].stamp, STAMP_SIZE);
+        assert_int_equal(chosen(w), NO_NODE);
+        force(PG2, 0);
+        assert_int_equal(chosen(w), PG2);
+    }
+}
+
+/* pg2 and pg3 were both promoted from 0x100 to a timeline 2, and lost. pg4 followed pg3; pg2 is back. */
+static void test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline(void **state)
+{
+    (void)state;
+    for (int followed = 0; followed <= 1; followed++) {
+        struct world *w = new_failover(4, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        freeze(PG3, 1, 0x100);
+        freeze(PG4, 1, 0x100);
+        promote(PG3, 1, 2, 0x100);
+        again();
+        freeze(PG4, followed ? 2 : 1, followed ? 0x180 : 0x100);
+        is_serving(w, PG2, 2, 0x900);
+        assert_int_equal(chosen(w), followed ? NO_NODE : PG2);
+    }
+}
+
+static void test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    (void)chosen(w);
+    assert_int_equal(w->ran[COMMAND_LIFT], 0);
+
+    w = new_failover(3, 1);
+    w->slow = HOOK_FENCE; /* Not while that still runs. */
+    take_over(w);
+    feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
+    pass(w, 5000);
+    assert_int_equal(w->ran[COMMAND_LIFT], 0);
+}
+
+static void test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does(void **state)
+{
+    (void)state;
+    for (int is_cut = 0; is_cut <= 1; is_cut++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, 1, 0x200); /* So it cannot go on. */
+        is_serving(w, PG1, 1, 0x100);
+        w->servers[PG1].is_cut = is_cut;
+        take_over(w);
+        feed(w, &(struct event){.kind = EVENT_CONFIGURED, .hook_time_ms = {[HOOK_FENCE] = 60000}});
+        pass(w, 10000);
+        assert_int_equal(w->ran[COMMAND_LIFT], is_cut ? 3 : 0);
+    }
+}
+
+static void test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    freeze(PG3, 1, 0x100);
+    freeze(PG4, 1, 0x100);
+    promote(PG3, 1, 3, 0x100);
+    again();
+    freeze(PG4, 1, 0x100);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), PG1);
+}
+
+/* pg2 was promoted and lost; then pg1 was to go on. Since then pg3 has got what pg2 wrote when nobody acknowledged it. */
+static void test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    freeze(PG3, 1, 0x100);
+    choose(PG1);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), PG1);
+}
+
+static void test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE);
+    is_serving(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg1 was rewound, and then somebody started it as a primary. */
+static void test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_NONE);
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+static void test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_RECLONE);
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 was frozen further on, and an operator had pg1 go on all the same. That is settled. */
+static void test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze(PG2, 1, 0x900);
+    promote(PG1, 0, 1, 0);
+    prove();
+    begin_failover();
+    is_serving(w, PG1, 1, 0x100);
+    assert_int_equal(chosen(w), PG1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_a_while_and_no_other_server_does),
+        cmocka_unit_test(test_r6_who_is_out_of_reach_or_a_standby_by_now_is_no_way_back),
+        cmocka_unit_test(test_r6_only_a_freeze_on_its_own_timeline_shows_that_a_primary_has_lost_some),
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_only_where_its_successor_acknowledged_nothing),
+        cmocka_unit_test(test_r6_a_candidate_that_comes_back_goes_on),
+        cmocka_unit_test(test_r6_an_old_backup_of_a_candidate_goes_on_only_by_force),
+        cmocka_unit_test(test_r10_a_candidate_does_not_go_on_by_a_number_that_means_another_timeline),
+        cmocka_unit_test(test_row_335_starts_only_a_primary_that_a_hook_may_have_stopped),
+        cmocka_unit_test(test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does),
+        cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
+        cmocka_unit_test(test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since),
+        cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
+        cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
+        cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
+        cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
