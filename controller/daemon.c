@@ -204,11 +204,7 @@ static void on_observed(void *data, const struct observation *observation)
         daemon_feed(daemon, core,
                     &(struct event){
                         .kind = EVENT_OBSERVED, .controller = daemon->self_id, .observation = observation});
-        /* Whoever succeeds a leader does so without it. And a release takes a report to mean that its sender
-         * does not lead (R8). */
-        if (!daemon->is_leader) {
-            peers_tell_observation(daemon->peers, observation);
-        }
+        peers_tell_observation(daemon->peers, observation);
     }
 }
 

@@ -77,6 +77,9 @@ static void tell_all(const struct peers *peers, json_t *json)
 
 void peers_tell_observation(struct peers *peers, const struct observation *observation)
 {
+    if (peers->daemon->is_leader) {
+        return;
+    }
     tell_all(peers, json_pack("{s:s, s:I, s:O, s:o}", "kind", "observation", "clock_ms",
                               (json_int_t)clock_now_ms(), "ahead_ms", peers->ahead_ms, "observation",
                               fields_encode(&observation_schema, observation)));

@@ -21,6 +21,8 @@ void peers_free(struct peers *peers);
 /* Takes over the reference to @json. Returns what raftlog_send() does, or ERR_NOMEM. */
 int peers_send(struct peers *peers, uint32_t to_id, json_t *json);
 
+/* To all others, unless this controller leads: whoever succeeds a leader does so without it, and a release
+ * takes a report to mean that its sender does not lead (R8). */
 void peers_tell_observation(struct peers *peers, const struct observation *observation);
 
 /* With every tick: so that what the others observe does not count as newer than it is. */

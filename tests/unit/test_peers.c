@@ -1,4 +1,4 @@
-/* How old another controller's observation is when it arrives, though no two clocks show the same. */
+/* Who tells others what it observes, and how old that is when it arrives, though no two clocks show the same. */
 #include "controller/peers.h"
 
 #include "controller/clusters.h"
@@ -103,10 +103,28 @@ static void test_observation_is_as_late_as_the_way_there_and_back_took(void **st
     end(follower);
 }
 
+/* A release takes a report to mean that its sender has no command under way any more. */
+static void test_r8_who_leads_reports_to_nobody(void **state)
+{
+    (void)state;
+    struct daemon *daemon = start(LEADER);
+    const struct observation observation = {.cluster = "main", .node = "pg1", .answered = true};
+    message_length = 0;
+    daemon->is_leader = true;
+    peers_tell_observation(daemon->peers, &observation);
+    assert_int_equal(message_length, 0);
+
+    daemon->is_leader = false;
+    peers_tell_observation(daemon->peers, &observation);
+    assert_int_not_equal(message_length, 0);
+    end(daemon);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_observation_is_as_late_as_the_way_there_and_back_took),
+        cmocka_unit_test(test_r8_who_leads_reports_to_nobody),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
