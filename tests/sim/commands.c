@@ -58,9 +58,10 @@ static int refuse_diverged(const struct server *server, const char *why)
     return command_fail(ERR_REFUSED, why);
 }
 
-static const struct record *record_of(const struct world *world, const struct run *run)
+/* Its controller knows by now, and executor_forget() has ended the command. */
+static bool is_forgotten(const struct world *world, const struct run *run)
 {
-    return &world->controllers[run->controller].core.record;
+    return record_newest_rule(&world->controllers[run->controller].core.record) == NULL;
 }
 
 /* R10: two promotions may have led to one number. Who is on it with a stamp from before it began took the
@@ -76,12 +77,10 @@ bool command_is_on_unknown_timeline(const struct record *record, const struct fi
            stamp < record->recovery.rule_number;
 }
 
-static bool came_by_another_promotion(const struct world *world, const struct run *run,
-                                      const struct server *server)
+static bool came_by_another_promotion(const struct run *run, const struct server *server)
 {
-    const struct record *record = record_of(world, run);
-    return command_is_on_another_timeline(record, &server->disk, run->stamp) &&
-           !record_is_forced(record, run->server);
+    return command_is_on_another_timeline(run->record, &server->disk, run->stamp) &&
+           !record_is_forced(run->record, run->server);
 }
 
 static bool has_newer_orders(const struct run *run, const struct server *server)
@@ -109,9 +108,7 @@ static int claim(struct world *world, struct run *run, struct server *server)
         return command_fail(ERR_DEPOSED, "it obeys a newer rule already");
     }
     run->stamp = server->disk.file.stamp_rule;
-    return server->in_recovery && came_by_another_promotion(world, run, server)
-               ? refuse_diverged(server, "its timeline began with another promotion")
-               : GO_ON;
+    return GO_ON;
 }
 
 static int identify(const struct server *server)
@@ -129,9 +126,20 @@ static int write_stamp(struct world *world, const struct run *run, struct server
     }
     server->disk.file.stamp_epoch = run->command.epoch;
     server->disk.file.stamp_rule = run->stamp;
-    (void)stamp_format("sim", record_of(world, run), run->server, run->command.epoch, run->stamp,
+    (void)stamp_format("sim", run->record, run->server, run->command.epoch, run->stamp,
                        server->disk.file.stamp, sizeof server->disk.file.stamp);
     return GO_ON;
+}
+
+/* How a freeze and a fence begin. No other command looks whose copy a server is. */
+static int identify_and_stamp(struct world *world, const struct run *run, struct server *server)
+{
+    if (identify(server) != GO_ON) {
+        return ERR_REFUSED;
+    }
+    return server->in_recovery && came_by_another_promotion(run, server)
+               ? refuse_diverged(server, "its timeline began with another promotion")
+               : write_stamp(world, run, server);
 }
 
 /* It is verified, and gets its place by this command's rule. Who merely detaches or fences a server leaves
@@ -235,7 +243,7 @@ enum { FREEZE_STEPS = 4 };
 static int freeze(struct world *world, struct run *run, struct server *server, unsigned step)
 {
     switch (step) {
-    case 1: return identify(server) == GO_ON ? write_stamp(world, run, server) : ERR_REFUSED;
+    case 1: return identify_and_stamp(world, run, server);
     case 2:
         server->disk.file.upstream = NOBODY;
         write_list(world, &server->disk.file, LIST_NONE); /* Should it be restarted as a primary. */
@@ -256,7 +264,7 @@ static int freeze(struct world *world, struct run *run, struct server *server, u
          */
         (void)postgres_reread_upstream(world, run->server);
         command_result.position = postgres_position(server);
-        if (came_by_another_promotion(world, run, server)) { /* It got there while it was being detached. */
+        if (came_by_another_promotion(run, server)) { /* It got there while it was being detached. */
             return refuse_diverged(server, "its timeline began with another promotion");
         }
         return ++run->polls < 2 ? LOOK_AGAIN : GO_ON;
@@ -283,8 +291,8 @@ static void drop_slots(struct server *server, nodeset kept)
 static int follow(struct world *world, struct run *run, struct server *server)
 {
     struct server *upstream = &world->servers[run->command.upstream];
-    const struct record *record = record_of(world, run);
-    bool needs_slot = run->needs_slot;
+    const struct record *record = run->record;
+    bool needs_slot = record_needs_slots(record);
     unsigned end;
     if (run->step == 1) {
         if (!server->in_recovery) {
@@ -338,7 +346,7 @@ static int follow(struct world *world, struct run *run, struct server *server)
 static int freeze_again(struct world *world, struct run *run, struct server *server)
 {
     int next = freeze(world, run, server, run->step);
-    bool is_as_frozen = lsn_of(server->replayed) == record_of(world, run)->nodes[run->server].frozen.lsn;
+    bool is_as_frozen = lsn_of(server->replayed) == run->record->nodes[run->server].frozen.lsn;
     return next == GO_ON && run->step == FREEZE_STEPS && !is_as_frozen ? ERR_OK : next;
 }
 
@@ -349,9 +357,10 @@ static int forward(struct world *world, struct run *run, struct server *server)
     if (run->step <= FREEZE_STEPS) {
         return freeze_again(world, run, server);
     }
+    const uint64_t first_rule = record_first_rule(run->record, run->command.position.timeline);
     switch (run->step - FREEZE_STEPS) {
     case 1:
-        run->stamp = run->first_rule > run->stamp ? run->first_rule : run->stamp;
+        run->stamp = first_rule > run->stamp ? first_rule : run->stamp;
         return write_stamp(world, run, server);
     case 2: rules_check_forward(world, run); return write_following(world, run, server, 0, false);
     case 3: return reload(world, run, server);
@@ -363,7 +372,7 @@ static int forward(struct world *world, struct run *run, struct server *server)
 /* R2, step 2; R13. */
 static int install(struct world *world, struct run *run, struct server *server)
 {
-    const struct record *record = record_of(world, run);
+    const struct record *record = run->record;
     const struct node *node = &record->nodes[run->server];
     bool is_candidate = node->frozen_epoch == run->command.epoch;
     bool was_primary = !is_candidate && record->recovery.step == STEP_CHOSEN;
@@ -441,7 +450,7 @@ static int promote(const struct run *run, struct server *server)
 /* R7. It claims nothing, and its marker waits for nobody. */
 static int prove(struct world *world, struct run *run, struct server *server)
 {
-    const struct record *record = record_of(world, run);
+    const struct record *record = run->record;
     const struct rule *rule = &run->command.rule;
     if (run->step == 0) {
         char text[LIST_TEXT];
@@ -475,11 +484,11 @@ static int prove(struct world *world, struct run *run, struct server *server)
 /* R11: first nobody new comes in, then those who are in are sent away. */
 static int fence(struct world *world, struct run *run, struct server *server)
 {
-    if (server->in_recovery && !world->controllers[run->controller].core.record.nodes[run->server].fenced) {
+    if (server->in_recovery && !run->record->nodes[run->server].fenced) {
         return ERR_REFUSED;
     }
     switch (run->step) {
-    case 1: return identify(server) == GO_ON ? write_stamp(world, run, server) : ERR_REFUSED;
+    case 1: return identify_and_stamp(world, run, server);
     case 2:
         write_list(world, &server->disk.file, LIST_FENCED);
         server->disk.file.closed = server->disk.file.read_only = true;
@@ -550,7 +559,7 @@ static int halt(struct world *world, struct run *run, struct server *server)
 
 static int lift(struct world *world, struct run *run, struct server *server)
 {
-    if (run->step == 1 && run->was_unsettled) {
+    if (run->step == 1 && record_is_unsettled(run->record)) {
         return ERR_OK; /* It only has to be there. */
     }
     switch (run->step) {
@@ -584,7 +593,7 @@ static int rewind_files(struct world *world, struct run *run, struct server *ser
 {
     bool was_standby = server->up && server->in_recovery;
     bool is_untouched =
-        command_is_on_another_timeline(record_of(world, run), &server->disk, server->disk.file.stamp_rule);
+        command_is_on_another_timeline(run->record, &server->disk, server->disk.file.stamp_rule);
     server->stopped = true;
     (void)postgres_stop(world, run->server);
     int code = is_untouched ? ERR_REFUSED : files_rewind(world, run->server, run->command.upstream);
@@ -628,7 +637,7 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
             return command_fail(ERR_REJECTED, "recovery is in progress");
         }
         if (upstream->loaded.stamp_epoch != 0 && upstream->loaded.stamp_epoch != run->command.epoch &&
-            !record_is_taken_over(record_of(world, run), upstream->loaded.stamp_epoch)) {
+            !record_is_taken_over(run->record, upstream->loaded.stamp_epoch)) {
             return command_fail(ERR_REFUSED, "its upstream is not the primary of this epoch");
         }
         return checkpoint(world, run->command.upstream);
@@ -670,14 +679,14 @@ static int rejoin(struct world *world, struct run *run, struct server *server)
         (void)postgres_start(world, run->server);
         return GO_ON;
     default:
-        if (record_newest_rule(record_of(world, run)) == NULL) {
+        if (is_forgotten(world, run)) {
             return give_up("the cluster has been forgotten");
         }
         if (!upstream->up || upstream->paused || upstream->deaf) {
             return LOOK_AGAIN;
         }
         /* Its former walsender may not have noticed yet. */
-        postgres_dismiss(upstream, run->server, record_newest_rule(record_of(world, run))->epoch);
+        postgres_dismiss(upstream, run->server, record_newest_rule(run->record)->epoch);
         command_result.hooks[0].done = true;
         return ERR_OK;
     }
@@ -719,9 +728,9 @@ static int hooks(struct world *world, struct run *run)
 static int release(struct world *world, struct run *run, struct server *server)
 {
     struct settings_file *file = &server->disk.file;
-    const struct record *record = record_of(world, run);
-    if (record_newest_rule(record) == NULL) {
-        return give_up("the cluster has been forgotten"); /* As executor_forget() ends it. */
+    const struct record *record = run->record;
+    if (is_forgotten(world, run)) {
+        return give_up("the cluster has been forgotten");
     }
     struct rule rule = run->command.rule;
     switch (run->step) {

@@ -40,6 +40,9 @@ void controller_step(struct world *world, unsigned at, const struct event *event
 {
     static struct commands commands;
     struct controller *controller = &world->controllers[at];
+    if (event->kind == EVENT_APPLIED) {
+        executor_keep_records(world, at);
+    }
     core_step(&controller->core, event, world->now_ms, &commands);
     if (event->kind == EVENT_REQUEST) {
         for (unsigned i = 0; i < commands.n; i++) {
@@ -131,6 +134,7 @@ void controller_restore(struct world *world, unsigned at, const struct record *f
     if (from != NULL) {
         copy_record(&record, from);
     }
+    executor_keep_records(world, at);
     core_init(core, "main");
     if (from != NULL) {
         copy_record(&core->record, &record);

@@ -1,4 +1,5 @@
 #include <assert.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -26,6 +27,13 @@ static bool is_outdated(const struct run *run, const struct command *by)
     bool lasts = run->command.kind == COMMAND_REJOIN || run->command.kind == COMMAND_CHECKPOINT ||
                  run->command.kind == COMMAND_SURVEY;
     return !lasts && run->command.epoch < by->epoch;
+}
+
+/* Would @run take away the files of the node that @by makes the primary? */
+static bool must_end(const struct run *run, const struct command *by)
+{
+    return run->command.kind == COMMAND_REJOIN && run->command.node == by->node &&
+           (by->kind == COMMAND_INSTALL || by->kind == COMMAND_PROMOTE);
 }
 
 static bool is_first_in_line(const struct world *world, const struct run *run)
@@ -110,7 +118,7 @@ static void supersede(struct world *world, unsigned by, const struct command *co
         if (is_repeated(run, command)) { /* Its core would pass over the answer. */
             cancel(world, run, ERR_CANCELED);
             run->used = run->orphan = run->sent;
-        } else if (is_outdated(run, command)) {
+        } else if (is_outdated(run, command) || must_end(run, command)) {
             cancel(world, run, ERR_CANCELED);
         }
     }
@@ -127,12 +135,21 @@ void executor_take(struct world *world, unsigned by, const struct command *comma
                         .server = command->node == NO_NODE ? NOBODY : (uint8_t)command->node,
                         .term = core->term,
                         .began_ms = world->now_ms,
-                        .needs_slot = record_needs_slots(&core->record),
-                        .was_unsettled = record_is_unsettled(&core->record),
-                        .first_rule = record_first_rule(&core->record, command->position.timeline),
-                        .command = *command};
+                        .command = *command,
+                        .record = &core->record};
     if (command->kind == COMMAND_HOOKS) { /* They are told who the primary is. */
         run->server = (uint8_t)record_acting_primary(&core->record);
+    }
+}
+
+/* The executor copies the record for every command. Here that waits until it makes a difference, for it takes time. */
+void executor_keep_records(struct world *world, unsigned by)
+{
+    for (unsigned i = 0; i < world->runs_end; i++) {
+        struct run *run = &world->runs[i];
+        if (run->used && run->record == &world->controllers[by].core.record) {
+            run->record = memcpy(&world->run_records[i], run->record, offsetof(struct record, n_history));
+        }
     }
 }
 

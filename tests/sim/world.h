@@ -266,13 +266,11 @@ struct run {
     unsigned step;
     uint64_t turn; /* Its last one; 0: it had none. */
     unsigned polls;
-    unsigned marker;     /* PROVE: end of the marker. */
-    bool reloaded;       /* And the checkpoint is to come that a first list needs. */
-    bool needs_slot;     /* FOLLOW: what the record said when the command was given. */
-    bool was_unsettled;  /* LIFT: likewise. */
-    uint64_t first_rule; /* FORWARD: likewise, of the timeline that the node is to get onto. */
-    uint64_t stamp;      /* The number of the rule in it: as found, or by which it gets its place. */
+    unsigned marker; /* PROVE: end of the marker. */
+    bool reloaded;   /* And the checkpoint is to come that a first list needs. */
+    uint64_t stamp;  /* The number of the rule in it: as found, or by which it gets its place. */
     struct command command;
+    const struct record *record; /* As it was when the command was given, up to its history. */
 };
 
 struct log_entry {
@@ -344,6 +342,7 @@ struct world {
     struct record truth; /* All committed entries, applied. */
     unsigned runs_end;   /* All behind are free. */
     struct run runs[RUNS_MAX];
+    struct record run_records[RUNS_MAX]; /* For those whose controller's has changed since. */
     unsigned n_lists;
     struct list lists[LISTS_MAX];
     uint16_t cut[HOSTS]; /* Bit j of cut[i]: nothing gets from i to j. Controllers come first. */
@@ -562,6 +561,8 @@ bool executor_arrive(struct world *world, unsigned by, enum command_kind kind, u
 /* What is under way, at place @from or behind: a pick for the two above. False: nothing is. */
 bool executor_find(const struct world *world, unsigned from, unsigned *ret_by, enum command_kind *ret_kind,
                    unsigned *ret_target);
+/* That controller's record is about to change; its commands go on with what they know. */
+void executor_keep_records(struct world *world, unsigned by);
 void executor_let_go(struct world *world, unsigned by, bool for_good);
 void executor_lose_sight(struct world *world, unsigned by, unsigned at);
 
