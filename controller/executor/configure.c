@@ -68,12 +68,30 @@ void settings_show_changes(const struct action *action, FILE *out)
     }
 }
 
+/* The lowest is written first. A command may end between any two statements, and anybody's reload puts in force what it has
+ * written. Others take the list, which tells of a fence, and the name in primary_conninfo for the whole change: these come
+ * after the rest. And a name is never there without the stamp (R8) and the slot (R9) that it was given with. */
+static unsigned turn_of(const struct action *action, enum setting setting)
+{
+    enum { GIVEN, ANY, LIST, NAME, TAKEN_AWAY };
+    const struct setting_value *it = &action->settings[setting];
+    if (setting == SETTING_STAMP || setting == SETTING_PRIMARY_SLOT_NAME) {
+        return it->is_reset || it->wanted[0] == '\0' ? TAKEN_AWAY : GIVEN;
+    }
+    return setting == SETTING_PRIMARY_CONNINFO            ? NAME
+           : setting == SETTING_SYNCHRONOUS_STANDBY_NAMES ? LIST
+                                                          : ANY;
+}
+
 /* The next ALTER SYSTEM, of which none may share a transaction; false: the files are right. */
 static bool write_next(struct action *action, int next)
 {
-    unsigned i = 0;
-    while (i < SETTING_NR && is_in_files(&action->settings[i])) {
-        i++;
+    unsigned i = SETTING_NR;
+    for (unsigned other = 0; other < SETTING_NR; other++) {
+        if (!is_in_files(&action->settings[other]) &&
+            (i == SETTING_NR || turn_of(action, other) < turn_of(action, i))) {
+            i = other;
+        }
     }
     if (i == SETTING_NR) {
         return false;

@@ -140,6 +140,36 @@ def test_r9_one_standby_counts_once(servers):
             assert pg1.value("SELECT count(*) FROM pg_stat_replication WHERE application_name = 'pg2_e1'") == 1
 
 
+def cut_short(leader, kind, setting, **more):
+    """A command for pg2 ends where it comes to @setting, and somebody's reload puts in force what it has written so far."""
+    pg1, pg2, _ = leader.servers
+    pg1.sql(f"SET synchronous_commit = local; REVOKE ALTER SYSTEM ON PARAMETER {setting} FROM pgregent")
+    wait_for(lambda: not pg2.value("SELECT has_parameter_privilege('pgregent', %s, 'ALTER SYSTEM')", [setting]), "pg2 knows of it")
+    assert setting in leader.run(kind, PG2, upstream=PG1, **more)["result"]["text"]
+    pg2.configure()
+
+
+@pytest.mark.versions
+@pytest.mark.since(15)
+def test_r9_who_is_cut_short_gives_out_no_name_without_its_slot(servers):
+    with Leader(servers) as leader:
+        leader.record["settings"]["acks"] = 2
+        cut_short(leader, "follow", "primary_slot_name")
+    assert servers[PG2].value("SHOW primary_conninfo") == ""
+
+
+@pytest.mark.versions
+@pytest.mark.since(15)
+def test_r9_a_release_that_is_cut_short_leaves_slot_and_stamp_with_the_name(servers):
+    with Leader(servers) as leader:
+        leader.record["settings"]["acks"] = 2
+        leader.do("follow", PG2, upstream=PG1)
+        cut_short(leader, "release", "primary_conninfo", rule=rule(PG1, [PG2, PG3], acks=2))
+    assert "pg2_e1" in servers[PG2].value("SHOW primary_conninfo")
+    assert servers[PG2].value("SHOW primary_slot_name") == "pgregent_pg2"
+    assert servers[PG2].value("SHOW pgregent.stamp") != "none"
+
+
 @pytest.mark.versions
 @pytest.mark.since(18)
 def test_r9_slot_that_was_idle_for_too_long_is_replaced(servers):

@@ -222,6 +222,21 @@ def test_r11_fence_keeps_clients_out_across_restarts_until_it_is_lifted(servers,
     pg1.sql("CREATE TABLE writable_again (); DROP TABLE writable_again", user="app", dbname="app")
 
 
+@pytest.mark.versions
+@pytest.mark.since(15)
+def test_r15_who_is_cut_short_while_it_adopts_a_fenced_primary_leaves_the_rest_to_the_next(servers, leader):
+    """The list of the fence is what tells of the other settings."""
+    pg1, right = servers[PG1], "ALTER SYSTEM ON PARAMETER default_transaction_read_only"
+    writer = {"options": PAST_THE_FENCE["options"] + " -c default_transaction_read_only=off -c synchronous_commit=local"}
+    leader.do("fence", PG1)
+    pg1.sql(f"REVOKE {right} FROM pgregent", **writer)
+    assert "default_transaction_read_only" in leader.run("install", PG1, rule=rule(PG1, [PG2]))["result"]["text"]
+    pg1.sql(f"GRANT {right} TO pgregent", **writer)
+    leader.do("install", PG1, rule=rule(PG1, [PG2]))
+    assert pg1.value("SHOW default_transaction_read_only", user="app", dbname="app") == "off"
+    pg1.configure(synchronous_standby_names=PLAIN_LIST)
+
+
 def test_r11_who_became_a_standby_keeps_its_readers_unless_an_operator_fences_it(servers, leader):
     with contextlib.closing(servers[PG2].connect(user="app", dbname="app")) as client:
         assert leader.run("fence", PG2)["result"]["text"] == "it is a standby by now"
