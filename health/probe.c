@@ -7,15 +7,15 @@
 #include <string.h>
 
 /* The views pg_stat_replication and pg_stat_activity look up roles and databases: a locked catalog would stop
- * them. A standby knows its timeline for certain only while it receives; otherwise the control file has a
- * lower bound. */
+ * them. A standby's timeline is the one that it receives, or else that of its newest segment: its control file has
+ * the one before until the next restart point, and what it holds would be taken for WAL of that (R14). */
 static const char question[] =
     "SELECT host(inet_server_addr()), (SELECT system_identifier FROM pg_control_system()),"
     " current_setting('server_version_num'),"
     " state.standby,"
     " CASE WHEN standby"
-    "  THEN greatest(receiver.received_tli, (SELECT timeline_id FROM pg_control_checkpoint()),"
-    "                (SELECT min_recovery_end_timeline FROM pg_control_recovery()))"
+    "  THEN coalesce(nullif(receiver.received_tli, 0), (SELECT ('x' || left(max(name), 8))::bit(32)::int"
+    "                FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'))"
     "  ELSE ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::int END,"
     " CASE WHEN standby THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_insert_lsn() END,"
     " pg_last_wal_receive_lsn(),"

@@ -44,7 +44,8 @@ struct observation {
     uint64_t system_identifier;
     uint32_t server_version; /* 150018 */
     bool in_recovery;
-    struct position position; /* A primary's insert position; a standby's replay position. */
+    /* A primary's insert position; a standby's replay position, with the last timeline that it has received. */
+    struct position position;
     uint64_t receive_lsn;
     /* A standby: */
     bool receiver_streaming;

@@ -25,21 +25,28 @@ static void fill_senders(const struct world *world, const struct server *server,
     }
 }
 
+/* A standby does not tell which one it replays, but which it receives, or has received last (health/probe.c). */
+static uint32_t timeline_shown(const struct server *server)
+{
+    const struct timeline_history *history = &server->disk.history;
+    return server->receiver != 0 ? server->asked : history->parts[history->n - 1].timeline;
+}
+
 static void fill_answer(const struct world *world, const struct server *server, struct observation *seen)
 {
     seen->answered = true;
     seen->system_identifier = server->disk.identifier;
     seen->server_version = 150018;
     seen->in_recovery = server->in_recovery;
-    seen->position = postgres_position(server);
+    seen->position = (struct position){timeline_shown(server), postgres_position(server).lsn};
     seen->receive_lsn = server->in_recovery ? lsn_of(server->disk.len) : 0;
     seen->receiver_streaming = server->receiver != 0 && !server->waits;
-    seen->receiver_has_slot = server->has_slot;
+    seen->receiver_has_slot = server->receiver != 0 && server->has_slot;
     seen->receiver_silent_ms = world->now_ms - server->heard_ms;
     (void)memcpy(seen->receiver_name, server->name.text, sizeof server->name.text);
     seen->replay_paused = server->replay_paused;
     (void)memcpy(seen->sync_names, world->lists[server->loaded.list].text, LIST_TEXT);
-    (void)memcpy(seen->stamp, server->disk.file.stamp, sizeof server->disk.file.stamp);
+    (void)memcpy(seen->stamp, server->loaded.stamp, sizeof server->loaded.stamp);
     fill_senders(world, server, seen);
 }
 

@@ -368,6 +368,24 @@ static void test_watching_again_keeps_connections(void **state)
     pg_server_run(&servers[PRIMARY], command);
 }
 
+/* Its control file has the earlier one for minutes, until a restart point. This comes last: the primary stays down. */
+static void test_r14_standby_tells_its_timeline_when_it_receives_no_more(void **state)
+{
+    (void)state;
+    const struct observation *standby = &last[STANDBY];
+    pg_server_run(&servers[PRIMARY], "touch data/standby.signal");
+    pg_server_kill(&servers[PRIMARY]);
+    pg_server_restart(&servers[PRIMARY]);
+    pg_server_run(&servers[PRIMARY], "psql -c \"SELECT pg_promote()\" -c \"CREATE TABLE later ()\"");
+    AWAIT(last[PRIMARY].position.timeline == 2);
+    const uint64_t promoted_lsn = last[PRIMARY].position.lsn;
+    AWAIT(standby->position.timeline == 2 && standby->position.lsn >= promoted_lsn);
+
+    pg_server_kill(&servers[PRIMARY]);
+    AWAIT(standby->receiver_name[0] == '\0');
+    assert_int_equal(standby->position.timeline, 2);
+}
+
 /* The rights that the manual asks for, and no more. */
 #define ROLE                                                                                                 \
     "psql -c \"CREATE ROLE pgregent LOGIN\" -c \"GRANT pg_monitor TO pgregent\" "                            \
@@ -403,6 +421,7 @@ int main(void)
         TEST(test_r12_no_connection_slot_left_is_alive),
         TEST(test_r12_own_stall_is_not_the_nodes_silence),
         TEST(test_watching_again_keeps_connections),
+        TEST(test_r14_standby_tells_its_timeline_when_it_receives_no_more),
     };
     const struct health_options options = {.loop = &loop,
                                            .controller = "c1",
