@@ -25,3 +25,9 @@ test('raft_group', executable('raft_group', 'raft_disk.c', 'raft_group.c', depen
 
 # Goes through what `pgregentd --journal` wrote; the lab does so after each run.
 executable('replay', 'replay.c', dependencies: journal_dep)
+
+# The same stories have to be told when controllers speak JSON with each other.
+sim_json = executable('sim_json', 'main.c', '../unit/through_json.c', link_with: world,
+  dependencies: [core_schema_dep, config_dep, raftlog_dep], link_args: '-Wl,--wrap=core_step')
+test('through_json', find_program('../unit/test_through_json.sh'), args: [sim, sim_json, meson.current_source_dir() / 'schedules'],
+  suite: 'sim', timeout: 300)

@@ -145,7 +145,7 @@ static void test_every_struct_reads_what_it_writes(void **state)
 }
 
 /* A member added to a struct and forgotten in its table would be lost on its way to the other controllers.
- * (One that fits into padding escapes this test.) */
+ * (One that fits into padding escapes this test, and is for test_through_json.sh.) */
 static void test_tables_leave_no_gap(void **state)
 {
     (void)state;
