@@ -111,6 +111,9 @@ void check_follow(struct world *world, unsigned at, unsigned upstream)
     if (from->disk.identifier != server->disk.identifier) {
         return; /* It is not let in there. */
     }
+    if (from->disk.standby_file) {
+        return; /* That was given other files while the statement was under way, and no name counts on a standby. */
+    }
     if (server->replayed > from->disk.len ||
         memcmp(server->disk.wal, from->disk.wal, server->replayed * sizeof server->disk.wal[0]) != 0) {
         check_failed(world, "I7: pg%u has diverged from pg%u and is given a name there", at + 1,
