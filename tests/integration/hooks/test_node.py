@@ -313,6 +313,21 @@ def test_a_rewind_that_lacks_wal_is_mended_by_a_clone(servers):
 
 
 @pytest.mark.versions
+def test_a_standby_that_somebody_promoted_needs_a_clone_when_its_primary_lacks_wal(servers):
+    """pg_rewind may leave it a segment of its own with that name."""
+    pg1, _, pg3 = servers
+    pg3.configure(synchronous_standby_names="")
+    pg3.sql("SELECT pg_promote()")
+    pg3.sql("CREATE TABLE lost ()")
+    first = pg1.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
+    for number in range(2):
+        pg1.sql(f"CREATE TABLE later{number} (); SELECT pg_switch_wal()")
+    pg1.sql("CHECKPOINT")
+    (pg1.data / "pg_wal" / first).unlink()
+    assert act(pg3, "rejoin", 2, pg1) == 2
+
+
+@pytest.mark.versions
 @pytest.mark.parametrize("service", ["", "postgresql"])
 def test_a_server_that_never_starts_with_its_files_is_mended_by_a_clone(servers, programs, service):
     """Wherever it logs."""
