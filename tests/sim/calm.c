@@ -362,18 +362,23 @@ static const char *unrest(const struct world *world)
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
     }
-    unsigned possible = 0;
+    unsigned possible = 0, with_slot = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
         bool is_there = !world_is_gone(world, i) || /* Whose postmaster hangs goes on acknowledging. */
                         (server->deaf && postgres_receives(server, record->primary) &&
-                         server->name.epoch == record->committed_epoch);
-        possible += i != record->primary && is_there && record->nodes[i].spec.sync;
+                         server->name.epoch == record->committed_epoch && record->nodes[i].duty == DUTY_NONE);
+        bool counts = i != record->primary && is_there && record->nodes[i].spec.sync;
+        possible += counts;
+        with_slot += counts && (server->has_slot || !world_is_gone(world, i));
     }
     const struct rule *rule = &record->rules[record->n_rules - 1];
     const struct server *primary = &world->servers[record->primary];
     bool degrades = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && possible < record->settings.acks;
-    if (record->n_rules != 1 || rule->acks != (degrades ? possible : record->settings.acks) ||
+    /* Nobody can give that one a slot. Commits wait for it, but the rules before stay on record (R9). */
+    bool is_provable = rule->acks < 2 || with_slot >= rule->acks;
+    if ((record->n_rules != 1 && is_provable) ||
+        rule->acks != (degrades ? possible : record->settings.acks) ||
         (rule->acks > 0 && rule->method != record->settings.method)) {
         return "the list is not what the policy wants";
     }
