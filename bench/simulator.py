@@ -12,10 +12,10 @@ import subprocess
 SIMULATOR = pathlib.Path(__file__).resolve().parent.parent / "build/tests/sim/sim"
 
 
-def run(schedules):
+def run(schedules, events):
     """Seconds of processor time, and events."""
     begin = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
-    output = subprocess.run([SIMULATOR, "--seeds", f"1-{schedules}", "--events", "600"], check=True, text=True,
+    output = subprocess.run([SIMULATOR, "--seeds", f"1-{schedules}", "--events", str(events)], check=True, text=True,
                             stdout=subprocess.PIPE).stdout
     return resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - begin, int(re.search(r"(\d+) events", output)[1])
 
@@ -23,9 +23,10 @@ def run(schedules):
 def main():
     parser = argparse.ArgumentParser(prog="./dev bench simulator", description=__doc__)
     parser.add_argument("--schedules", type=int, default=3000)
+    parser.add_argument("--events", type=int, default=600, help="after so many a schedule ends; its cluster may then have to get well")
     parser.add_argument("--runs", type=int, default=10)
     arguments = parser.parse_args()
-    seconds, events = min(run(arguments.schedules) for _ in range(arguments.runs))
+    seconds, events = min(run(arguments.schedules, arguments.events) for _ in range(arguments.runs))
     print(f"{arguments.schedules / seconds:.0f} schedules of {events / arguments.schedules:.0f} events a second, "
           f"{events / seconds / 1e6:.2f} million events")
 
