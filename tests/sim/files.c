@@ -135,6 +135,8 @@ bool files_restore(struct world *world, unsigned at)
     put_in_place(world, at, &server->backup, sizeof server->backup);
     server->disk.old_copy = !server->disk.standby_file;
     server->disk.put_back = true;
+    /* Outside the promise (docs/protocol.md), until it is the primary again. */
+    server->given_up = server->disk.old_copy && at != record_acting_primary(&world->truth);
     if (world->lists[server->disk.file.list].acks == 0) { /* As if they had emptied it. */
         server->disk.file.list = LIST_BY_HAND;
     }

@@ -705,7 +705,8 @@ bool postgres_stop(struct world *world, unsigned at)
     if (!server->up) {
         return false;
     }
-    server->up = server->given_up = false;
+    server->up = false;
+    server->given_up = server->given_up && server->disk.old_copy;
     server->receiver = server->session = 0;
     server->released = server->n_waiters = 0;
     (void)memset(server->senders, 0, sizeof server->senders);
