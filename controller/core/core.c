@@ -173,8 +173,13 @@ static void note_entry(struct core *core, const struct entry *entry)
     uint32_t epoch = record->epoch;
     uint64_t newest = record_newest_rule(record) == NULL ? 0 : record_newest_rule(record)->number;
     unsigned n_rules = record->n_rules;
+    bool had_no_duty =
+        entry->kind == ENTRY_DUTY && entry->node < NODES_MAX && record->nodes[entry->node].duty == DUTY_NONE;
     if (!record_apply(record, entry)) {
         return;
+    }
+    if (had_no_duty && core->tasks[COMMAND_REJOIN][entry->node].state == TASK_RUNNING) {
+        task_reset(&core->tasks[COMMAND_REJOIN][entry->node]); /* That is for an earlier one (R11). */
     }
     count_slots(core);
     core->accepted_id = entry->id;

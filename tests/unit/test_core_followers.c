@@ -468,6 +468,22 @@ static void test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours(void 
     assert_int_equal(w->core.record.n_unrevoked, 0);
 }
 
+/* A leader may run a hook again whose end it learns from the log only afterwards. That run is then refused on the host. */
+static void test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_REJOIN;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 3000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+
+    w->core.record.nodes[PG3].duty = DUTY_NONE;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 3000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -499,6 +515,7 @@ int main(void)
         cmocka_unit_test(test_row_640_who_streams_is_not_known_once_the_primary_is_silent),
         cmocka_unit_test(test_row_642_runs_only_what_is_open_in_this_epoch),
         cmocka_unit_test(test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours),
+        cmocka_unit_test(test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
