@@ -110,13 +110,18 @@ def test_rejoin_sees_what_diverged_beside_segments_that_are_still_empty(servers)
     assert_follows(pg1, pg2, 2)
 
 
+def promote_by_hand(standby):
+    """While its primary goes on."""
+    standby.configure(synchronous_standby_names="")
+    standby.sql("SELECT pg_promote()")
+    standby.sql("CREATE TABLE lost ()")
+
+
 @pytest.mark.versions
 def test_rejoin_takes_back_a_standby_that_somebody_promoted(servers):
     """The primary is on the first timeline, which has no history that could be asked for."""
     pg1, _, pg3 = servers
-    pg3.configure(synchronous_standby_names="")
-    pg3.sql("SELECT pg_promote()")
-    pg3.sql("CREATE TABLE lost ()")
+    promote_by_hand(pg3)
     pg1.sql("CREATE TABLE later ()")
     assert act(pg3, "rejoin", 2, pg1) == 0
     assert_follows(pg3, pg1, 2)
@@ -316,9 +321,7 @@ def test_a_rewind_that_lacks_wal_is_mended_by_a_clone(servers):
 def test_a_standby_that_somebody_promoted_needs_a_clone_when_its_primary_lacks_wal(servers):
     """pg_rewind may leave it a segment of its own with that name."""
     pg1, _, pg3 = servers
-    pg3.configure(synchronous_standby_names="")
-    pg3.sql("SELECT pg_promote()")
-    pg3.sql("CREATE TABLE lost ()")
+    promote_by_hand(pg3)
     first = pg1.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
     for number in range(2):
         pg1.sql(f"CREATE TABLE later{number} (); SELECT pg_switch_wal()")
