@@ -378,7 +378,10 @@ void check_world(struct world *world)
             server->disk.identifier != SYSTEM_IDENTIFIER) {
             continue;
         }
-        if (!check_is_free(world, i) && !check_is_unrevoked(world, i) && can_acknowledge(world, i)) {
+        /* Outside the promise, as in client_told(): with a standby's backup of that time it is a cluster of its own. */
+        bool is_old_backup = server->disk.old_copy && server->given_up;
+        if (!check_is_free(world, i) && !check_is_unrevoked(world, i) && !is_old_backup &&
+            can_acknowledge(world, i)) {
             able = able * 10 + i + 1;
             n++;
         }
