@@ -422,8 +422,8 @@ void calm_heal(struct world *world)
     operator_calm_down(world);
     const unsigned standby = world->truth.primary == 0 ? 1 : 0;
     unsigned lost = NOBODY;
-    if (world->options.gone == GONE_STANDBY && world->truth.adopted && !world->was_deceived &&
-        !is_changed_by_hand(world) && !operator_lets_go(world)) {
+    if (world->options.gone == GONE_STANDBY && world_can_lose(world, 1) && world->truth.adopted &&
+        !world->was_deceived && !is_changed_by_hand(world) && !operator_lets_go(world)) {
         lost = world->raft.leader == 0 ? 1 : 0;
         (void)controller_stop(world, lost);
         world->gone = NODE_BIT(standby);

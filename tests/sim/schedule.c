@@ -61,6 +61,9 @@ static void draw_options(uint64_t *random, struct options *options)
 {
     options->servers = 2 + random_below(random, 4);
     options->acks = options->servers > 3 ? 1 + random_below(random, 2) : 1;
+    if (random_below(random, 8) == 0) { /* Whatever may be specified, from nobody to all standbys. */
+        options->acks = random_below(random, options->servers);
+    }
     options->first = random_below(random, 4) == 0;
     options->block = random_below(random, 4) == 0;
     options->stop_hook = random_below(random, 2);

@@ -10,19 +10,13 @@ enum {
     MOVE_MS = 1000, /* From the beginning of a recovery to the promotion, where nothing is in its way. */
 };
 
-/* Would enough be left without so many servers for commits to go on? */
-static bool can_lose(const struct world *world, unsigned count)
-{
-    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
-}
-
 /* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
  * "with pg2+pg3". NOBODY: there is none. */
 static unsigned find_spare(const struct world *world)
 {
     char why[TEXT_SIZE];
     bool is_ready = core_failover_ready(&world->controllers[world->raft.leader].core, why, sizeof why);
-    for (unsigned n = 0; is_ready && can_lose(world, 2) && n < world->options.servers; n++) {
+    for (unsigned n = 0; is_ready && world_can_lose(world, 2) && n < world->options.servers; n++) {
         unsigned i = (n + world->truth.epoch) % world->options.servers;
         if (i != world->truth.primary &&
             (strchr(why, '+') != NULL || strstr(why, world->truth.nodes[i].spec.name) == NULL)) {
@@ -63,7 +57,7 @@ static bool is_failover_promised(const struct world *world)
 
 void sequel_take_at_word(struct world *world)
 {
-    if (world->options.gone != GONE_PRIMARY || !can_lose(world, 1) || world->was_deceived) {
+    if (world->options.gone != GONE_PRIMARY || !world_can_lose(world, 1) || world->was_deceived) {
         return;
     }
     for (unsigned tick = 0; tick < PROMISE_WITHIN && world->violation[0] == '\0'; tick++) {
@@ -97,7 +91,7 @@ static void move_on(struct world *world, enum sequel how)
     const bool is_off_record = world->servers[primary].was_demoted &&
                                postgres_timeline(&world->servers[primary]) != record->timeline;
     world->cloned = 0;
-    if (how == SEQUEL_SWITCHOVER || !can_lose(world, 1)) {
+    if (how == SEQUEL_SWITCHOVER || !world_can_lose(world, 1)) {
         trace(world, "--- pg%u is to hand over", primary + 1);
         (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
     } else {

@@ -376,6 +376,12 @@ static inline bool world_is_gone(const struct world *world, unsigned at)
     return at < SERVERS_MAX && (world->gone & NODE_BIT(at)) != 0;
 }
 
+/* Would enough be left without so many servers for commits to go on? */
+static inline bool world_can_lose(const struct world *world, unsigned count)
+{
+    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
+}
+
 /* "pg2 does this": a line of --verbose. */
 #define trace(world, ...) ((world)->verbose ? trace_line((world), __VA_ARGS__) : (void)0)
 void trace_headline(struct world *world);
