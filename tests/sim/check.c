@@ -104,15 +104,16 @@ void check_stamp(struct world *world, unsigned at, uint32_t epoch, uint64_t rule
 }
 
 /* I7, R9, R10: whoever gets a name holds nothing that its upstream does not. */
-void check_follow(struct world *world, unsigned at, unsigned upstream)
+void check_follow(struct world *world, const struct run *run)
 {
+    const unsigned at = run->server, upstream = run->command.upstream;
     const struct server *server = &world->servers[at];
     const struct server *from = &world->servers[upstream];
     if (from->disk.identifier != server->disk.identifier) {
         return; /* It is not let in there. */
     }
-    if (from->disk.standby_file) {
-        return; /* That was given other files while the statement was under way, and no name counts on a standby. */
+    if (from->replaced > run->number) {
+        return; /* That has other files by now, which get no list with a name of the command's epoch. */
     }
     if (server->replayed > from->disk.len ||
         memcmp(server->disk.wal, from->disk.wal, server->replayed * sizeof server->disk.wal[0]) != 0) {

@@ -334,7 +334,7 @@ static int follow(struct world *world, struct run *run, struct server *server)
         }
         return GO_ON;
     case 8:
-        check_follow(world, run->server, run->command.upstream);
+        check_follow(world, run);
         (void)write_place(world, run, server);
         return write_following(world, run, server, run->command.epoch, needs_slot);
     case 9: return postgres_can_store(world, server) && postgres_reload(server) ? GO_ON : LOOK_AGAIN;

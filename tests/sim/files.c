@@ -20,6 +20,7 @@ static void put_in_place(struct world *world, unsigned at, const struct files *f
     struct server *server = &world->servers[at];
     (void)postgres_stop(world, at);
     (void)memcpy(&server->disk, files, size);
+    server->replaced = ++world->last_pid;
     server->replayed = server->disk.len;
     server->slots = server->used_slots = 0;
     server->fenced = 0;

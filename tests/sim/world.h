@@ -182,6 +182,7 @@ struct server {
     enum storage storage;
     uint32_t life; /* The postmaster's pid. */
     struct files disk;
+    uint32_t replaced; /* When it was last given other files, as pids are counted. */
     bool in_recovery;
     bool promoting;
     bool replay_paused;
@@ -660,7 +661,7 @@ void check_commit(struct world *world, unsigned at, unsigned end);
 void check_entry(struct world *world, const struct entry *entry);
 void check_proposal(struct world *world, unsigned by, const struct entry *entry);
 void check_stamp(struct world *world, unsigned at, uint32_t epoch, uint64_t rule_number);
-void check_follow(struct world *world, unsigned at, unsigned upstream);
+void check_follow(struct world *world, const struct run *run);
 
 /* --- rules.c: what single rules forbid. */
 void rules_check_command(struct world *world, unsigned by, const struct command *command);
