@@ -166,6 +166,16 @@ static void forget_findings(struct core *core, bool is_new_recovery)
     }
 }
 
+/* @node has got a duty. No earlier repair answers for that: none whose end is on its way into the ledger, and none that has
+ * outlived its own duty (R11). */
+static void forget_repairs(struct core *core, uint32_t node, bool had_duty)
+{
+    hook_results_drop_repairs(core->results, &core->n_results, view_name(core, node));
+    if (!had_duty && core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING) {
+        task_reset(&core->tasks[COMMAND_REJOIN][node]);
+    }
+}
+
 static void note_entry(struct core *core, const struct entry *entry)
 {
     struct record *record = &core->record;
@@ -173,13 +183,12 @@ static void note_entry(struct core *core, const struct entry *entry)
     uint32_t epoch = record->epoch;
     uint64_t newest = record_newest_rule(record) == NULL ? 0 : record_newest_rule(record)->number;
     unsigned n_rules = record->n_rules;
-    bool had_no_duty =
-        entry->kind == ENTRY_DUTY && entry->node < NODES_MAX && record->nodes[entry->node].duty == DUTY_NONE;
+    bool had_duty = entry->node < NODES_MAX && record->nodes[entry->node].duty != DUTY_NONE;
     if (!record_apply(record, entry)) {
         return;
     }
-    if (had_no_duty && core->tasks[COMMAND_REJOIN][entry->node].state == TASK_RUNNING) {
-        task_reset(&core->tasks[COMMAND_REJOIN][entry->node]); /* That is for an earlier one (R11). */
+    if (entry->kind == ENTRY_DUTY && entry->duty != DUTY_NONE) {
+        forget_repairs(core, entry->node, had_duty);
     }
     count_slots(core);
     core->accepted_id = entry->id;

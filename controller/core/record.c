@@ -326,21 +326,26 @@ static void enter(struct record *record, enum step step, const struct entry *ent
     record->recovery.step_time_ms[step] = entry->time_ms;
 }
 
-/* What hooks did for an earlier duty says nothing about this one. */
+void hook_results_drop_repairs(struct hook_result *results, unsigned *n_results, const char *node)
+{
+    unsigned kept = 0;
+    for (unsigned i = 0; i < *n_results; i++) {
+        bool is_repair = results[i].event == HOOK_REJOIN || results[i].event == HOOK_RECLONE;
+        if (!is_repair || strcmp(results[i].node, node) != 0) {
+            results[kept++] = results[i];
+        }
+    }
+    *n_results = kept;
+}
+
 static void set_duty(struct record *record, struct node *node, enum duty duty, const char *why)
 {
     node->duty = duty;
     node->duty_epoch = record->epoch;
     (void)snprintf(node->duty_why, TEXT_SIZE, "%s", why);
-    unsigned kept = 0;
-    for (unsigned i = 0; i < record->n_ledger; i++) {
-        const struct hook_result *result = &record->ledger[i];
-        if (duty == DUTY_NONE || (result->event != HOOK_REJOIN && result->event != HOOK_RECLONE) ||
-            strcmp(result->node, node->spec.name) != 0) {
-            record->ledger[kept++] = *result;
-        }
+    if (duty != DUTY_NONE) {
+        hook_results_drop_repairs(record->ledger, &record->n_ledger, node->spec.name);
     }
-    record->n_ledger = kept;
 }
 
 /* The new epoch's number for stamps comes with it, so that a freeze outranks every stamp before it. */

@@ -175,6 +175,9 @@ struct hook_result {
     char output[HOOK_OUTPUT_SIZE];
 };
 
+/* Takes out how rewinds and clones of @node have ended: that says nothing about a duty which it gets afterwards (R11). */
+void hook_results_drop_repairs(struct hook_result *results, unsigned *n_results, const char *node);
+
 /* Something that people should hear of. */
 struct notice {
     uint64_t version; /* Of the record since. */

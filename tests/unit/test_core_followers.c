@@ -484,6 +484,23 @@ static void test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next(
     assert_int_equal(w->ran[COMMAND_REJOIN], 2);
 }
 
+/* Or it has just ended, well or not, and the operator's entry gets into the log before its result. */
+static void test_r11_nor_does_one_whose_end_is_not_recorded_yet(void **state)
+{
+    (void)state;
+    for (int done = 0; done < 2; done++) {
+        struct world *w = new_world();
+        w->core.results[w->core.n_results++] = (struct hook_result){.event = HOOK_RECLONE,
+                                                                    .epoch = w->core.record.epoch,
+                                                                    .node = "pg3",
+                                                                    .done = done,
+                                                                    .final = !done};
+        ask(w, REQUEST_RECLONE, "pg3", false);
+        pass(w, 10000);
+        assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -516,6 +533,7 @@ int main(void)
         cmocka_unit_test(test_row_642_runs_only_what_is_open_in_this_epoch),
         cmocka_unit_test(test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours),
         cmocka_unit_test(test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next),
+        cmocka_unit_test(test_r11_nor_does_one_whose_end_is_not_recorded_yet),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
