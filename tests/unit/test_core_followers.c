@@ -501,6 +501,18 @@ static void test_r11_nor_does_one_whose_end_is_not_recorded_yet(void **state)
     }
 }
 
+static void test_r11_a_clone_goes_on_when_it_is_asked_for_once_more(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_REJOIN;
+    for (int i = 0; i < 2; i++) {
+        ask(w, REQUEST_RECLONE, "pg3", false);
+        pass(w, 3000);
+    }
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -534,6 +546,7 @@ int main(void)
         cmocka_unit_test(test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours),
         cmocka_unit_test(test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next),
         cmocka_unit_test(test_r11_nor_does_one_whose_end_is_not_recorded_yet),
+        cmocka_unit_test(test_r11_a_clone_goes_on_when_it_is_asked_for_once_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
