@@ -265,7 +265,7 @@ void want_following(struct action *action, uint32_t upstream, const char *name, 
 /* How a standby called @name logs in to @upstream. */
 char *conninfo_format(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
                       size_t size);
-/* For people: without passwords. */
+/* For people: without passwords, and cut where it does not fit. */
 char *conninfo_show(const char *conninfo, char *ret_text, size_t size);
 /* Which options of @old are missing in @new: "password, sslcert"; "": none that says anything. */
 char *conninfo_lost(const char *old, const char *new, char *ret_text, size_t size);

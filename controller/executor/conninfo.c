@@ -7,20 +7,27 @@
 
 /* How standbys log in to their primary. An adoption writes this over what an operator had there. */
 
+/* To the end of @text, as much as fits. */
+static void add(char *text, size_t size, const char *more)
+{
+    size_t used = strlen(text);
+    (void)snprintf(text + used, size - used, "%s", more);
+}
+
 /* keyword='value', with libpq's escapes. */
-static size_t add_option(char *text, size_t size, size_t used, const char *keyword, const char *value)
+static void add_option(char *text, size_t size, const char *keyword, const char *value)
 {
     if (value[0] == '\0') {
-        return used;
+        return;
     }
-    used += (size_t)snprintf(text + used, size - used, "%s%s='", used > 0 ? " " : "", keyword);
-    for (; *value != '\0' && used + 3 < size; value++) {
-        if (*value == '\'' || *value == '\\') {
-            text[used++] = '\\';
-        }
-        text[used++] = *value;
+    add(text, size, text[0] != '\0' ? " " : "");
+    add(text, size, keyword);
+    add(text, size, "='");
+    for (; *value != '\0'; value++) {
+        const char escaped[] = {'\\', *value, '\0'};
+        add(text, size, *value == '\'' || *value == '\\' ? escaped : escaped + 1);
     }
-    return used + (size_t)snprintf(text + used, size - used, "'");
+    add(text, size, "'");
 }
 
 char *conninfo_format(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
@@ -30,12 +37,13 @@ char *conninfo_format(const struct record *record, uint32_t upstream, const char
     const struct node_spec *node = &record->nodes[upstream].spec;
     char port[16];
     (void)snprintf(port, sizeof port, "%" PRIu32, node->port);
-    size_t used = add_option(ret_text, size, 0, "host", node->host);
-    used = add_option(ret_text, size, used, "port", port);
-    used = add_option(ret_text, size, used, "user", settings->replication_user);
-    used = add_option(ret_text, size, used, "passfile", settings->replication_passfile);
-    used = add_option(ret_text, size, used, "sslmode", settings->replication_sslmode);
-    (void)add_option(ret_text, size, used, "application_name", name);
+    ret_text[0] = '\0';
+    add_option(ret_text, size, "host", node->host);
+    add_option(ret_text, size, "port", port);
+    add_option(ret_text, size, "user", settings->replication_user);
+    add_option(ret_text, size, "passfile", settings->replication_passfile);
+    add_option(ret_text, size, "sslmode", settings->replication_sslmode);
+    add_option(ret_text, size, "application_name", name);
     return ret_text;
 }
 
@@ -92,12 +100,11 @@ static PQconninfoOption *parse(const char *conninfo)
 char *conninfo_show(const char *conninfo, char *ret_text, size_t size)
 {
     PQconninfoOption *options = parse(conninfo);
-    size_t used = 0;
     ret_text[0] = '\0';
-    for (const PQconninfoOption *it = options; it != NULL && it->keyword != NULL && used < size; it++) {
-        bool is_secret = strchr(it->dispchar, '*') != NULL;
-        used = it->val == NULL ? used
-                               : add_option(ret_text, size, used, it->keyword, is_secret ? "***" : it->val);
+    for (const PQconninfoOption *it = options; it != NULL && it->keyword != NULL; it++) {
+        if (it->val != NULL) {
+            add_option(ret_text, size, it->keyword, strchr(it->dispchar, '*') != NULL ? "***" : it->val);
+        }
     }
     PQconninfoFree(options);
     return ret_text;
@@ -106,15 +113,14 @@ char *conninfo_show(const char *conninfo, char *ret_text, size_t size)
 char *conninfo_lost(const char *old, const char *new, char *ret_text, size_t size)
 {
     PQconninfoOption *before = parse(old), *after = parse(new);
-    size_t used = 0;
     ret_text[0] = '\0';
     /* Both have all that libpq knows, in its order. */
-    for (unsigned i = 0; before != NULL && after != NULL && before[i].keyword != NULL && used < size; i++) {
+    for (unsigned i = 0; before != NULL && after != NULL && before[i].keyword != NULL; i++) {
         const char *value = before[i].val, *usual = before[i].compiled;
         bool says_something = value != NULL && (usual == NULL || strcmp(value, usual) != 0);
         if (says_something && after[i].val == NULL && strcmp(before[i].keyword, "hostaddr") != 0) {
-            used += (size_t)snprintf(ret_text + used, size - used, "%s%s", used > 0 ? ", " : "",
-                                     before[i].keyword);
+            add(ret_text, size, ret_text[0] != '\0' ? ", " : "");
+            add(ret_text, size, before[i].keyword);
         }
     }
     PQconninfoFree(before);

@@ -94,6 +94,21 @@ static void test_conninfo_lost_names_what_an_adoption_drops(void **state)
     assert_string_equal(conninfo_show("nonsense", text, sizeof text), "");
 }
 
+/* Quotes make it longer than it is in the server's file. */
+static void test_conninfo_show_cuts_what_does_not_fit(void **state)
+{
+    (void)state;
+    const char *whole = "user='o\\'neil' host='pg1' port='5432'";
+    for (size_t size = 1; size <= strlen(whole) + 1; size++) {
+        char text[128];
+        (void)memset(text, '#', sizeof text);
+        (void)conninfo_show("user=o\\'neil host=pg1 port=5432", text, size);
+        assert_memory_equal(text, whole, size - 1);
+        assert_int_equal(text[size - 1], '\0');
+        assert_null(memchr(text + size, '\0', sizeof text - size));
+    }
+}
+
 /* --- Hooks. */
 
 static struct result ledger;
@@ -214,6 +229,7 @@ int main(void)
         cmocka_unit_test(test_stamp_parse_reads_what_stamp_format_writes),
         cmocka_unit_test(test_conninfo_format_quotes_for_libpq),
         cmocka_unit_test(test_conninfo_lost_names_what_an_adoption_drops),
+        cmocka_unit_test(test_conninfo_show_cuts_what_does_not_fit),
         cmocka_unit_test(test_hooks_with_long_names_are_told_apart),
         cmocka_unit_test(test_hooks_of_an_earlier_epoch_are_ended),
     };
