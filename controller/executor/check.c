@@ -348,9 +348,8 @@ static void sort_findings(struct action *action)
     struct finding *sorted = allocate(it->n_findings * sizeof *sorted);
     unsigned n = 0;
     for (uint32_t i = 0; i <= NODES_MAX; i++) {
-        const char *name = i < NODES_MAX ? action->record.nodes[i].spec.name : "";
-        for (unsigned f = 0; f < it->n_findings && (name[0] != '\0' || i == NODES_MAX); f++) {
-            if (strcmp(it->findings[f].node, name) == 0) {
+        for (unsigned f = 0; f < it->n_findings; f++) {
+            if (record_find(&action->record, it->findings[f].node) == (i < NODES_MAX ? i : NO_NODE)) {
                 sorted[n++] = it->findings[f];
             }
         }
