@@ -139,6 +139,17 @@ static int decode_integer(const struct field *field, const json_t *json, json_in
     return ERR_OK;
 }
 
+static int decode_u32(const struct field *field, const json_t *json, uint32_t *ret_value, struct error *err)
+{
+    bool is_free = field->limit == 0 || (field->may_be_none && json_integer_value(json) == UINT32_MAX);
+    json_int_t number;
+    int rv = decode_integer(field, json, 0, is_free ? UINT32_MAX : field->limit - 1, &number, err);
+    if (rv == ERR_OK) {
+        *ret_value = (uint32_t)number;
+    }
+    return rv;
+}
+
 static int decode_one(const struct field *field, const json_t *json, void *value, struct error *err)
 {
     json_int_t number;
@@ -150,12 +161,7 @@ static int decode_one(const struct field *field, const json_t *json, void *value
         }
         *(bool *)value = json_is_true(json);
         return ERR_OK;
-    case FIELD_TYPE_U32:
-        rv = decode_integer(field, json, 0, UINT32_MAX, &number, err);
-        if (rv == ERR_OK) {
-            *(uint32_t *)value = (uint32_t)number;
-        }
-        return rv;
+    case FIELD_TYPE_U32: return decode_u32(field, json, value, err);
     case FIELD_TYPE_U64:
         if (decode_large(json, value)) {
             return ERR_OK;

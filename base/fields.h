@@ -43,6 +43,8 @@ struct field {
     size_t count_offset;
     unsigned count_max;
     bool uncounted;           /* An array without a count: zeros at its end are not written. */
+    uint32_t limit;           /* FIELD_TYPE_U32: a place in an array of so many elements; 0: any number. */
+    bool may_be_none;         /* UINT32_MAX is allowed beside those. */
     const char *const *names; /* FIELD_TYPE_ENUM: terminated by NULL */
     const struct schema *schema;
 };

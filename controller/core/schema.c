@@ -3,6 +3,11 @@
 
 #include "controller/core/core.h"
 
+/* A slot of the record; and one that may be NO_NODE. */
+#define FIELD_NODE(owner, member) FIELD_ONE(owner, member, U32, .limit = NODES_MAX)
+#define FIELD_NODE_OR_NONE(owner, member)                                                                    \
+    FIELD_ONE(owner, member, U32, .limit = NODES_MAX, .may_be_none = true)
+
 static const struct field position_fields[] = {
     FIELD_U32(struct position, timeline),
     FIELD_LSN(struct position, lsn),
@@ -80,10 +85,10 @@ const struct schema spec_schema = SCHEMA("spec", struct spec, spec_fields);
 static const struct field rule_fields[] = {
     FIELD_U64(struct rule, number),
     FIELD_U32(struct rule, epoch),
-    FIELD_U32(struct rule, primary),
+    FIELD_NODE(struct rule, primary),
     FIELD_ENUM(struct rule, method, method_names),
     FIELD_U32(struct rule, acks),
-    FIELD_ARRAY(struct rule, names, n_names, U32, ),
+    FIELD_ARRAY(struct rule, names, n_names, U32, .limit = NODES_MAX),
     FIELD_END,
 };
 const struct schema rule_schema = SCHEMA("rule", struct rule, rule_fields);
@@ -137,9 +142,9 @@ static const struct field recovery_fields[] = {
     FIELD_TEXT(struct recovery, loss),
     FIELD_LSN(struct recovery, kept_lsn),
     FIELD_BOOL(struct recovery, rolled_back),
-    FIELD_U32(struct recovery, old_primary),
-    FIELD_U32(struct recovery, wanted),
-    FIELD_U32(struct recovery, candidate),
+    FIELD_NODE_OR_NONE(struct recovery, old_primary),
+    FIELD_NODE_OR_NONE(struct recovery, wanted),
+    FIELD_NODE_OR_NONE(struct recovery, candidate),
     FIELD_U64(struct recovery, rule_number),
     FIELD_U32(struct recovery, timeline),
     FIELD_LSN(struct recovery, switch_lsn),
@@ -160,7 +165,7 @@ static const struct field timeline_fields[] = {
     FIELD_U32(struct timeline, parent),
     FIELD_LSN(struct timeline, switch_lsn),
     FIELD_U64(struct timeline, rule_number),
-    FIELD_U32(struct timeline, node),
+    FIELD_NODE(struct timeline, node),
     FIELD_U32(struct timeline, epoch),
     FIELD_END,
 };
@@ -193,7 +198,7 @@ static const struct field record_fields[] = {
     FIELD_U32(struct record, epoch),
     FIELD_U32(struct record, committed_epoch),
     FIELD_U64(struct record, rule_number),
-    FIELD_U32(struct record, primary),
+    FIELD_NODE_OR_NONE(struct record, primary),
     FIELD_U32(struct record, timeline),
     FIELD_STRUCTS(struct record, rules, n_rules, rule_schema),
     FIELD_STRUCTS(struct record, unrevoked, n_unrevoked, rule_schema),
@@ -220,7 +225,7 @@ static const struct field entry_fields[] = {
     FIELD_U32(struct entry, row),
     FIELD_I64(struct entry, time_ms),
     FIELD_U32(struct entry, epoch),
-    FIELD_U32(struct entry, node),
+    FIELD_NODE_OR_NONE(struct entry, node),
     FIELD_BOOL(struct entry, flag),
     FIELD_ENUM(struct entry, duty, duty_names),
     FIELD_STRUCT(struct entry, position, position_schema),
@@ -294,7 +299,7 @@ static const struct field request_fields[] = {
 const struct schema request_schema = SCHEMA("request", struct request, request_fields);
 
 static const struct field survey_fields[] = {
-    FIELD_U32(struct survey, node),
+    FIELD_NODE_OR_NONE(struct survey, node),
     FIELD_U64(struct survey, system_identifier),
     FIELD_U32(struct survey, epoch),
     FIELD_U64(struct survey, rule_number),
@@ -325,8 +330,8 @@ static const struct field command_fields[] = {
     FIELD_U32(struct command, row),
     FIELD_U32(struct command, epoch),
     FIELD_U64(struct command, rule_number),
-    FIELD_U32(struct command, node),
-    FIELD_U32(struct command, upstream),
+    FIELD_NODE_OR_NONE(struct command, node),
+    FIELD_NODE_OR_NONE(struct command, upstream),
     FIELD_U32(struct command, controller),
     FIELD_STRUCT(struct command, position, position_schema),
     FIELD_STRUCT(struct command, rule, rule_schema),

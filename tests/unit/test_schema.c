@@ -27,7 +27,7 @@ static void fill(const struct schema *schema, char *object, unsigned *seed)
 static void fill_one(const struct field *field, char *value, unsigned *seed)
 {
     int word = 0;
-    uint64_t number = ++*seed;
+    uint64_t number = field->limit == 0 ? ++*seed : 1 + ++*seed % (field->limit - 1);
     switch (field->type) {
     case FIELD_TYPE_BOOL: *(bool *)value = true; break;
     case FIELD_TYPE_U32:
@@ -167,12 +167,41 @@ static void test_text_that_is_not_utf8_is_written_as_ascii(void **state)
     free(text);
 }
 
+/* The core takes these numbers for places in its arrays, and for bits. */
+static void test_node_that_no_record_has_room_for_is_refused(void **state)
+{
+    (void)state;
+    static const struct {
+        const struct schema *schema;
+        const char *text;
+        int code;
+    } cases[] = {
+        {&record_schema, "{\"primary\": 15}", ERR_OK},
+        {&record_schema, "{\"primary\": 16}", ERR_INVALID},
+        {&record_schema, "{\"primary\": 4294967295}", ERR_OK},
+        {&record_schema, "{\"recovery\": {\"candidate\": 4294967294}}", ERR_INVALID},
+        {&entry_schema, "{\"rule\": {\"names\": [0, 15]}}", ERR_OK},
+        {&entry_schema, "{\"rule\": {\"names\": [0, 16]}}", ERR_INVALID},
+        {&entry_schema, "{\"rule\": {\"primary\": 4294967295}}", ERR_INVALID},
+        {&command_schema, "{\"upstream\": 16}", ERR_INVALID},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char *text = cases[i].text;
+        void *object = malloc(cases[i].schema->size);
+        if (fields_from_text(cases[i].schema, text, strlen(text), object, NULL) != cases[i].code) {
+            fail_msg("%s", text);
+        }
+        free(object);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_struct_reads_what_it_writes),
         cmocka_unit_test(test_tables_leave_no_gap),
         cmocka_unit_test(test_text_that_is_not_utf8_is_written_as_ascii),
+        cmocka_unit_test(test_node_that_no_record_has_room_for_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
