@@ -23,7 +23,12 @@ if get_option('mutants')
   add_project_arguments('-DPGREGENT_MUTANTS=1', language: 'c')
 endif
 if get_option('fuzzer')
-  add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
+  # Not inlined, so that libFuzzer can say which functions it came to.
+  add_project_arguments('-fsanitize=fuzzer-no-link', '-fno-inline-functions', language: 'c')
+endif
+if get_option('b_sanitize') != 'none'
+  # Else undefined behaviour is only printed, and the test passes.
+  add_project_arguments('-fno-sanitize-recover=all', language: 'c')
 endif
 
 # Why each of these: README.md, "Dependencies".
