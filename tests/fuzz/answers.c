@@ -1,16 +1,19 @@
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/pg_session.h"
 #include "controller/core/schema.h"
-#include "controller/executor/executor.h"
+#include "controller/executor/action.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"
 
-/* A command is carried out on servers that answer what the input says, one paragraph after the other, and
- * then close the connection. base/pg_session.h is played here, where the linker leads (--wrap), and no pause
- * lasts. */
+/* A command is carried out on servers that answer what the input says. Each of its paragraphs is a piece of a statement,
+ * and below that the rows for it, or "ERROR", an SQLSTATE and a message. Several for one statement come one after the
+ * other, and the last one stays. So an input goes on fitting where a command asks in another order, or for more.
+ *
+ * base/pg_session.h is played here, where the linker leads (--wrap), and no pause lasts, while deadlines do. */
 
 struct pg_session {
     struct pg_session *next;
@@ -18,10 +21,15 @@ struct pg_session {
     pg_session_cb on_open; /* Pending, or NULL. */
     void *data;
     struct pg_query *query; /* Pending, or NULL. */
+    char sql[SQL_SIZE];     /* Of that. */
 };
 
 static struct pg_session *sessions;
-static char *answers; /* Those still to come; NULL: none. */
+static struct paragraph {
+    const char *asked, *rows;
+    bool is_used;
+} paragraphs[64];
+static unsigned n_paragraphs;
 static bool is_done;
 
 int __wrap_pg_session_open(uv_loop_t *loop, const struct pg_target *target, uint64_t deadline_ms,
@@ -52,6 +60,7 @@ int __wrap_pg_session_query(struct pg_session *session, struct pg_query *query, 
     assert(!session->is_closed && session->query == NULL && *sql != '\0');
     query->cb = cb;
     session->query = query;
+    (void)snprintf(session->sql, sizeof session->sql, "%s", sql);
     return ERR_OK;
 }
 
@@ -66,30 +75,48 @@ int __real_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout_ms
 int __wrap_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout_ms, uint64_t repeat_ms);
 int __wrap_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout_ms, uint64_t repeat_ms)
 {
-    (void)timeout_ms;
-    return __real_uv_timer_start(timer, cb, 0, repeat_ms);
+    enum { PAUSE_MAX_MS = 1000 };
+    return __real_uv_timer_start(timer, cb, timeout_ms <= PAUSE_MAX_MS ? 0 : timeout_ms, repeat_ms);
 }
 
-static void answer(struct pg_query *query, bool is_canceled)
+/* For free(). Where the input has nothing: what a reload has put in force is what was wanted, and the rest is true. */
+static char *find_rows(const char *sql, const struct action *action)
 {
-    struct error err = {0};
-    char *paragraph = is_canceled ? NULL : answers;
-    if (paragraph == NULL) {
-        (void)error_set(&err, is_canceled ? ERR_CANCELED : ERR_CLOSED, "the connection is closed");
-    } else {
-        char *end = strstr(paragraph, "\n\n");
-        answers = end == NULL ? NULL : end + 2;
-        if (end != NULL) {
-            *end = '\0';
-        }
-        if (strncmp(paragraph, "ERROR", strlen("ERROR")) == 0) {
-            (void)error_set(&err, ERR_REJECTED, "%s", paragraph);
+    struct paragraph *found = NULL;
+    for (unsigned i = 0; i < n_paragraphs && (found == NULL || found->is_used); i++) {
+        found = strstr(sql, paragraphs[i].asked) != NULL ? &paragraphs[i] : found;
+    }
+    char *rows;
+    size_t length;
+    FILE *out = open_memstream(&rows, &length);
+    (void)fputs(found != NULL ? found->rows : "t", out);
+    if (found != NULL) {
+        found->is_used = true;
+    } else if (strstr(sql, "pg_conf_load_time") != NULL) {
+        for (unsigned i = 0; i < SETTING_NR; i++) {
+            (void)fprintf(out, "\t%s", action->settings[i].wanted);
         }
     }
-    query->result = err.code == ERR_OK ? make_result(paragraph) : NULL;
-    PGresult *result = query->result;
+    (void)fclose(out);
+    return rows;
+}
+
+static void answer(struct pg_session *session)
+{
+    struct pg_query *query = session->query;
+    struct error err = {0};
+    char *rows = find_rows(session->sql, query->data);
+    session->query = NULL;
+    if (session->is_closed || n_paragraphs == 0) {
+        (void)error_set(&err, session->is_closed ? ERR_CANCELED : ERR_CLOSED, "the connection is closed");
+    } else if (strncmp(rows, "ERROR", strlen("ERROR")) == 0) {
+        (void)error_set(&err, ERR_REJECTED, "%s", rows);
+        (void)sscanf(rows, "ERROR %5s", err.sqlstate);
+    }
+    PGresult *result = query->result = err.code == ERR_OK ? make_result(rows) : NULL;
     query->cb(query, err.code == ERR_OK ? NULL : &err);
     PQclear(result);
+    free(rows);
 }
 
 /* One callback, as from the loop. False: none is due. */
@@ -109,14 +136,19 @@ static bool call_back(void)
         session->on_open = NULL;
         on_open(session, session->data, session->is_closed ? &canceled : NULL);
     } else if (session->query != NULL) {
-        struct pg_query *query = session->query;
-        session->query = NULL;
-        answer(query, session->is_closed);
+        answer(session);
     } else {
         *link = session->next;
         free(session);
     }
     return true;
+}
+
+void servers_go_on(uv_loop_t *loop)
+{
+    do {
+        (void)uv_run(loop, UV_RUN_NOWAIT);
+    } while (call_back());
 }
 
 static void on_done(void *data, const char *cluster, uint64_t id, int code, const struct result *result)
@@ -173,6 +205,20 @@ static void begin(struct executor *executor, struct core *core, const char *name
     }
 }
 
+/* @text, which may be NULL, is cut up and borrowed. */
+static void read_paragraphs(char *text)
+{
+    while (text != NULL && *text != '\0' && n_paragraphs < sizeof paragraphs / sizeof *paragraphs) {
+        const char *asked = strsep(&text, "\n");
+        char *end = text == NULL ? NULL : strstr(text, "\n\n");
+        paragraphs[n_paragraphs++] = (struct paragraph){.asked = asked, .rows = text == NULL ? "" : text};
+        text = end == NULL ? NULL : end + 2;
+        if (end != NULL) {
+            *end = '\0';
+        }
+    }
+}
+
 /* The input begins with the name of the command; any other word stands for the check. */
 void fuzz_answers(const uint8_t *bytes, size_t length)
 {
@@ -191,8 +237,9 @@ void fuzz_answers(const uint8_t *bytes, size_t length)
     char *text = calloc(1, length + 1);
     assert(text != NULL);
     (void)memcpy(text, bytes, length);
-    answers = text;
-    const char *name = strsep(&answers, "\n");
+    char *rest = text;
+    const char *name = strsep(&rest, "\n");
+    read_paragraphs(rest);
     bool is_closed = false;
     const struct executor_options options = {
         .loop = &loop, .controller = "c1", .group = "g", .passfile = "", .data = &is_closed, .done = on_done};
@@ -211,5 +258,6 @@ void fuzz_answers(const uint8_t *bytes, size_t length)
         (void)uv_run(&loop, UV_RUN_NOWAIT);
     }
     assert(is_done);
+    n_paragraphs = 0;
     free(text);
 }

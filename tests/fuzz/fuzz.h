@@ -9,6 +9,9 @@
 #include <libpq-fe.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <uv.h>
+
+#include "base/fields.h"
 
 void fuzz_message(const uint8_t *bytes, size_t length); /* Between the Raft engines of two controllers. */
 void fuzz_log(const uint8_t *bytes, size_t length);     /* The log file, as a disk returns it. */
@@ -21,17 +24,26 @@ void fuzz_apply(const uint8_t *bytes,
 void fuzz_config(const uint8_t *bytes, size_t length); /* pgregent.yaml */
 void fuzz_spec(const uint8_t *bytes, size_t length);   /* A cluster's specification. */
 void fuzz_words(const uint8_t *bytes,
-                size_t length); /* LSNs, stamps, timeline histories, addresses, units. */
+                size_t length); /* LSNs, stamps, timeline histories, conninfos, addresses, units. */
 
 void fuzz_probe(const uint8_t *bytes,
                 size_t length); /* What a server answers to a probe, as COPY writes it. */
 void fuzz_answers(const uint8_t *bytes,
                   size_t length); /* What servers answer while a command is carried out. */
 void fuzz_hello(const uint8_t *bytes, size_t length); /* How two controllers begin, before either of these. */
-void fuzz_peers(const uint8_t *bytes, size_t length); /* Between controllers, outside the log. */
+void fuzz_peers(const uint8_t *bytes, size_t length); /* Between controllers, outside the log: one a line. */
 void fuzz_api(const uint8_t *bytes, size_t length);   /* "METHOD /path?query", a line end, and the body. */
 
 /* Rows as COPY writes them: "\N" is NULL. All have as many columns as the first. @text is used up. */
 PGresult *make_result(char *text);
+
+/* Runs @loop until no session waits for its server. Outside fuzz_answers() each closes at the first statement. */
+void servers_go_on(uv_loop_t *loop);
+
+/* Changes an input that has an object of @schema in each line, in place and by random(). Returns its new length. */
+size_t mutate_lines(const struct schema *schema, uint8_t *bytes, size_t length, size_t room);
+
+/* What the lines of fuzz_peers() and fuzz_json() may have. */
+extern const struct schema fuzz_peers_schema, fuzz_json_schema;
 
 #endif

@@ -156,7 +156,7 @@ static void on_closed(void *data)
 static void deliver(struct tls_stream *stream, const uint8_t *bytes, size_t length)
 {
     net.callbacks->received(stream, bytes, length / 2);
-    if (!stream->closing) {
+    if (!stream->closing && length > 0) {
         net.callbacks->received(stream, bytes + length / 2, length - length / 2);
     }
 }

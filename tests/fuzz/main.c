@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "controller/core/schema.h"
 #include "tests/fuzz/fuzz.h"
 
 /* With libFuzzer one target, named by PGREGENT_FUZZ, gets what that makes up. Without it: fuzz_corpus
@@ -11,30 +12,56 @@
 static const struct target {
     const char *name;
     void (*run)(const uint8_t *bytes, size_t length);
-} targets[] = {{"message", fuzz_message}, {"log", fuzz_log},        {"vote", fuzz_vote},
-               {"group", fuzz_group},     {"json", fuzz_json},      {"apply", fuzz_apply},
-               {"config", fuzz_config},   {"spec", fuzz_spec},      {"words", fuzz_words},
-               {"api", fuzz_api},         {"probe", fuzz_probe},    {"peers", fuzz_peers},
-               {"hello", fuzz_hello},     {"answers", fuzz_answers}};
+    const struct schema *lines; /* Where each line is JSON. */
+} targets[] = {
+    {"message", fuzz_message, NULL},
+    {"log", fuzz_log, NULL},
+    {"vote", fuzz_vote, NULL},
+    {"group", fuzz_group, NULL},
+    {"json", fuzz_json, &fuzz_json_schema},
+    {"apply", fuzz_apply, &entry_schema},
+    {"config", fuzz_config, NULL},
+    {"spec", fuzz_spec, NULL},
+    {"words", fuzz_words, NULL},
+    {"api", fuzz_api, NULL},
+    {"probe", fuzz_probe, NULL},
+    {"peers", fuzz_peers, &fuzz_peers_schema},
+    {"hello", fuzz_hello, NULL},
+    {"answers", fuzz_answers, NULL},
+};
 enum { TARGETS = sizeof targets / sizeof *targets };
 
 #ifdef PGREGENT_LIBFUZZER
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
+size_t LLVMFuzzerCustomMutator(uint8_t *bytes, size_t length, size_t room, unsigned seed);
+size_t LLVMFuzzerMutate(uint8_t *bytes, size_t length, size_t room); /* Its own way. */
+
+static const struct target *chosen(void)
+{
+    const char *name = getenv("PGREGENT_FUZZ");
+    for (unsigned i = 0; name != NULL && i < TARGETS; i++) {
+        if (strcmp(targets[i].name, name) == 0) {
+            return &targets[i];
+        }
+    }
+    (void)fprintf(stderr, "PGREGENT_FUZZ names no target\n");
+    exit(2);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 {
-    static const struct target *target;
-    const char *name = getenv("PGREGENT_FUZZ");
-    for (unsigned i = 0; target == NULL && i < TARGETS; i++) {
-        target = name != NULL && strcmp(targets[i].name, name) == 0 ? &targets[i] : NULL;
-    }
-    if (target == NULL) {
-        (void)fprintf(stderr, "PGREGENT_FUZZ names no target\n");
-        exit(2);
-    }
-    target->run(bytes, length);
+    chosen()->run(bytes, length);
     return 0;
+}
+
+size_t LLVMFuzzerCustomMutator(uint8_t *bytes, size_t length, size_t room, unsigned seed)
+{
+    if (chosen()->lines == NULL || seed % 8 == 0) {
+        return LLVMFuzzerMutate(bytes, length, room);
+    }
+    srandom(seed);
+    return mutate_lines(chosen()->lines, bytes, length, room);
 }
 
 #else

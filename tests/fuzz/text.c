@@ -22,13 +22,23 @@ static char *copy_text(const uint8_t *bytes, size_t length)
     return text;
 }
 
+/* Which struct it is, the one member at the top says: {"entry": {…}}. */
+#define STRUCT(of)                                                                                           \
+    {                                                                                                        \
+        .name = #of, .type = FIELD_TYPE_STRUCT, .schema = &of##_schema                                       \
+    }
+static const struct field struct_fields[] = {STRUCT(entry),   STRUCT(record),  STRUCT(observation),
+                                             STRUCT(request), STRUCT(command), STRUCT(result),
+                                             STRUCT(finding), FIELD_END};
+const struct schema fuzz_json_schema = {.name = "struct", .fields = struct_fields};
+
 /* What one controller writes another one reads, and both hold the same then. */
-static void check_struct(const struct schema *schema, const uint8_t *bytes, size_t length)
+static void check_struct(const struct schema *schema, const json_t *json)
 {
     struct error err = {0};
     void *object = calloc(1, schema->size);
     assert(object != NULL);
-    if (fields_from_text(schema, (const char *)bytes, length, object, &err) == ERR_OK) {
+    if (fields_decode(schema, json, object, &err) == ERR_OK) {
         char *text = fields_to_text(schema, object);
         assert(text != NULL && fields_from_text(schema, text, strlen(text), object, &err) == ERR_OK);
         char *again = fields_to_text(schema, object);
@@ -41,11 +51,13 @@ static void check_struct(const struct schema *schema, const uint8_t *bytes, size
 
 void fuzz_json(const uint8_t *bytes, size_t length)
 {
-    const struct schema *const schemas[] = {&entry_schema,   &record_schema,  &observation_schema,
-                                            &request_schema, &command_schema, &result_schema};
-    for (size_t i = 0; i < sizeof schemas / sizeof *schemas; i++) {
-        check_struct(schemas[i], bytes, length);
+    json_t *json = json_loadb((const char *)bytes, length, JSON_DISABLE_EOF_CHECK, NULL);
+    for (const struct field *field = struct_fields; field->type != FIELD_TYPE_END; field++) {
+        if (json_object_get(json, field->name) != NULL) {
+            check_struct(field->schema, json_object_get(json, field->name));
+        }
     }
+    json_decref(json);
 }
 
 void fuzz_apply(const uint8_t *bytes, size_t length)
@@ -61,6 +73,9 @@ void fuzz_apply(const uint8_t *bytes, size_t length)
             (void)record_apply(&record, &entry);
         }
     }
+    char *snapshot = fields_to_text(&record_schema, &record); /* One that is refused ends all controllers. */
+    assert(fields_from_text(&record_schema, snapshot, strlen(snapshot), &record, &err) == ERR_OK);
+    free(snapshot);
     free(text);
 }
 
@@ -99,6 +114,9 @@ void fuzz_words(const uint8_t *bytes, size_t length)
     (void)stamp_parse(text, &stamp);
     struct timeline timelines[4];
     assert(history_parse(text, 7, timelines, 4) <= 4);
+    char conninfo[CONNINFO_SIZE];
+    assert(strlen(conninfo_show(text, conninfo, sizeof conninfo)) < sizeof conninfo);
+    assert(strlen(conninfo_lost(text, "host=pg1", lsn_text, sizeof lsn_text)) < sizeof lsn_text);
     (void)address_parse(text, host, sizeof host, &port);
     (void)duration_parse(text, &value);
     (void)size_parse(text, &value);

@@ -4,12 +4,8 @@
 #include <string.h>
 
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/everywhere.h"
-#include "controller/peers.h"
 #include "health/probe.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/api_world.h"
 
 enum { ROWS_MAX = 32, COLUMNS_MAX = 32 };
 
@@ -56,26 +52,4 @@ void fuzz_probe(const uint8_t *bytes, size_t length)
     }
     PQclear(result);
     free(text);
-}
-
-/* The linker leads here: there is no group to answer to. */
-int __wrap_raftlog_send(struct raftlog *raftlog, uint32_t to_id, const void *bytes, size_t length);
-int __wrap_raftlog_send(struct raftlog *raftlog, uint32_t to_id, const void *bytes, size_t length)
-{
-    (void)raftlog;
-    assert(to_id == 2 && bytes != NULL && length > 0);
-    return ERR_OK;
-}
-
-void fuzz_peers(const uint8_t *bytes, size_t length)
-{
-    static void *world;
-    static struct daemon daemon;
-    if (world == NULL) {
-        (void)world_open(&world);
-        daemon.api = ((struct world *)world)->api;
-        daemon.peers = peers_new(&daemon);
-        daemon.everywhere = everywhere_new(&daemon);
-    }
-    peers_take(daemon.peers, 2, bytes, length);
 }
