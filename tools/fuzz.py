@@ -2,9 +2,12 @@
 """Has libFuzzer make up input for every decoder of bytes from outside or from disk (tests/fuzz).
 
 What ends a decoder stays in build/fuzz/TARGET; put into tests/fuzz/corpus/TARGET it is a unit test from then on.
+tests/fuzz/campaign.json says for how long each target was searched since the code last changed.
 """
 import argparse
 import concurrent.futures
+import hashlib
+import json
 import os
 import pathlib
 import re
@@ -15,7 +18,26 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BUILD, CORPUS = ROOT / "build/fuzz", ROOT / "tests/fuzz/corpus"
+LEDGER = ROOT / "tests/fuzz/campaign.json"
+TURN_SECONDS = 300  # For one target at a time, so that a campaign that is ended early has been to all.
 HANGS_SECONDS = 300  # By the clock: a busy machine has let one input wait for two minutes.
+# Functions far inside each decoder. Inputs that have ceased to fit are all refused at its door, and no search shows anything.
+TARGETS = {
+    "answers": "conninfo_lost has_another_history run_open_archive run_set_free run_tell_apart walsenders_agree count_holders",
+    "api": "on_applied on_checked compare_elements take_event take_address lsn_parse size_parse view_history",
+    "apply": "apply_rule accept_loss settle apply_closed apply_chased apply_hooks apply_to_node",
+    "config": "check_hook read_pairs",
+    "group": "group_encode",
+    "hello": "on_frame on_answer check_dialler",
+    "json": "decode_large decode_u32 lsn_parse",
+    "log": "logfile_read_snapshot logfile_add_history",
+    "message": "message_add history_restore",
+    "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked",
+    "probe": "fields_encode",
+    "spec": "check_frontend spec_write",
+    "vote": "vote_load logfile_next",
+    "words": "lsn_format end_option add_option",
+}
 
 
 def build():
@@ -42,8 +64,18 @@ def search(target, seconds, options):
         return fuzzer.returncode == 0, output.read()
 
 
+def reach(target):
+    """Do the inputs in the tree come to all that they should? Says so where they do not."""
+    said = subprocess.run([BUILD / "tests/fuzz/fuzz", "-runs=0", "-print_coverage=1", CORPUS / target], cwd=BUILD, text=True,
+                          errors="replace", env={**os.environ, "PGREGENT_FUZZ": target}, capture_output=True, check=False).stderr
+    missed = set(TARGETS[target].split()) - set(re.findall(r"^COVERED_FUNC: .* edges: \S+ (\w+)", said, re.MULTILINE))
+    if missed:
+        print(f"not ok - {target}: nothing in tests/fuzz/corpus/{target} comes to {', '.join(sorted(missed))}", flush=True)
+    return not missed
+
+
 def fuzz(target, seconds, same):
-    """One line of TAP, and what there is to say when an input ended the decoder. A search begins with what earlier ones
+    """Returns how many inputs it tried, or None where one ended the decoder; prints TAP. A search begins with what earlier ones
     left in build/fuzz/TARGET, so that a defect is found again until it is mended."""
     found = BUILD / target
     found.mkdir(exist_ok=True)
@@ -51,26 +83,62 @@ def fuzz(target, seconds, same):
         good, said = search(target, seconds, [f"-artifact_prefix={found}/", f"-timeout={HANGS_SECONDS}", "-print_final_stats=1",
                                               *(["-seed=1", empty] if same else [found]), CORPUS / target])
     runs = re.search(r"number_of_executed_units: +(\d+)", said)
-    good = good and runs is not None
-    lines = [f"{'ok' if good else 'not ok'} - {target}: {int(runs[1]) if runs else 0:,} inputs"]
-    if not good:
-        lines += [f"# {line}" for line in said.splitlines() if not line.startswith("#")][-60:]
-        inputs = [path for path in found.iterdir() if path.name.startswith(("crash-", "leak-", "timeout-", "oom-"))]
-        lines += [f"# {path.relative_to(ROOT)}: {path.read_bytes()[:4096].hex()}" for path in inputs]
-    print("\n".join(lines), flush=True)
-    return good
+    if good and runs:
+        print(f"ok - {target}: {int(runs[1]):,} inputs", flush=True)
+        return int(runs[1])
+    inputs = [path for path in found.iterdir() if path.name.startswith(("crash-", "leak-", "timeout-", "oom-"))]
+    lines = [line for line in said.splitlines() if not line.startswith(("#", "\tNEW_FUNC"))][-100:]
+    lines += [f"{path.relative_to(ROOT)}: {path.read_bytes()[:4096].hex()}" for path in inputs]
+    print("\n# ".join([f"not ok - {target}", *lines]), flush=True)
+    return None
+
+
+def version():
+    """Of the code under test, and of what it is tested with."""
+    rooms = ("base", "controller", "health", "hooks", "raftlog", "tests/fuzz")
+    sources = sorted(path for room in rooms for path in (ROOT / room).rglob("*.[ch]"))
+    return hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
+
+
+def campaign(pool, targets, total):
+    """Turn after turn, until each target has had @total seconds or has failed. It may be ended at any moment."""
+    ledger = json.loads(LEDGER.read_text()) if LEDGER.exists() else {}
+    if ledger.get("version") != version():
+        ledger = {"version": version(), "seconds": dict.fromkeys(TARGETS, 0), "inputs": dict.fromkeys(TARGETS, 0)}
+    had, failed = ledger["seconds"], set()
+    while due := sorted((target for target in targets if had[target] < total and target not in failed), key=had.get):
+        turns = {target: min(TURN_SECONDS, total - had[target]) for target in due}
+        for target, inputs in zip(due, pool.map(fuzz, due, turns.values(), [False] * len(due))):
+            if inputs is None:
+                failed.add(target)
+                continue
+            had[target] += turns[target]
+            ledger["inputs"][target] += inputs
+            LEDGER.with_suffix(".new").write_text(json.dumps(ledger, indent=1) + "\n")
+            LEDGER.with_suffix(".new").replace(LEDGER)
+    print(f"# each has had {min(had[target] for target in targets)} seconds or more with this version")
+    return not failed
 
 
 def main():
     parser = argparse.ArgumentParser(prog="./dev verify fuzz", description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("targets", nargs="*", metavar="TARGET", help="default: all")
-    parser.add_argument("--seconds", type=int, default=30, help="of a processor, for each target; two run at a time")
+    parser.add_argument("targets", nargs="*", metavar="TARGET", help=f"default: all, which are {', '.join(TARGETS)}")
+    length = parser.add_mutually_exclusive_group()
+    length.add_argument("--seconds", type=int, default=30, help="of a processor, for each target; two run at a time")
+    length.add_argument("--total", type=int, metavar="SECONDS", help="until each has had so many with this version, in all runs")
     parser.add_argument("--same", action="store_true", help="from the same seed in each run, and from the corpus in the tree alone")
     options = parser.parse_args()
+    targets = options.targets or list(TARGETS)
+    if not set(targets) <= set(TARGETS):
+        parser.error(f"the targets are {', '.join(TARGETS)}")
     build()
-    targets = options.targets or sorted(path.name for path in CORPUS.iterdir())
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        return 0 if all(list(pool.map(lambda target: fuzz(target, options.seconds, options.same), targets))) else 1
+        reached = all(list(pool.map(reach, targets)))
+        if options.total:
+            good = campaign(pool, targets, options.total)
+        else:
+            good = None not in list(pool.map(lambda target: fuzz(target, options.seconds, options.same), targets))
+    return 0 if reached and good else 1
 
 
 if __name__ == "__main__":

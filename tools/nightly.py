@@ -16,10 +16,10 @@ def main():
     length.add_argument("--schedules", type=int, default=100_000_000,
                         help="for the simulator: it goes on until this version has been through so many")
     length.add_argument("--minutes", type=float, help="for the simulator, instead")
-    parser.add_argument("--seconds", type=int, default=3600, help="for each decoder; two are fuzzed at a time")
+    parser.add_argument("--seconds", type=int, default=3600, help="for each decoder, with this version, in all runs together")
     arguments = parser.parse_args()
     size = ["--minutes", arguments.minutes] if arguments.minutes else ["--schedules", arguments.schedules]
-    parts = {"sim": size, "model": ["--large"], "fuzz": ["--seconds", arguments.seconds], "disk": [], "mutants": [],
+    parts = {"sim": size, "model": ["--large"], "fuzz": ["--total", arguments.seconds], "disk": [], "mutants": [],
              "conditions": []}
     subprocess.run(["./dev", "build"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
     codes, lines = [], []
