@@ -238,8 +238,10 @@ static bool rejoin(struct core *core, struct commands *out)
         }
         struct command *command;
         struct task *last = &core->tasks[COMMAND_REJOIN][i];
-        if (last->state == TASK_DONE && core->now_ms - last->ended_ms >= 2 * FOLLOW_AGAIN_MS) {
-            task_reset(last); /* It said it had done it, but the node does not stream. */
+        if (last->state == TASK_DONE && core->n_results == 0 &&
+            core->now_ms - last->ended_ms >= 2 * FOLLOW_AGAIN_MS) {
+            task_reset(
+                last); /* It said it had done it, but that is neither in the ledger nor on its way there. */
         }
         (void)task_run(core, out, COMMAND_REJOIN, i, (uint64_t)node->duty << 32 | record->epoch, &command);
         if (command != NULL) {

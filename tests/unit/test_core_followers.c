@@ -329,6 +329,26 @@ static void test_row_630_tries_in_a_new_epoch_what_was_refused_in_the_last(void 
     assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
 }
 
+/* Its end waits for an earlier entry, and that for a majority: the copy is as good as it was. */
+static void test_row_630_clones_nobody_again_because_the_log_is_slow(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_REJOIN;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 3000);
+    const uint64_t earlier_entry = w->core.proposal_id = UINT64_MAX;
+    const struct result result = {
+        .n_hooks = 1,
+        .hooks = {{.event = HOOK_RECLONE, .epoch = w->core.record.epoch, .node = "pg3", .done = true}}};
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_REJOIN].id, .result = &result});
+    pass(w, 10000);
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = earlier_entry});
+    pass(w, 1000);
+    assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_NONE);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
 static void test_row_630_rewinds_nobody_who_can_just_follow(void **state)
 {
     (void)state;
@@ -535,6 +555,7 @@ int main(void)
         cmocka_unit_test(test_row_625_fences_a_second_primary_as_soon_as_it_answers),
         cmocka_unit_test(test_row_630_clones_what_cannot_be_rewound),
         cmocka_unit_test(test_row_630_tries_in_a_new_epoch_what_was_refused_in_the_last),
+        cmocka_unit_test(test_row_630_clones_nobody_again_because_the_log_is_slow),
         cmocka_unit_test(test_row_630_rewinds_nobody_who_can_just_follow),
         cmocka_unit_test(test_row_630_says_why_a_repair_fails),
         cmocka_unit_test(test_row_630_takes_only_a_standby_that_waits_to_be_pointed_for_a_copy),
