@@ -743,6 +743,9 @@ static bool apply_to_node(struct record *record, const struct entry *entry)
 static bool apply(struct record *record, const struct entry *entry)
 {
     enum step step = record->recovery.step;
+    if (nodeset_count(rule_members(&entry->rule)) != entry->rule.n_names) {
+        return false; /* No leader names a standby twice, and rules that are mixed have no room for that. */
+    }
     switch (entry->kind) {
     case ENTRY_SPEC: take_spec(record, &entry->spec); return true;
     case ENTRY_ADOPT: return apply_adopt(record, entry);

@@ -85,6 +85,8 @@ static void test_entries_about_nobody_or_out_of_turn_are_passed_over(void **stat
     struct rule next = next_rule(PG1, 1, NODE_BIT(PG2)), later = next;
     later.number++;
     EXPECT_PASSED_OVER(.kind = ENTRY_RULE, .rule = later);
+    EXPECT_PASSED_OVER(.kind = ENTRY_RULE,
+                       .rule = {.number = next.number, .n_names = 2, .names = {PG2, PG2}});
     EXPECT_PASSED_OVER(.kind = ENTRY_PROVEN, .rule = next);
     EXPECT_PASSED_OVER(.kind = ENTRY_CHASED, .rule = next);
     EXPECT_PASSED_OVER(.kind = ENTRY_ADOPT, .node = PG2, .epoch = 9);
