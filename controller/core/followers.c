@@ -238,10 +238,10 @@ static bool rejoin(struct core *core, struct commands *out)
         }
         struct command *command;
         struct task *last = &core->tasks[COMMAND_REJOIN][i];
+        /* It said it had done it, but that is neither in the ledger nor on its way there. */
         if (last->state == TASK_DONE && core->n_results == 0 &&
             core->now_ms - last->ended_ms >= 2 * FOLLOW_AGAIN_MS) {
-            task_reset(
-                last); /* It said it had done it, but that is neither in the ledger nor on its way there. */
+            task_reset(last);
         }
         (void)task_run(core, out, COMMAND_REJOIN, i, (uint64_t)node->duty << 32 | record->epoch, &command);
         if (command != NULL) {
