@@ -483,13 +483,16 @@ static void void_stamps(struct record *record)
 }
 
 /* Frozen on a timeline that the candidate is not on: that of a promotion which is given up now. The candidate
- * may get the same number (R10). */
+ * may get the same number (R10); the old primary too, should somebody restart it as a standby before it is settled. */
 static bool is_left_behind(const struct record *record, const struct node *node, const struct node *candidate)
 {
     if (node->frozen_epoch <= record->committed_epoch) {
         return false;
     }
+    bool goes_back =
+        candidate == &record->nodes[record->primary] && candidate->frozen_epoch != record->recovery.epoch;
     return (are_numbers_void(record) && node->frozen.timeline != record->timeline) ||
+           (goes_back && node->frozen.timeline > record->timeline) ||
            (candidate->frozen_epoch == record->recovery.epoch &&
             node->frozen.timeline != candidate->frozen.timeline &&
             !record_contains(record, candidate->frozen.timeline, node->frozen));
