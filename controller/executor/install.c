@@ -69,7 +69,8 @@ static nodeset slot_owners(const struct action *action)
 }
 
 /* A leader may have had it fetch WAL from another standby, and given that up. Then it holds more than it was chosen for,
- * or is about to.
+ * or is about to. It holds less where a deposed leader's clone has taken the place of its files, which no freeze prevents (R11).
+ * Who accepts a loss has not accepted that one (R14).
  *
  * Or it followed a candidate that died within a moment, and got the first part of a segment of that one's timeline,
  * which ends before where its own WAL does. At the end of a promotion PostgreSQL reads its last record again, in
@@ -99,7 +100,7 @@ static void run_examine_candidate(struct action *action, int step)
             action_fail(action, ERR_REFUSED,
                         "it would not survive a promotion, for it has only a part of what the last candidate "
                         "sent: start the servers that are down");
-        } else if (action_true(action, 0, 0) && !action->record.recovery.accept_loss) {
+        } else if (action_true(action, 0, 0)) {
             action_call(action, run_freeze, FROZEN);
         } else {
             action_return(action);
@@ -110,7 +111,7 @@ static void run_examine_candidate(struct action *action, int step)
             action_return(action);
         } else {
             action->result.diverged = true;
-            action_fail(action, ERR_REFUSED, "it has replayed more since it was frozen");
+            action_fail(action, ERR_REFUSED, "its WAL no longer ends where it was frozen");
         }
         return;
     default: return;

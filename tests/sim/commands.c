@@ -379,13 +379,13 @@ static int install(struct world *world, struct run *run, struct server *server)
     if (run->step == 1 && was_primary && server->in_recovery) {
         return refuse_diverged(server, "it was out of recovery, and is a standby by now");
     }
-    if (run->step == 1 && (!is_candidate || !server->in_recovery || record->recovery.accept_loss)) {
+    if (run->step == 1 && (!is_candidate || !server->in_recovery)) {
         run->step = FREEZE_STEPS;
         return GO_ON;
     }
     if (run->step <= FREEZE_STEPS) {
         int next = freeze_again(world, run, server);
-        return next == ERR_OK ? refuse_diverged(server, "it has replayed more since it was frozen") : next;
+        return next == ERR_OK ? refuse_diverged(server, "its WAL no longer ends where it was frozen") : next;
     }
     switch (run->step - FREEZE_STEPS) {
     case 1: return write_place(world, run, server);

@@ -102,6 +102,18 @@ def test_r5_forward_fetches_what_another_standby_has_more(servers):
     assert pg3.value(STREAMING) == 0
 
 
+@pytest.mark.parametrize("is_forced", [False, True])
+def test_r14_who_holds_less_than_at_its_freeze_is_not_promoted(servers, is_forced):
+    """A deposed leader's clone, which is older, has taken the place of its files. That was no part of the price."""
+    with Leader(servers) as leader:
+        leader.freeze(PG3)
+        servers[PG1].sql("CREATE TABLE t ()")
+        leader.record["nodes"][PG3].update(frozen_epoch=1, frozen=leader.freeze(PG2)[0])
+        leader.record["recovery"] = {"step": "chosen", "accept_loss": is_forced}
+        answer = leader.run("install", PG3, rule=rule(PG3, [PG2]))
+    assert answer["code"] == "REFUSED" and answer["result"]["diverged"], answer
+
+
 def test_r5_who_was_to_fetch_more_is_not_promoted(servers):
     """A leader had it fetch what another standby has more, and gave that up. It goes on all the same."""
     with Leader(servers) as leader:
