@@ -601,6 +601,18 @@ static bool apply_promoting(struct record *record, const struct entry *entry)
     return true;
 }
 
+/* The numbers of timelines outside the history of the new primary are free for the next promotion, which may never be recorded:
+ * its own, too, should somebody restart it as a standby. Who is still on one of them has to be told by its stamp (R10). */
+static void free_numbers(struct record *record)
+{
+    for (unsigned i = 0; i < record->n_timelines; i++) {
+        struct timeline *timeline = &record->timelines[i];
+        if (!record_contains(record, record->recovery.timeline, (struct position){timeline->number, 0})) {
+            timeline->rule_number = record->recovery.rule_number;
+        }
+    }
+}
+
 static bool apply_promoted(struct record *record, const struct entry *entry)
 {
     mix_newest(record);
@@ -628,13 +640,13 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
                      &(struct timeline){entry->position.timeline, parent, entry->position.lsn,
                                         record->recovery.rule_number, candidate, record->recovery.epoch});
     }
+    free_numbers(record);
     enter(record, STEP_PROMOTED, entry);
     return true;
 }
 
-/* Timelines outside the history of the settled primary are given up for good, and their numbers free for the next promotion,
- * which may never be recorded. Who is still on one of them has to be told by its stamp then (R10). Nor is it held against
- * a repaired standby that it had got onto one (R4): all that was acknowledged is with those who flushed the marker. */
+/* Timelines outside the history of the settled primary are given up for good. It is not held against a repaired standby
+ * that it had got onto one (R4): all that was acknowledged is with those who flushed the marker. */
 static void settle(struct record *record, const struct entry *entry)
 {
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -649,12 +661,6 @@ static void settle(struct record *record, const struct entry *entry)
     record->committed_epoch = record->recovery.epoch;
     record->timeline = record->recovery.timeline;
     record->nodes[record->primary].promoted_epoch = 0;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        struct timeline *timeline = &record->timelines[i];
-        if (!record_contains(record, record->timeline, (struct position){timeline->number, 0})) {
-            timeline->rule_number = record->recovery.rule_number;
-        }
-    }
     enter(record, STEP_COMMITTED, entry);
 }
 

@@ -402,6 +402,17 @@ static void test_r10_so_it_is_where_the_old_primary_goes_on(void **state)
     assert_int_equal(quarantined(), NODE_BIT(PG2) | NODE_BIT(PG3));
 }
 
+/* Before it is settled, the old primary may be restarted as a standby, and promoted to that number. */
+static void test_r10_who_was_out_of_reach_then_is_told_by_its_stamp(void **state)
+{
+    (void)state;
+    const uint64_t its_stamp = record_first_rule(&record, 2);
+    freeze(PG4, 1, 0x100);
+    promote(PG1, 0, 1, 0);
+    assert_true(its_stamp < record_first_rule(&record, 2));
+    assert_int_equal(record_first_rule(&record, 1), 0);
+}
+
 static void test_r10_who_is_in_the_history_of_the_next_candidate_just_follows(void **state)
 {
     (void)state;
@@ -588,6 +599,7 @@ int main(void)
         TEST(test_r10_a_timeline_belongs_to_who_made_its_number_last),
         TEST_AFTER_LOSS(test_r10_who_followed_a_candidate_that_is_given_up_is_cloned),
         TEST_AFTER_LOSS(test_r10_so_it_is_where_the_old_primary_goes_on),
+        TEST_AFTER_LOSS(test_r10_who_was_out_of_reach_then_is_told_by_its_stamp),
         TEST_AFTER_LOSS(test_r10_who_is_in_the_history_of_the_next_candidate_just_follows),
         TEST_AFTER_LOSS(test_r6_a_candidate_that_comes_back_keeps_its_timeline_and_its_standbys),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_nobody_knows_whom_a_standby_followed),
