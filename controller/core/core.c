@@ -308,6 +308,7 @@ static bool adopt(struct core *core, struct commands *out)
 
 static const struct row first_rows[] = {
     {100, UINT32_MAX, request_continue, "what an operator asked for"},
+    {102, UINT32_MAX, request_end_release, "a release is recorded: take the stamps away, and forget (R1)"},
     {105, UINT32_MAX, news_notify, "tell people"},
     {110, UINT32_MAX, keep_still, "paused, or somebody else has moved the primary: nothing else"},
     {120, UINT32_MAX, adopt, "a new cluster (R15)"},
@@ -339,7 +340,7 @@ static void go_through_rows(struct core *core, struct commands *out)
 
 static void decide(struct core *core, struct commands *out)
 {
-    if (!core->leads || core->proposal_id != 0) {
+    if (!core->leads || core->proposal_id != 0 || core->record.forgotten) {
         return;
     }
     core->next_reason[0] = '\0';

@@ -212,6 +212,8 @@ void rule_tell(const struct record *record, struct command *command);
 void request_take(struct core *core, const struct request *request, struct commands *out);
 /* Go on with the one that is waited for. True: it proposed an entry. */
 bool request_continue(struct core *core, struct commands *out);
+/* Finish a release that is on record, whoever began it. True: there is one, and nothing else is done any more. */
+bool request_end_release(struct core *core, struct commands *out);
 
 /* The entry of the waiting request is committed, passed over, or lost: answer, or propose it again. */
 void request_entry_ended(struct core *core, struct commands *out, int code);

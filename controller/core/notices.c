@@ -50,6 +50,7 @@ static bool describe(const struct record *record, const struct entry *entry, uin
     case ENTRY_RESUME: (void)snprintf(ret_text, TEXT_SIZE, "resumed"); return true;
     case ENTRY_FORGET: (void)snprintf(ret_text, TEXT_SIZE, "no longer managed"); return true;
     case ENTRY_NONE:
+    case ENTRY_RELEASED:
     case ENTRY_PROVEN:
     case ENTRY_FROZEN:
     case ENTRY_REVOKED:

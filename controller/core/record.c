@@ -785,6 +785,7 @@ static bool apply(struct record *record, const struct entry *entry)
         return true;
     case ENTRY_RESUME: record->paused = false; return true;
     case ENTRY_CHASED: return apply_chased(record, entry);
+    case ENTRY_RELEASED: record->released = true; return true;
     case ENTRY_FORGET: record->forgotten = true; return true;
     case ENTRY_NONE:
     case ENTRY_KIND_NR: break;

@@ -209,7 +209,8 @@ struct record {
     bool paused;
     char pause_reason[TEXT_SIZE];
     uint64_t pause_for_ms; /* 0: until `resume`. Counted anew by each leader. */
-    bool forgotten; /* The cluster is being let go: sessions, lists and names go back to plain PostgreSQL. */
+    bool released;  /* Lists and names are those of plain PostgreSQL, for good. The stamps are to go. */
+    bool forgotten; /* No longer ours: whoever keeps this record drops it. */
     /* Last, for they are large, and never cleared: what lies behind each count says nothing. */
     unsigned n_history;
     struct recovery history[HISTORY_MAX]; /* Closed ones, oldest first. */
@@ -240,6 +241,7 @@ struct record {
     X(PAUSE, "pause") /* text, duration_ms, operator */                                                      \
     X(RESUME, "resume")                                                                                      \
     X(CHASED, "chased") /* rule.number: an unrevoked rule is blocked now */                                  \
+    X(RELEASED, "released")                                                                                  \
     X(FORGET, "forget")
 #define X(name, text) ENTRY_##name,
 enum entry_kind { ENTRY_KIND_MAP(X) ENTRY_KIND_NR };

@@ -215,6 +215,11 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     if (core->waiting.id != 0) {
         return refuse(out, request, "another request is being worked on: try again");
     }
+    if (core->record.released) {
+        return refuse(
+            out, request,
+            "the cluster is released, and about to be forgotten: apply its specification afterwards");
+    }
     if (!core->record.adopted && request->kind != REQUEST_APPLY && request->kind != REQUEST_FORGET) {
         return refuse(out, request, "the cluster is not adopted yet: see `pgregent explain`");
     }
@@ -317,41 +322,63 @@ static bool end_dry_run(struct core *core, struct commands *out)
 
 static bool is_releasing(const struct core *core)
 {
-    return core->release_entry_id != 0 && core->accepted_id == core->release_entry_id;
+    return core->release_entry_id != 0 &&
+           (core->accepted_id == core->release_entry_id || core->record.released);
 }
 
-/* A release changes the list, so it is recorded like any other change (R2). Where it breaks off, that rule is
- * installed and proven, which takes the release back. */
-static bool release_is_done(struct core *core, struct commands *out)
+/* Runs RELEASE on every node, once for each state of the record. Returns whether all have ended, and in @ret_failed one that
+ * has failed, or NULL. */
+static bool release_nodes(struct core *core, struct commands *out, const struct task **ret_failed)
 {
-    if (!core->waiting.flag || !core->record.adopted) {
-        return true; /* A cluster that was never adopted is as its operator left it. */
-    }
-    if (!is_releasing(core)) {
-        struct entry *entry;
-        (void)task_propose(core, out, ENTRY_RULE, &entry);
-        rule_compose_last(core, &entry->rule);
-        entry->flag = true;
-        core->release_entry_id = entry->id;
-        return false;
-    }
-    bool done = true;
+    bool have_ended = true;
+    *ret_failed = NULL;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct command *command;
         if (!view_exists(core, i)) {
             continue;
         }
-        const struct task *task = task_run(core, out, COMMAND_RELEASE, i, core->release_entry_id, &command);
+        const struct task *task = task_run(core, out, COMMAND_RELEASE, i, core->record.version, &command);
         if (command != NULL) {
             command->upstream = core->record.primary;
             command->rule = *record_newest_rule(&core->record);
         }
-        if (task->state == TASK_FAILED) {
-            return give_up(core, out, "a node could not be released", task->text);
-        }
-        done = done && task->state == TASK_DONE;
+        *ret_failed = task->state == TASK_FAILED ? task : *ret_failed;
+        have_ended = have_ended && (task->state == TASK_DONE || task->failures > 0);
     }
-    return done;
+    return have_ended;
+}
+
+/* A release changes the list, so it is recorded like any other change (R2). Where it breaks off, that rule is
+ * installed and proven, which takes the release back. The stamps stay until it no longer can: a standby without one
+ * would have to be cloned (R10). Returns false: it is given up. */
+static bool release(struct core *core, struct commands *out)
+{
+    struct entry *entry;
+    const struct task *failed;
+    if (!is_releasing(core)) {
+        (void)task_propose(core, out, ENTRY_RULE, &entry);
+        rule_compose_last(core, &entry->rule);
+        entry->flag = true;
+        core->release_entry_id = entry->id;
+        return true;
+    }
+    bool have_ended = release_nodes(core, out, &failed);
+    if (failed != NULL) {
+        return give_up(core, out, "a node could not be released", failed->text);
+    }
+    return !have_ended || task_propose(core, out, ENTRY_RELEASED, &entry);
+}
+
+/* A node that fails now keeps its stamp, which is in the way of nobody but another group of controllers (R15). */
+bool request_end_release(struct core *core, struct commands *out)
+{
+    struct entry *entry;
+    const struct task *failed;
+    if (core->record.released && release_nodes(core, out, &failed)) {
+        (void)task_propose(core, out, ENTRY_FORGET, &entry);
+        core->waiting_entry_id = entry->id;
+    }
+    return core->record.released;
 }
 
 static void describe_move(struct core *core, const struct request *request, struct recovery *recovery)
@@ -427,11 +454,15 @@ bool request_continue(struct core *core, struct commands *out)
     if (entry_of[request->kind] == ENTRY_BEGIN && !veto_is_answered(core, out)) {
         return false;
     }
+    if (core->record.released) {
+        return false; /* Row 102 answers it. */
+    }
     if (request->kind == REQUEST_FORGET && request->flag && !is_releasing(core) && !is_undisputed(core)) {
         return false; /* Their reports are due. */
     }
-    if (request->kind == REQUEST_FORGET && !release_is_done(core, out)) {
-        return core->waiting.id != 0; /* What is let go must not be put right again. */
+    /* A cluster that was never adopted is as its operator left it. */
+    if (request->kind == REQUEST_FORGET && request->flag && core->record.adopted) {
+        return release(core, out); /* What is let go must not be put right again. */
     }
     struct entry *entry = &out->entry;
     if (request->kind == REQUEST_RETRY_HOOK) {

@@ -209,6 +209,7 @@ static const struct field record_fields[] = {
     FIELD_BOOL(struct record, paused),
     FIELD_TEXT(struct record, pause_reason),
     FIELD_U64(struct record, pause_for_ms),
+    FIELD_BOOL(struct record, released),
     FIELD_BOOL(struct record, forgotten),
     FIELD_STRUCTS(struct record, history, n_history, recovery_schema),
     FIELD_STRUCTS(struct record, ledger, n_ledger, hook_result_schema),

@@ -4,7 +4,8 @@
 
 /* `forget --release`: the cluster lives on without us. Standbys keep their primary, and commits wait for them
  * as before, under the nodes' plain names. All else that was written on a node is taken back, so that whoever
- * promotes it later finds what its operator wants there. */
+ * promotes it later finds what its operator wants there. The stamp goes in a second run, once the release is recorded:
+ * until then the cluster may stay ours, and a standby without a stamp would be cloned (R10). */
 
 static char *plain_list_format(const struct action *action, char *ret_text, size_t size)
 {
@@ -26,7 +27,9 @@ void run_release(struct action *action, int step)
         return;
     case ARCHIVE: action_call(action, run_unfreeze_archive, WRITE); return;
     case WRITE:
-        want_reset(action, SETTING_STAMP);
+        if (record->released) {
+            want_reset(action, SETTING_STAMP);
+        }
         want_reset(action, SETTING_PRIMARY_CONNINFO);
         want_reset(action, SETTING_PRIMARY_SLOT_NAME);
         want_reset(action, SETTING_SYNCHRONOUS_STANDBY_NAMES);

@@ -51,16 +51,31 @@ def test_r1_leader_dies_of_each_record_and_the_next_goes_on(cluster):
 
 
 def test_r2_release_that_breaks_off_is_taken_back():
-    """Commits wait for both standbys all the while, which get their slots again."""
+    """Commits wait for both standbys all the while, which get their slots again. They need their stamps for that, on a timeline
+    that began with a promotion of ours (R10)."""
     with contextlib.closing(Cluster(durability={"acks": 2, "degrade_after": "60s"})) as cluster:
+        cluster.switch_over(cluster["pg2"])
+        cluster.wait_whole()
         primary, leader = cluster.primary, cluster.lead("release.done:crash")
         cluster.group.cli("forget", "main", "--release", expect=4)
         assert leader.process.wait(10) == -signal.SIGKILL
         leader.start()
         cluster.judge()
-        assert primary.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg2_e1", "pg3_e1")'
+        assert primary.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg1_e2", "pg3_e2")'
         assert primary.value("SELECT count(*) FROM pg_replication_slots WHERE active") == 2
-        assert "waits for: 0" not in cluster.group.run("events", "main").stdout
+        events = cluster.group.run("events", "main").stdout
+        assert "waits for: 0" not in events and "needs a reclone" not in events
+
+
+def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
+    servers, leader = [cluster.primary, *cluster.standbys], cluster.lead("applied.released:crash")
+    cluster.group.cli("forget", "main", "--release", expect=4)
+    assert leader.process.wait(10) == -signal.SIGKILL
+    wait_for(lambda: [server.value("SHOW pgregent.stamp") for server in servers] == ["none"] * 3, "the stamps are gone")
+    leader.start()
+    wait_for(lambda: "kind=forget" in leader.log, "the cluster is forgotten")
+    assert servers[0].value("SHOW synchronous_standby_names") == 'ANY 1 ("pg2", "pg3")'
+    cluster.wait_write(servers[0])
 
 
 def test_r7_candidate_is_kept_whom_a_far_controller_saw_as_a_standby():

@@ -745,10 +745,12 @@ static int release(struct world *world, struct run *run, struct server *server)
         (void)snprintf(file->name.text, sizeof file->name.text, "pg%u", run->server + 1U);
         file->has_slot = file->closed = file->read_only = file->impatient = false;
         server->fenced = 0;
-        file->stamp_epoch = 0;
-        file->stamp_rule = 0;
-        (void)snprintf(file->stamp, sizeof file->stamp, "none");
-        server->release_term = run->term;
+        if (record->released) {
+            file->stamp_epoch = 0;
+            file->stamp_rule = 0;
+            (void)snprintf(file->stamp, sizeof file->stamp, "none");
+            server->release_term = run->term;
+        }
         return GO_ON;
     case 2: return reload(world, run, server);
     default: return ERR_OK;

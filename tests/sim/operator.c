@@ -170,7 +170,9 @@ bool operator_lets_go(const struct world *world)
         const struct request *request = &world->controllers[c].core.waiting;
         lets_go |= request->id != 0 && request->kind == REQUEST_FORGET;
     }
-    return lets_go || raft_is_pending(world, ENTRY_FORGET); /* Whoever asked may be gone. */
+    /* Whoever asked may be gone. */
+    return lets_go || world->truth.released || raft_is_pending(world, ENTRY_RELEASED) ||
+           raft_is_pending(world, ENTRY_FORGET);
 }
 
 bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bool flag)

@@ -1,4 +1,4 @@
-/* What operators ask for, and what they are refused (row 100). */
+/* What operators ask for, and what they are refused (rows 100 and 102). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -166,7 +166,7 @@ static void test_row_100_releases_all_nodes_or_none(void **state)
     pass(w, 5000);
     ask(w, REQUEST_FORGET, "", true);
     assert_int_equal(w->reply_code, ERR_OK);
-    assert_int_equal(w->ran[COMMAND_RELEASE], NODES);
+    assert_int_equal(w->ran[COMMAND_RELEASE], 2 * NODES); /* The second time for the stamps. */
 }
 
 static void test_row_100_releases_with_a_list_of_all_standbys(void **state)
@@ -541,6 +541,26 @@ static void test_r2_a_release_is_recorded_before_any_server_is_let_go(void **sta
     assert_int_equal(w->ran[COMMAND_RELEASE], 0);
 }
 
+static void test_row_102_the_next_leader_ends_a_release_though_a_server_fails(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint32_t epoch = w->core.record.epoch;
+    w->stuck = COMMAND_RELEASE;
+    feed(w, &(struct event){.kind = EVENT_APPLIED,
+                            .entry =
+                                &(struct entry){.kind = ENTRY_RELEASED, .version = w->core.record.version}});
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    expect_refusal(w, "the cluster is released");
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_false(w->core.record.forgotten);
+    assert_int_equal(w->core.record.epoch, epoch);
+    w->stuck = COMMAND_NONE;
+    take_over(w);
+    assert_true(w->core.record.forgotten);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -575,6 +595,7 @@ int main(void)
         cmocka_unit_test(test_row_100_runs_only_a_hook_again_that_has_failed),
         cmocka_unit_test(test_row_100_proposes_again_what_another_entry_has_overtaken),
         cmocka_unit_test(test_r2_a_release_is_recorded_before_any_server_is_let_go),
+        cmocka_unit_test(test_row_102_the_next_leader_ends_a_release_though_a_server_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -356,9 +356,11 @@ def test_release_leaves_a_cluster_that_works_by_itself(servers, leader):
     for node in (PG2, PG3):
         leader.do("follow", node, upstream=PG1)
     assert pg1.value("SELECT count(*) FROM pg_replication_slots") == 2
-    for _ in range(2):  # A second leader goes on with it, and does not know how far the first one got.
+    for is_recorded in False, True, True:  # A second leader goes on with it, and does not know how far the first one got.
+        leader.record["released"] = is_recorded
         for number in [leader.start("release", node, upstream=PG1, rule=ours) for node in (PG1, PG2, PG3)]:
             assert leader.result(number)["code"] == "OK"
+        assert [server.value("SHOW pgregent.stamp") == "none" for server in servers] == [is_recorded] * 3
     pg1.sql("CREATE TABLE acknowledged (); DROP TABLE acknowledged")
     assert pg1.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg2", "pg3")'
     assert [server.value("SHOW primary_slot_name") for server in servers] == [""] * 3
