@@ -341,6 +341,8 @@ static bool release_nodes(struct core *core, struct commands *out, const struct 
         if (command != NULL) {
             command->upstream = core->record.primary;
             command->rule = *record_newest_rule(&core->record);
+            /* Should it come late, it has to yield to who has installed that very rule, and so taken it back (R8). */
+            command->rule_number = command->rule.number - 1;
         }
         *ret_failed = task->state == TASK_FAILED ? task : *ret_failed;
         have_ended = have_ended && (task->state == TASK_DONE || task->failures > 0);

@@ -462,6 +462,8 @@ static void test_row_100_forgets_nothing_while_a_release_is_open_or_has_failed(v
     assert_false(w->core.record.forgotten);
     assert_int_equal(w->last[COMMAND_RELEASE].upstream, PG1);
     assert_int_equal(w->last[COMMAND_RELEASE].rule.number, w->core.record.rule_number);
+    /* Should it come late, it yields to the stamp of whoever took it back (R8). */
+    assert_true(w->last[COMMAND_RELEASE].rule_number < w->core.record.rule_number);
     w = new_world();
     w->servers[PG2].is_deaf = true;
     ask(w, REQUEST_FORGET, "", true);
