@@ -175,7 +175,9 @@ static bool change_rule(struct core *core, struct commands *out)
     }
     struct rule wanted;
     rule_compose(core, record_acting_primary(&core->record), newest->epoch, eligible, acks, &wanted);
-    bool is_changing = record->n_rules > 1 && core->now_ms - core->rules_since_ms < CHANGE_PATIENCE_MS;
+    /* By an answer from after that time, too: the next rule may be one that degrades. */
+    bool is_changing =
+        record->n_rules > 1 && view_asked_ms(primary) < core->rules_since_ms + CHANGE_PATIENCE_MS;
     /* A rule that waits for nobody and was not installed is the mark of a drift: replaced at once. */
     if (rule_equals(&wanted, newest) || (is_changing && newest->acks > 0)) {
         return false;

@@ -285,6 +285,20 @@ static void test_row_520_does_not_degrade_a_primary_that_has_just_failed(void **
     assert_int_equal(w->core.record.primary, PG2);
 }
 
+static void test_row_520_gives_no_change_up_for_a_primary_that_has_just_failed(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint64_t number = w->core.record.rule_number;
+    w->stuck = COMMAND_PROVE;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    ask(w, REQUEST_DRAIN, "pg3", false);
+    pass(w, 900);
+    w->servers[PG1].closed_ms = w->now_ms;
+    pass(w, 300);
+    assert_int_equal(w->core.record.rule_number, number + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -309,6 +323,7 @@ int main(void)
         cmocka_unit_test(test_row_520_lists_no_standby_that_still_catches_up),
         cmocka_unit_test(test_row_510_a_list_that_was_emptied_is_put_right_at_once),
         cmocka_unit_test(test_row_520_does_not_degrade_a_primary_that_has_just_failed),
+        cmocka_unit_test(test_row_520_gives_no_change_up_for_a_primary_that_has_just_failed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
