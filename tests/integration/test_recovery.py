@@ -74,7 +74,7 @@ def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
     wait_for(lambda: [server.value("SHOW pgregent.stamp") for server in servers] == ["none"] * 3, "the stamps are gone")
     leader.start()
     wait_for(lambda: "kind=forget" in leader.log, "the cluster is forgotten")
-    assert servers[0].value("SHOW synchronous_standby_names") == 'ANY 1 ("pg2", "pg3")'
+    assert servers[0].value("SHOW synchronous_standby_names") == f'ANY 1 ("{servers[1].name}", "{servers[2].name}")'
     cluster.wait_write(servers[0])
 
 
