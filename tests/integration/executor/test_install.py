@@ -178,6 +178,9 @@ def test_r9_slot_that_was_idle_for_too_long_is_replaced(servers):
     with Leader(servers) as leader:
         leader.record["settings"]["acks"] = 2
         leader.do("follow", PG3, upstream=PG1)
+        # PostgreSQL gives up no slot that keeps no WAL, and it keeps some from the standby's first report on.
+        wait_for(lambda: pg1.sql("SELECT pg_logical_emit_message(true, 'test', '')") and
+                 pg1.value("SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = 'pgregent_pg3'"), "the slot keeps WAL")
         pg3.stop()
         reason = "SELECT invalidation_reason FROM pg_replication_slots WHERE slot_name = 'pgregent_pg3'"
         wait_for(lambda: pg1.sql("CHECKPOINT") or pg1.value(reason) == "idle_timeout", "the slot is given up")
