@@ -86,7 +86,10 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
                            uint32_t node, const struct observation *serving)
 {
     const struct node *it = &record->nodes[node];
-    if (serving != NULL && it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE) {
+    /* What others wrote lies before the timeline that it began in this recovery: as a standby on that it still has it. */
+    bool is_on_its_own = node != rule->primary && record_is_its_own(record, node, it->frozen.timeline) &&
+                         record_was_given_since(record, it->frozen.timeline, record->committed_epoch + 1);
+    if ((serving != NULL || is_on_its_own) && it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE) {
         return true; /* It was the last one itself, perhaps without a new timeline (R6). */
     }
     bool freeze_counts = true;

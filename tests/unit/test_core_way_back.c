@@ -186,6 +186,44 @@ static void test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fet
     assert_int_equal(chosen(w), PG1);
 }
 
+/* pg2, pg1 and pg2 again were the primary, and lost. Now pg2 is a standby, and pg3 in quarantine. */
+static void test_r6_who_went_on_holds_what_others_wrote_also_as_a_standby(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    freeze(PG3, 1, 0x100);
+    promote(PG1, 0, 1, 0);
+    again();
+    freeze(PG3, 1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
+    freeze(PG3, 0, 0x200);
+    freeze(PG2, 2, 0x200);
+    is_standby(w, PG2, 2, 0x200);
+    assert_int_equal(chosen(w), PG2);
+}
+
+/* pg1 was promoted as a standby, lost, and was to go on. Then somebody restored it, to less than pg3 has acknowledged. */
+static void test_r6_the_old_primary_does_not_vouch_as_a_standby_for_what_it_wrote(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze(PG1, 1, 0x100);
+    freeze_all(1, 0x100);
+    promote(PG1, 1, 2, 0x100);
+    again();
+    freeze(PG2, 2, 0x140);
+    choose(PG1);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    freeze(PG1, 2, 0x180);
+    freeze(PG2, 2, 0x140);
+    freeze(PG3, 2, 0x200);
+    is_standby(w, PG1, 2, 0x180);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
 static void test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself(void **state)
 {
     (void)state;
@@ -245,6 +283,8 @@ int main(void)
         cmocka_unit_test(test_row_335_starts_a_primary_again_that_does_not_show_and_none_that_does),
         cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
         cmocka_unit_test(test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since),
+        cmocka_unit_test(test_r6_who_went_on_holds_what_others_wrote_also_as_a_standby),
+        cmocka_unit_test(test_r6_the_old_primary_does_not_vouch_as_a_standby_for_what_it_wrote),
         cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
         cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
         cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
