@@ -371,12 +371,28 @@ static bool release(struct core *core, struct commands *out)
     return !have_ended || task_propose(core, out, ENTRY_RELEASED, &entry);
 }
 
+/* For the end of the answer, by which time the record has no names any more. */
+static void note_stamps_left(struct core *core)
+{
+    char names[TEXT_SIZE / 2];
+    nodeset left = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        left |= view_exists(core, i) && core->tasks[COMMAND_RELEASE][i].state != TASK_DONE ? NODE_BIT(i) : 0;
+    }
+    if (left != 0) {
+        (void)snprintf(core->waiting.text, sizeof core->waiting.text,
+                       "; the stamp may still be on %s: ALTER SYSTEM RESET pgregent.stamp there, and reload",
+                       view_names(core, left, names, sizeof names));
+    }
+}
+
 /* A node that fails now keeps its stamp, which is in the way of nobody but another group of controllers (R15). */
 bool request_end_release(struct core *core, struct commands *out)
 {
     struct entry *entry;
     const struct task *failed;
     if (core->record.released && release_nodes(core, out, &failed)) {
+        note_stamps_left(core);
         (void)task_propose(core, out, ENTRY_FORGET, &entry);
         core->waiting_entry_id = entry->id;
     }
@@ -510,7 +526,8 @@ void request_entry_ended(struct core *core, struct commands *out, int code)
         task_reply(out, core->waiting.id, ERR_OK, "%s%llu%s", is_move ? "recovery " : "version ",
                    (unsigned long long)(is_move ? core->record.recovery.id : core->record.version),
                    is_left ? ": until `pgregent resume` a recovery stays open, and no primary is settled"
-                           : "");
+                   : core->waiting.kind == REQUEST_FORGET ? core->waiting.text
+                                                          : "");
         core->waiting.id = 0;
     } else if (code != ERR_OK) {
         task_reply(out, core->waiting.id, code, "leadership changed hands: look at `pgregent status`");

@@ -563,6 +563,22 @@ static void test_row_102_the_next_leader_ends_a_release_though_a_server_fails(vo
     assert_true(w->core.record.forgotten);
 }
 
+static void test_row_102_the_answer_names_who_may_have_kept_its_stamp(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_RELEASE;
+    ask(w, REQUEST_FORGET, "", true);
+    w->stuck = COMMAND_NONE;
+    w->servers[PG3].is_deaf = true; /* Right after the first run. */
+    for (uint32_t i = 0; i < NODES; i++) {
+        feed(w, &(struct event){.kind = EVENT_DONE, .id = w->core.tasks[COMMAND_RELEASE][i].id});
+    }
+    assert_true(w->core.record.forgotten);
+    assert_int_equal(w->reply_code, ERR_OK);
+    assert_non_null(strstr(w->reply, "; the stamp may still be on pg3:"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -597,6 +613,7 @@ int main(void)
         cmocka_unit_test(test_row_100_runs_only_a_hook_again_that_has_failed),
         cmocka_unit_test(test_row_100_proposes_again_what_another_entry_has_overtaken),
         cmocka_unit_test(test_r2_a_release_is_recorded_before_any_server_is_let_go),
+        cmocka_unit_test(test_row_102_the_answer_names_who_may_have_kept_its_stamp),
         cmocka_unit_test(test_row_102_the_next_leader_ends_a_release_though_a_server_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
