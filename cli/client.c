@@ -72,6 +72,13 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
 {
     ret_reply->exit_code = exit_code_of(status);
     ret_reply->json = buffer->bytes == NULL ? NULL : json_loadb(buffer->bytes, buffer->length, 0, NULL);
+    if (status == 200 && ret_reply->json == NULL) {
+        ret_reply->exit_code = EXIT_UNKNOWN;
+        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: its answer is not JSON",
+                       cli->endpoints[cli->endpoint]);
+        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
+                       "check that this is the API of a controller, and look at `pgregent status`");
+    }
     if (status == 200) {
         return;
     }
@@ -192,7 +199,7 @@ int ask(struct cli *cli, json_t **ret_json, const char *body, const char *target
     (void)vsnprintf(text, sizeof text, target, args);
     va_end(args);
     client_call(cli, text, body, &reply);
-    if (reply.exit_code == EXIT_DONE && reply.json != NULL) {
+    if (reply.exit_code == EXIT_DONE) {
         *ret_json = reply.json;
         return EXIT_DONE;
     }
