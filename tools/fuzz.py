@@ -23,9 +23,11 @@ TURN_SECONDS = 300  # For one target at a time, so that a campaign that is ended
 HANGS_SECONDS = 300  # By the clock: a busy machine has let one input wait for two minutes.
 # Functions far inside each decoder. Inputs that have ceased to fit are all refused at its door, and no search shows anything.
 TARGETS = {
-    "answers": "conninfo_lost has_another_history run_open_archive run_set_free run_tell_apart walsenders_agree count_holders",
+    "answers": "conninfo_lost has_another_history run_open_archive run_set_free run_tell_apart walsenders_agree count_holders "
+               "run_admit run_examine_candidate is_another_source plain_list_format refuse_loser refuse_other_promotion",
     "api": "on_applied on_checked compare_elements take_event take_address lsn_parse size_parse view_history",
     "apply": "apply_rule accept_loss settle apply_closed apply_chased apply_hooks apply_to_node",
+    "cli": "show_changes show_findings show_nodes show_recovery show_events state_price warn_of_hooks warn_of_strays",
     "config": "check_hook read_pairs",
     "group": "group_encode",
     "hello": "on_frame on_answer check_dialler",
@@ -95,7 +97,7 @@ def fuzz(target, seconds, same):
 
 def version():
     """Of the code under test, and of what it is tested with."""
-    rooms = ("base", "controller", "health", "hooks", "raftlog", "tests/fuzz")
+    rooms = ("base", "cli", "controller", "health", "hooks", "raftlog", "tests/fuzz")
     sources = sorted(path for room in rooms for path in (ROOT / room).rglob("*.[ch]"))
     return hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 

@@ -6,6 +6,7 @@
 #include "base/pg_session.h"
 #include "controller/core/schema.h"
 #include "controller/executor/action.h"
+#include "hooks/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"
 
@@ -13,7 +14,7 @@
  * and below that the rows for it, or "ERROR", an SQLSTATE and a message. Several for one statement come one after the
  * other, and the last one stays. So an input goes on fitting where a command asks in another order, or for more.
  *
- * base/pg_session.h is played here, where the linker leads (--wrap), and no pause lasts, while deadlines do. */
+ * base/pg_session.h and hooks/runner.h are played here, where the linker leads (--wrap), and no pause lasts, while deadlines do. */
 
 struct pg_session {
     struct pg_session *next;
@@ -30,6 +31,7 @@ static struct paragraph {
     bool is_used;
 } paragraphs[64];
 static unsigned n_paragraphs;
+static struct hook_run *hook_run; /* Pending, or NULL. */
 static bool is_done;
 
 int __wrap_pg_session_open(uv_loop_t *loop, const struct pg_target *target, uint64_t deadline_ms,
@@ -69,6 +71,24 @@ void __wrap_pg_session_close(struct pg_session *session)
 {
     assert(!session->is_closed);
     session->is_closed = true;
+}
+
+int __wrap_hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input,
+                          hook_run_cb cb);
+int __wrap_hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input,
+                          hook_run_cb cb)
+{
+    (void)loop, (void)input;
+    assert(hook_run == NULL);
+    hook_run = run;
+    run->cb = cb;
+    return ERR_OK;
+}
+
+void __wrap_hook_run_cancel(struct hook_run *run);
+void __wrap_hook_run_cancel(struct hook_run *run)
+{
+    assert(run == hook_run); /* It succeeds all the same. */
 }
 
 int __real_uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout_ms, uint64_t repeat_ms);
@@ -123,6 +143,12 @@ static void answer(struct pg_session *session)
 static bool call_back(void)
 {
     struct pg_session **link = &sessions, *session;
+    struct hook_run *run = hook_run;
+    if (run != NULL) {
+        hook_run = NULL;
+        run->cb(run);
+        return true;
+    }
     while ((session = *link) != NULL && !session->is_closed && session->on_open == NULL &&
            session->query == NULL) {
         link = &session->next;
@@ -173,15 +199,26 @@ static void on_closed(void *data)
     *(bool *)data = true;
 }
 
+/* Much is only asked for where the record says so. */
+static void vary_record(struct record *record, const char *words)
+{
+    record->settings.acks = strstr(words, "slots") != NULL ? 2 : 1;
+    record->released = strstr(words, "released") != NULL;
+    record->least_rule_number = strstr(words, "promoted") != NULL ? record->rules[0].number : 0;
+    record->nodes[PG2].frozen_epoch = strstr(words, "frozen") != NULL ? record->epoch + 1 : 0;
+    record->nodes[PG2].frozen = (struct position){.timeline = 3, .lsn = 0x5000000};
+}
+
 /* Like those that the core gives: pg2 takes the place of pg1. */
-static void begin(struct executor *executor, struct core *core, const char *name)
+static void begin(struct executor *executor, struct core *core, const char *name, const char *words)
 {
     const struct record *record = &core->record;
+    vary_record(&core->record, words);
     struct command command = {.id = 1,
                               .epoch = record->epoch + 1,
                               .rule_number = record->rules[0].number + 1,
                               .node = PG2,
-                              .upstream = PG1,
+                              .upstream = strstr(words, "upstream") != NULL ? PG2 : PG1,
                               .position = {.timeline = 3, .lsn = 0x5000000},
                               .hook = HOOK_SWITCH,
                               .deadline_ms = 60000};
@@ -219,7 +256,8 @@ static void read_paragraphs(char *text)
     }
 }
 
-/* The input begins with the name of the command; any other word stands for the check. */
+/* The input begins with the name of the command; any other word stands for the check. More words in that line set the scene: those
+ * above, and "hook" for one that is configured. */
 void fuzz_answers(const uint8_t *bytes, size_t length)
 {
     enum { TURNS = 300 }; /* Some commands look again until their deadline. */
@@ -238,16 +276,24 @@ void fuzz_answers(const uint8_t *bytes, size_t length)
     assert(text != NULL);
     (void)memcpy(text, bytes, length);
     char *rest = text;
-    const char *name = strsep(&rest, "\n");
+    char *line = strsep(&rest, "\n");
+    const char *name = strsep(&line, " "), *words = line == NULL ? "" : line;
     read_paragraphs(rest);
     bool is_closed = false;
-    const struct executor_options options = {
-        .loop = &loop, .controller = "c1", .group = "g", .passfile = "", .data = &is_closed, .done = on_done};
+    static const struct hook_config hook = {.name = "any", .events = UINT32_MAX, .timeout_ms = 1000};
+    const struct executor_options options = {.loop = &loop,
+                                             .controller = "c1",
+                                             .group = "g",
+                                             .passfile = "",
+                                             .hooks = &hook,
+                                             .n_hooks = strstr(words, "hook") != NULL,
+                                             .data = &is_closed,
+                                             .done = on_done};
     struct executor *executor;
     int rv = executor_new(&options, &executor);
     assert(rv == ERR_OK);
     is_done = false;
-    begin(executor, &((struct world *)world)->core, name);
+    begin(executor, &((struct world *)world)->core, name, words);
     for (unsigned i = 0; i < TURNS && !is_done; i++) {
         if (!call_back()) {
             (void)uv_run(&loop, UV_RUN_NOWAIT);

@@ -33,6 +33,7 @@ void fuzz_answers(const uint8_t *bytes,
 void fuzz_hello(const uint8_t *bytes, size_t length); /* How two controllers begin, before either of these. */
 void fuzz_peers(const uint8_t *bytes, size_t length); /* Between controllers, outside the log: one a line. */
 void fuzz_api(const uint8_t *bytes, size_t length);   /* "METHOD /path?query", a line end, and the body. */
+void fuzz_cli(const uint8_t *bytes, size_t length);   /* What a controller answers `pgregent`: one a line. */
 
 /* Rows as COPY writes them: "\N" is NULL. All have as many columns as the first. @text is used up. */
 PGresult *make_result(char *text);
@@ -40,7 +41,8 @@ PGresult *make_result(char *text);
 /* Runs @loop until no session waits for its server. Outside fuzz_answers() each closes at the first statement. */
 void servers_go_on(uv_loop_t *loop);
 
-/* Changes an input that has an object of @schema in each line, in place and by random(). Returns its new length. */
+/* Changes an input that has an object of @schema in each line, in place and by random(). Returns its new length. A schema
+ * without fields stands for any JSON. */
 size_t mutate_lines(const struct schema *schema, uint8_t *bytes, size_t length, size_t room);
 
 /* What the lines of fuzz_peers() and fuzz_json() may have. */

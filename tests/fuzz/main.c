@@ -9,6 +9,8 @@
 /* With libFuzzer one target, named by PGREGENT_FUZZ, gets what that makes up. Without it: fuzz_corpus
  * DIRECTORY gives each its own inputs from there. */
 
+static const struct schema any_json = {0};
+
 static const struct target {
     const char *name;
     void (*run)(const uint8_t *bytes, size_t length);
@@ -28,6 +30,7 @@ static const struct target {
     {"peers", fuzz_peers, &fuzz_peers_schema},
     {"hello", fuzz_hello, NULL},
     {"answers", fuzz_answers, NULL},
+    {"cli", fuzz_cli, &any_json},
 };
 enum { TARGETS = sizeof targets / sizeof *targets };
 

@@ -92,6 +92,31 @@ static void change_member(const struct schema *schema, json_t *object)
     }
 }
 
+/* Where there are no tables: a new reference to @old with something inside it changed, or to a value of any type. */
+static json_t *make_any(json_t *old)
+{
+    size_t n = json_array_size(old) + json_object_size(old);
+    if (n > 0 && draw(8) > 0) {
+        size_t at = draw(n);
+        void *member = json_object_iter(old);
+        for (size_t i = 0; i < at; i++) {
+            member = json_object_iter_next(old, member);
+        }
+        (void)(member == NULL
+                   ? json_array_set_new(old, at, make_any(json_array_get(old, at)))
+                   : json_object_iter_set_new(old, member, make_any(json_object_iter_value(member))));
+        return json_incref(old);
+    }
+    switch (draw(6)) {
+    case 0: return json_null();
+    case 1: return json_boolean(draw(2));
+    case 2: return make_number();
+    case 3: return make_text(512);
+    case 4: return json_object();
+    default: return json_pack("[OO]", old, old);
+    }
+}
+
 size_t mutate_lines(const struct schema *schema, uint8_t *bytes, size_t length, size_t room)
 {
     json_t *lines = json_array();
@@ -103,12 +128,18 @@ size_t mutate_lines(const struct schema *schema, uint8_t *bytes, size_t length, 
     if (json_array_size(lines) == 0) {
         (void)json_array_append_new(lines, json_object());
     }
-    size_t n = json_array_size(lines), used = 0;
-    json_t *line = json_array_get(lines, draw(n));
+    size_t n = json_array_size(lines), chosen = draw(n), used = 0;
+    json_t *line = json_array_get(lines, chosen);
     switch (draw(8)) {
     case 0: (void)json_array_insert_new(lines, draw(n + 1), json_deep_copy(line)); break;
     case 1: (void)json_array_remove(lines, draw(n)); break;
-    default: change_member(schema, line); break;
+    default:
+        if (schema->fields == NULL) {
+            (void)json_array_set_new(lines, chosen, make_any(line));
+        } else {
+            change_member(schema, line);
+        }
+        break;
     }
     json_array_foreach(lines, n, line)
     {
