@@ -613,6 +613,16 @@ static void free_numbers(struct record *record)
     }
 }
 
+/* Did a promotion that is on record lead @candidate onto timeline @parent? An old primary that goes on was not frozen, so
+ * nobody saw where it stood: restarted as a standby, it may have made the number of a lost candidate's timeline once more. */
+static bool is_parent_recorded(const struct record *record, uint32_t candidate, uint32_t parent)
+{
+    bool was_frozen = record->nodes[candidate].frozen_epoch > record->committed_epoch;
+    return parent <= record->timeline ||
+           (record_was_given_since(record, parent, record->committed_epoch + 1) &&
+            (was_frozen || record_is_its_own(record, candidate, parent)));
+}
+
 static bool apply_promoted(struct record *record, const struct entry *entry)
 {
     mix_newest(record);
@@ -628,8 +638,7 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     bool is_new = was_standby || !is_its_own;
     if (entry->flag) {
         quarantine_others(record, "somebody had changed the primary before it was promoted (R10)");
-    } else if (is_new && entry->parent > record->timeline &&
-               !record_was_given_since(record, entry->parent, record->committed_epoch + 1)) {
+    } else if (is_new && !is_parent_recorded(record, candidate, entry->parent)) {
         /* Who is on that number, and out of reach now, may have come by another one. */
         quarantine_others(record, "the primary's history has a promotion that nobody recorded (R10)");
     }

@@ -413,6 +413,28 @@ static void test_r10_who_was_out_of_reach_then_is_told_by_its_stamp(void **state
     assert_int_equal(record_first_rule(&record, 1), 0);
 }
 
+/* Somebody restarts it as a standby, twice: its first promotion made the number of pg2's timeline once more, and only the second
+ * one is recorded. A standby of pg2 that is out of reach would seem to be in its history. */
+static void test_r10_the_old_primary_has_no_part_in_the_timeline_of_a_lost_candidate(void **state)
+{
+    (void)state;
+    const uint64_t its_stamp = record_first_rule(&record, 2);
+    promote(PG1, 2, 3, 0x200);
+    assert_int_equal(quarantined(), NODE_BIT(PG2) | NODE_BIT(PG3) | NODE_BIT(PG4) | NODE_BIT(PG5));
+    assert_true(its_stamp < record_first_rule(&record, 2));
+    assert_false(record_contains(&record, 3, (struct position){2, 0x200}));
+}
+
+static void test_r10_the_old_primary_may_go_on_from_a_timeline_that_is_recorded_as_its_own(void **state)
+{
+    (void)state;
+    begin_failover();
+    promote(PG1, 1, 2, 0x100);
+    again();
+    promote(PG1, 2, 3, 0x200);
+    assert_int_equal(quarantined(), 0);
+}
+
 static void test_r10_who_is_in_the_history_of_the_next_candidate_just_follows(void **state)
 {
     (void)state;
@@ -600,6 +622,8 @@ int main(void)
         TEST_AFTER_LOSS(test_r10_who_followed_a_candidate_that_is_given_up_is_cloned),
         TEST_AFTER_LOSS(test_r10_so_it_is_where_the_old_primary_goes_on),
         TEST_AFTER_LOSS(test_r10_who_was_out_of_reach_then_is_told_by_its_stamp),
+        TEST_AFTER_LOSS(test_r10_the_old_primary_has_no_part_in_the_timeline_of_a_lost_candidate),
+        TEST(test_r10_the_old_primary_may_go_on_from_a_timeline_that_is_recorded_as_its_own),
         TEST_AFTER_LOSS(test_r10_who_is_in_the_history_of_the_next_candidate_just_follows),
         TEST_AFTER_LOSS(test_r6_a_candidate_that_comes_back_keeps_its_timeline_and_its_standbys),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_nobody_knows_whom_a_standby_followed),
