@@ -459,6 +459,19 @@ static bool wait_for_new_price(struct core *core)
         lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn));
 }
 
+/* None of @ready is known to hold all that was acknowledged. Names whom people could bring back, if there is one. */
+static bool wait_for_holder(struct core *core, nodeset ready)
+{
+    uint32_t last = record_newest_rule(&core->record)->primary;
+    nodeset missing = record_frozen_since(&core->record, core->record.committed_epoch) & ~ready;
+    if (missing == 0 && view_is_up(core, last)) {
+        return wait_because(core, "no server that answers is known to hold all acknowledged commits");
+    }
+    char names[TEXT_SIZE / 2];
+    return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",
+                        view_names(core, missing != 0 ? missing : NODE_BIT(last), names, sizeof names));
+}
+
 static bool choose_best_heard(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -477,15 +490,8 @@ static bool choose_best_heard(struct core *core, struct commands *out)
                    : wait_for_new_price(core);
     }
     uint32_t best = choice_find_best(core, ready);
-    if (best == NO_NODE && record->recovery.kept_lsn != 0) {
-        return wait_for_new_price(core);
-    }
     if (best == NO_NODE) {
-        char names[TEXT_SIZE / 2];
-        nodeset missing = record_frozen_since(record, record->committed_epoch) & ~ready;
-        missing = missing != 0 ? missing : NODE_BIT(record_newest_rule(record)->primary);
-        return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",
-                            view_names(core, missing, names, sizeof names));
+        return record->recovery.kept_lsn != 0 ? wait_for_new_price(core) : wait_for_holder(core, ready);
     }
     uint32_t candidate = choice_find_candidate(core, ready, best);
     if (candidate == NO_NODE && choice_is_unfit(core, best)) {

@@ -281,6 +281,20 @@ static void test_r5_who_is_still_fetching_is_not_in_the_first_list(void **state)
     assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
 }
 
+/* pg2 was promoted, and is a standby by now, with files that compare with nothing. pg3 was to acknowledge its commits. */
+static void test_row_340_asks_people_to_bring_back_no_server_that_answers(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    for (uint32_t i = PG2; i <= PG3; i++) {
+        COMMIT(.kind = ENTRY_DUTY, .node = i, .duty = DUTY_RECLONE);
+        freeze(i, 0, 0x200);
+        is_standby(w, i, 2, 0x200);
+    }
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "no server that answers is known to hold all acknowledged commits");
+}
+
 static void test_row_340_says_why_the_only_standby_cannot_be_promoted(void **state)
 {
     (void)state;
@@ -471,6 +485,7 @@ int main(void)
         cmocka_unit_test(test_r10_nobody_fetches_from_a_server_in_quarantine),
         cmocka_unit_test(test_r5_a_candidate_goes_without_the_rest_only_where_none_of_that_is_promised),
         cmocka_unit_test(test_r5_who_is_still_fetching_is_not_in_the_first_list),
+        cmocka_unit_test(test_row_340_asks_people_to_bring_back_no_server_that_answers),
         cmocka_unit_test(test_row_340_says_why_the_only_standby_cannot_be_promoted),
         cmocka_unit_test(test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch),
         cmocka_unit_test(
