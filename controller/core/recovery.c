@@ -396,6 +396,12 @@ static bool go_back(struct core *core, struct commands *out)
         if (seen == NULL || seen->in_recovery) {
             continue;
         }
+        /* It would pass for a lost candidate, and seem to hold what that one's standbys have acknowledged (R10). */
+        if (node->promoted_epoch == 0 && node->duty != DUTY_RECLONE &&
+            record_is_anothers(&core->record, i, seen->position.timeline, core->record.committed_epoch + 1)) {
+            return quarantine(core, out, i,
+                              "was promoted by somebody else, to the number of a candidate's timeline (R10)");
+        }
         bool has_lost =
             (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&
             !recovery->accept_loss;

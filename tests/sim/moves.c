@@ -59,6 +59,27 @@ static bool start_careless(struct world *world, unsigned at, unsigned upstream)
     return postgres_start(world, at);
 }
 
+/* Somebody does not wait for the candidate, and promotes the old primary, which is a standby by now. Only while its stamp is from
+ * before, and no controller is about to give it another: nothing else tells two promotions to one number apart (R10). */
+static bool promote_by_hand(struct world *world, unsigned at)
+{
+    const struct record *record = &world->truth;
+    struct server *server = &world->servers[at];
+    bool may = record_is_unsettled(record) && at == record->primary && record->recovery.step >= STEP_CHOSEN &&
+               at != record->recovery.candidate && server->up && server->in_recovery && !server->promoting &&
+               server->disk.history.n < PARTS_MAX && server->disk.file.stamp_rule <= record->rules[0].number;
+    for (const struct run *run = world->runs; may && run < world->runs + world->runs_end; run++) {
+        may = !run->used || run->server != at || run->command.kind == COMMAND_FREEZE;
+    }
+    if (may) {
+        server->promoting = true;
+        while (postgres_replay(world, at)) {
+        }
+        server->promoting = false; /* Where that takes longer, it is given up. */
+    }
+    return may;
+}
+
 /* --- Faults that are aimed. */
 
 static bool split(struct world *world, unsigned at, unsigned host)
@@ -163,6 +184,7 @@ static const struct move {
     {"pause-replay", FAULT, 1, {SERVER}, .to = fault_pause_replay},
     {"resume-replay", REPAIR, 1, {SERVER}, .to = fault_resume_replay},
     {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless},
+    {"promote", FAULT, 4, {SERVER}, .to = promote_by_hand},
     {"back-up", SYSTEM, 1, {SERVER}, .to = files_back_up},
     {"restore", OPERATOR, 2, {SERVER}, .to = files_restore},
     {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild},
