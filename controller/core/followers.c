@@ -58,9 +58,11 @@ static enum duty find_duty(const struct core *core, uint32_t node)
     if (!diverged && (seen == NULL || seen->in_recovery || view_is_streaming(core, node))) {
         return DUTY_NONE; /* Who streams is a standby, even if the name of its host leads to another server. */
     }
-    /* On our own timeline's number, but not by our promotion: pg_rewind would see nothing to do (R10). */
+    /* On the number of one of our timelines, but not by our promotion: pg_rewind would see nothing to do (R10). */
     uint32_t timeline = diverged ? task->position.timeline : seen->position.timeline;
-    bool is_same_number = timeline != 0 && timeline == core->record.recovery.timeline;
+    bool is_same_number = (timeline != 0 && timeline == core->record.recovery.timeline) ||
+                          (seen != NULL && !seen->in_recovery &&
+                           record_is_anothers(&core->record, node, seen->position.timeline, 0));
     return is_same_number || (diverged && task->needs_clone) ? DUTY_RECLONE : DUTY_REJOIN;
 }
 

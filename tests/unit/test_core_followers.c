@@ -242,6 +242,23 @@ static void test_who_is_fenced_by_an_operator_is_neither_pointed_nor_repaired_no
     expect_refusal(w, "may not be promoted");
 }
 
+/* pg2 made timeline 2, and pg1 is the primary again, on timeline 3. Somebody has promoted pg3, which never left timeline 1. */
+static void test_row_620_who_has_made_the_number_of_an_earlier_timeline_again_is_cloned(void **state)
+{
+    (void)state;
+    for (uint32_t stray = PG2; stray <= PG3; stray++) {
+        struct world *w = new_world();
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        ask(w, REQUEST_SWITCHOVER, "pg1", false);
+        pass(w, 5000);
+        assert_int_equal(w->core.record.timeline, 3);
+        w->servers[stray] = (struct server){.alive = true, .follows = NO_NODE, .position = {2, 0x5000}};
+        pass(w, 3000);
+        assert_int_equal(w->repaired, stray == PG2 ? HOOK_REJOIN : HOOK_RECLONE);
+    }
+}
+
 /* pg2 is the primary, on timeline 2. */
 static void test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive(void **state)
 {
@@ -550,6 +567,7 @@ int main(void)
         cmocka_unit_test(test_row_610_sets_up_again_whose_first_list_is_not_confirmed),
         cmocka_unit_test(test_row_610_goes_on_after_a_timeout_although_the_standby_streams),
         cmocka_unit_test(test_who_is_fenced_by_an_operator_is_neither_pointed_nor_repaired_nor_promoted),
+        cmocka_unit_test(test_row_620_who_has_made_the_number_of_an_earlier_timeline_again_is_cloned),
         cmocka_unit_test(test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive),
         cmocka_unit_test(test_row_620_a_standby_that_streams_or_answers_somebody_is_not_locked_up),
         cmocka_unit_test(test_row_625_fences_a_second_primary_as_soon_as_it_answers),
