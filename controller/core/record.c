@@ -499,7 +499,6 @@ static bool is_left_behind(const struct record *record, const struct node *node,
     return (are_numbers_void(record) && node->frozen.timeline != record->timeline) ||
            (goes_back && node->frozen.timeline > record->timeline) ||
            (candidate->frozen_epoch == record->recovery.epoch &&
-            node->frozen.timeline != candidate->frozen.timeline &&
             !record_contains(record, candidate->frozen.timeline, node->frozen));
 }
 
