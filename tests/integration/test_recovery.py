@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from lab.cluster import POLL, Cluster
+from lab.cluster import POLL, SETTINGS, Cluster
 from lab.hosts import Lab, pairs_of, process_state, wait_for
 from lab.postgres import RECEIVED, hold_up_replay, large_record, standby_source
 from lab.wires import Switch
@@ -188,6 +188,34 @@ def test_r6_primary_that_is_back_goes_on_when_nobody_else_may(cluster):
     dead.start()
     cluster.judge()
     assert cluster.primary is old
+
+
+def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(cluster):
+    """Both are on a timeline 2. What the successor has acknowledged is on a standby that may not lead."""
+    old, successor, _ = cluster.servers
+    nodes = cluster.group.specification(*cluster.servers)["nodes"]
+    nodes[-1]["promote"] = "never"
+    cluster.group.apply(*cluster.servers, **SETTINGS, nodes=nodes)
+    for controller in cluster.group:  # Nobody settles the successor.
+        controller.kill()
+        controller.start(failpoint="prove.done:stop")
+    cluster.wait_whole()
+    old.kill()
+    cluster.wait_write(successor)
+    for controller in cluster.group:
+        controller.host.kill()
+    successor.kill()
+    (old.data / "standby.signal").touch()
+    old.start()
+    old.sql("SELECT pg_promote()")
+    old.sql("SELECT pg_switch_wal()")  # So that it shows more than the standby.
+    assert old.value("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)") == "00000002"
+    for controller in cluster.group:
+        controller.start()
+    wait_for(lambda: cluster.node(old.name)["duty"] == "reclone", "the old primary is quarantined", every=POLL)
+    successor.start()
+    cluster.judge()
+    assert cluster.primary is successor
 
 
 def test_r9_diverged_old_primary_acknowledges_nothing(cluster):
