@@ -46,6 +46,13 @@ static bool is_locked_up(const struct core *core, uint32_t node)
     return longest_ms > STARTING_GRACES * core->record.settings.crash_restart_grace_ms;
 }
 
+/* Does @node write on a timeline that is on record as another one's? People have promoted it, to the same number. */
+static bool writes_on_anothers(const struct record *record, uint32_t node, const struct observation *seen)
+{
+    return seen != NULL && !seen->in_recovery && record_was_given_since(record, seen->position.timeline, 0) &&
+           !record_is_its_own(record, node, seen->position.timeline);
+}
+
 /* Who diverged, or is out of recovery without being the primary, needs more than a new upstream. */
 static enum duty find_duty(const struct core *core, uint32_t node)
 {
@@ -61,8 +68,7 @@ static enum duty find_duty(const struct core *core, uint32_t node)
     /* On the number of one of our timelines, but not by our promotion: pg_rewind would see nothing to do (R10). */
     uint32_t timeline = diverged ? task->position.timeline : seen->position.timeline;
     bool is_same_number = (timeline != 0 && timeline == core->record.recovery.timeline) ||
-                          (seen != NULL && !seen->in_recovery &&
-                           record_is_anothers(&core->record, node, seen->position.timeline, 0));
+                          writes_on_anothers(&core->record, node, seen);
     return is_same_number || (diverged && task->needs_clone) ? DUTY_RECLONE : DUTY_REJOIN;
 }
 

@@ -76,11 +76,6 @@ bool record_was_given_since(const struct record *record, uint32_t timeline, uint
     return was_given;
 }
 
-bool record_is_anothers(const struct record *record, uint32_t node, uint32_t timeline, uint32_t epoch)
-{
-    return record_was_given_since(record, timeline, epoch) && !record_is_its_own(record, node, timeline);
-}
-
 bool record_contains(const struct record *record, uint32_t timeline, struct position position)
 {
     uint64_t limit = UINT64_MAX;

@@ -329,9 +329,6 @@ static inline uint32_t record_acting_primary(const struct record *record)
 /* Was a promotion to that number recorded in @epoch or later? Then it meant another timeline before (R10). */
 bool record_was_given_since(const struct record *record, uint32_t timeline, uint32_t epoch);
 
-/* Was that number given in @epoch or later, and not to @node? Out of recovery on it, @node was promoted by people (R10). */
-bool record_is_anothers(const struct record *record, uint32_t node, uint32_t timeline, uint32_t epoch);
-
 /* Does the history of @timeline contain @position? Rests on the switch points that were recorded. */
 bool record_contains(const struct record *record, uint32_t timeline, struct position position);
 

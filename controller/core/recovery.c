@@ -374,6 +374,16 @@ static bool may_be_cut_off(const struct core *core)
            core->hooks[HOOK_FENCE].state != TASK_RUNNING && !core->fence_required;
 }
 
+/* Have people put the old primary on another timeline? Then nothing shows what it has kept of its own commits (R4), and it may pass
+ * for a lost candidate (R10). A planned move leads back within seconds, to a primary that may have been promoted by hand long before. */
+static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32_t timeline)
+{
+    const struct record *record = &core->record;
+    return node == record->primary && record->nodes[node].promoted_epoch == 0 &&
+           timeline != record->timeline &&
+           (!is_going_back(core) || record_was_given_since(record, timeline, record->committed_epoch + 1));
+}
+
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and
  * the claim on it replaces those; all others have to be blocked. */
 static bool go_back(struct core *core, struct commands *out)
@@ -396,11 +406,9 @@ static bool go_back(struct core *core, struct commands *out)
         if (seen == NULL || seen->in_recovery) {
             continue;
         }
-        /* It would pass for a lost candidate, and seem to hold what that one's standbys have acknowledged (R10). */
-        if (node->promoted_epoch == 0 && node->duty != DUTY_RECLONE &&
-            record_is_anothers(&core->record, i, seen->position.timeline, core->record.committed_epoch + 1)) {
+        if (node->duty != DUTY_RECLONE && has_left_its_timeline(core, i, seen->position.timeline)) {
             return quarantine(core, out, i,
-                              "was promoted by somebody else, to the number of a candidate's timeline (R10)");
+                              "has left its timeline: restored from a backup, or promoted by hand?");
         }
         bool has_lost =
             (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&

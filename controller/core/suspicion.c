@@ -139,14 +139,21 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     return true;
 }
 
+/* Is @held beyond the end of the primary's log? A restore from an archive ends with a new timeline, which nobody recorded. */
+static bool is_further(const struct record *record, struct position held, struct position end)
+{
+    bool compares =
+        held.timeline == end.timeline || (held.timeline == record->timeline && end.timeline > held.timeline);
+    return compares && held.lsn > end.lsn;
+}
+
 uint32_t suspicion_better_standby(const struct core *core)
 {
     const struct seen *primary = view_latest(core, core->record.primary);
     for (uint32_t i = 0; primary != NULL && !primary->observation.in_recovery && i < core->n_slots; i++) {
         const struct seen *standby = view_exists(core, i) ? view_latest(core, i) : NULL;
         if (standby != NULL && standby->observation.in_recovery && core->record.nodes[i].duty == DUTY_NONE &&
-            standby->held.timeline == primary->observation.position.timeline &&
-            standby->held.lsn > primary->observation.position.lsn &&
+            is_further(&core->record, standby->held, primary->observation.position) &&
             standby->held_since_ms > view_step_ms(core, i) &&
             standby->held_ms + ANSWERS_APART_MS < view_asked_ms(primary) &&
             view_is_on_our_timeline(core, i, standby->held.timeline)) {

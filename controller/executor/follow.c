@@ -38,23 +38,29 @@ static void refuse_diverged(struct action *action, const char *why)
 /* A primary sends what it has on disk, so none of its standbys can hold more, unless it has lost some of that:
  * it was restored from a backup, or its disk lied. PostgreSQL lets the standby in all the same, as long as both
  * end in one segment, and counts what it reports as an acknowledgement. No rewind or clone mends that, for the
- * standby may be the last one to hold what was acknowledged: it is the primary that has to go (R4). */
+ * standby may be the last one to hold what was acknowledged: it is the primary that has to go (R4). A restore from an archive
+ * ends with a new timeline, so that the standby would seem to have diverged. */
 static bool has_lost_some(const struct action *action)
 {
-    return action->timeline == action->result.position.timeline && action->end < action->result.position.lsn;
+    const struct record *record = &action->record;
+    const struct position held = action->result.position;
+    if (held.timeline == action->timeline) {
+        return action->end < held.lsn;
+    }
+    return !record_is_unsettled(record) && held.timeline == record->timeline &&
+           !record_contains(record, action->timeline, held);
 }
 
 static void refuse_loser(struct action *action)
 {
     const struct record *record = &action->record;
     const char *upstream = record->nodes[action->command.upstream].spec.name;
-    char held[LSN_TEXT_SIZE], end[LSN_TEXT_SIZE];
-    action_fail(
-        action, ERR_REFUSED,
-        "it holds WAL up to %s, but its primary %s only up to %s: was %s restored from a backup? To keep "
-        "what %s holds: pgregent failover; to give it up: pgregent node reclone",
-        lsn_format(action->result.position.lsn, held, sizeof held), upstream,
-        lsn_format(action->end, end, sizeof end), upstream, action->spec->name);
+    char held[LSN_TEXT_SIZE];
+    action_fail(action, ERR_REFUSED,
+                "it holds WAL up to %s, and its primary %s does not: was %s restored from a backup? To keep "
+                "what %s holds: pgregent failover; to give it up: pgregent node reclone",
+                lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream,
+                action->spec->name);
 }
 
 /* A primary that dies while it writes a record across the end of a segment may leave its standbys with
@@ -301,8 +307,10 @@ void run_follow(struct action *action, int step)
     case EXAMINED: action_reach(action, command->upstream, REACHED); return;
     case REACHED: action_call(action, run_lineage, LEARNT); return;
     case LEARNT:
-        if (!record_contains(record, action->timeline, action->result.position) &&
-            !MUTANT("r9-history-unread")) {
+        if (action->is_known && has_lost_some(action)) {
+            refuse_loser(action);
+        } else if (!record_contains(record, action->timeline, action->result.position) &&
+                   !MUTANT("r9-history-unread")) {
             char lsn[LSN_TEXT_SIZE], why[TEXT_SIZE];
             (void)snprintf(
                 why, sizeof why, "it holds %s on timeline %" PRIu32 ", which its new primary never had",
@@ -311,8 +319,6 @@ void run_follow(struct action *action, int step)
         } else if (!action->is_known) {
             action->result.needs_clone = true;
             refuse_diverged(action, "it is on a timeline that began with an unknown promotion");
-        } else if (has_lost_some(action)) {
-            refuse_loser(action);
         } else if (action->is_spent) {
             refuse_diverged(action, "its WAL receiver would go on over the connection to an earlier primary");
         } else {

@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -13,8 +14,9 @@ import time
 import pytest
 
 from lab.cluster import POLL, SETTINGS, Cluster
+from lab.controllers import CLUSTER
 from lab.hosts import Lab, pairs_of, process_state, wait_for
-from lab.postgres import RECEIVED, hold_up_replay, large_record, standby_source
+from lab.postgres import RECEIVED, give, hold_up_replay, large_record, passfile, program, standby_source
 from lab.wires import Switch
 from lab.writer import check
 
@@ -154,6 +156,58 @@ def test_r4_primary_dies_within_a_large_record(cluster):
     cluster.judge()
 
 
+def back_up(cluster, server):
+    """Returns how to put the backup back, as tools do: its recovery ends where the archive does, with a new timeline."""
+    backup = server.data.with_name("backup")
+    server.host.run([program("pg_basebackup"), "--host", server.address, "--username", "replicator", "--no-password",
+                     "--checkpoint", "fast", "--pgdata", backup], env={"PGPASSFILE": passfile(cluster.lab)}).check_returncode()
+    server.sql("SELECT pg_switch_wal()")  # More than it will write by itself.
+    cluster.wait_write(server)
+
+    def restore():
+        wait_for(lambda: not server.pids(), f"{server.name} has ended")
+        shutil.rmtree(server.data)
+        backup.rename(server.data)
+        (server.data / "recovery.signal").touch()
+        with open(server.data / "postgresql.auto.conf", "a", encoding="utf-8") as file:
+            file.write("restore_command = 'false'\n")
+        give(server.data, *server.data.rglob("*"))
+        server.start()
+        wait_for(lambda: not server.value("SELECT pg_is_in_recovery()"), f"{server.name} is out of recovery")
+
+    return restore
+
+
+def test_r4_standbys_are_not_rewound_to_a_primary_that_is_restored_from_an_archive(cluster):
+    old = cluster.primary
+    restore = back_up(cluster, old)
+    cluster.group.cli("pause", CLUSTER, "--reason", "a new disk")
+    old.kill()
+    restore()
+    cluster.group.cli("resume", CLUSTER)
+    cluster.wait_write()
+    cluster.judge()
+    assert cluster.primary is not old
+
+
+def test_r6_primary_that_is_restored_from_an_archive_is_no_way_back(cluster):
+    old, (standby, dead) = cluster.primary, cluster.standbys
+    restore = back_up(cluster, old)
+    leader = cluster.lead("applied.begin:stop")
+    old.kill()
+    wait_for(lambda: process_state(leader.process.pid) == "T", "the failover has begun")
+    for controller in cluster.group:
+        controller.host.kill()
+    dead.kill()
+    restore()
+    for controller in cluster.group:
+        controller.start()
+    wait_for(lambda: cluster.node(old.name)["duty"] == "reclone", "the old primary is quarantined", every=POLL)
+    dead.start()
+    cluster.judge()
+    assert cluster.primary is not old
+
+
 def test_r5_most_advanced_standby_is_waited_for(cluster):
     old = cluster.primary
     ahead, behind = cluster.standbys
@@ -191,17 +245,17 @@ def test_r6_primary_that_is_back_goes_on_when_nobody_else_may(cluster):
 
 
 def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(cluster):
-    """Both are on a timeline 2. What the successor has acknowledged is on a standby that may not lead."""
-    old, successor, _ = cluster.servers
+    """Their timelines get the same number. What the successor has acknowledged is on a standby that may not lead."""
+    old, (successor, standby) = cluster.primary, cluster.standbys
     nodes = cluster.group.specification(*cluster.servers)["nodes"]
-    nodes[-1]["promote"] = "never"
+    nodes[cluster.servers.index(standby)]["promote"] = "never"
     cluster.group.apply(*cluster.servers, **SETTINGS, nodes=nodes)
     for controller in cluster.group:  # Nobody settles the successor.
         controller.kill()
         controller.start(failpoint="prove.done:stop")
     cluster.wait_whole()
     old.kill()
-    cluster.wait_write(successor)
+    timeline = cluster.wait_write(successor).timeline
     for controller in cluster.group:
         controller.host.kill()
     successor.kill()
@@ -209,13 +263,14 @@ def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(clus
     old.start()
     old.sql("SELECT pg_promote()")
     old.sql("SELECT pg_switch_wal()")  # So that it shows more than the standby.
-    assert old.value("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)") == "00000002"
+    assert int(old.value("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"), 16) == timeline
     for controller in cluster.group:
         controller.start()
     wait_for(lambda: cluster.node(old.name)["duty"] == "reclone", "the old primary is quarantined", every=POLL)
     successor.start()
+    cluster.wait_write(successor)
+    cluster.group.apply(*cluster.servers, **SETTINGS)
     cluster.judge()
-    assert cluster.primary is successor
 
 
 def test_r9_diverged_old_primary_acknowledges_nothing(cluster):

@@ -318,7 +318,12 @@ static int follow(struct world *world, struct run *run, struct server *server)
             return command_fail(ERR_UNREACHABLE, "its upstream does not answer");
         }
         if (!postgres_leads_on(upstream, &server->disk, &end) || server->replayed > end) {
-            return refuse_diverged(server, "its new primary never had that");
+            bool has_lost_some =
+                !record_is_unsettled(record) && postgres_timeline(upstream) != record->timeline &&
+                server->disk.history.parts[server->disk.history.n - 1].timeline == record->timeline;
+            return has_lost_some
+                       ? command_fail(ERR_REFUSED, "its primary lacks that: restored from a backup?")
+                       : refuse_diverged(server, "its new primary never had that");
         }
         command_result.needs_clone = command_is_on_unknown_timeline(record, &server->disk, run->stamp);
         if (command_result.needs_clone) {

@@ -588,6 +588,27 @@ static void test_row_410_replaces_a_primary_that_was_put_back(void **state)
     assert_int_equal(w->repaired, HOOK_RECLONE);
 }
 
+/* pg2 is the primary, on timeline 2. What answers at its address shows less than its standbys. */
+static void test_row_410_replaces_a_primary_that_was_restored_from_an_archive(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 3; timeline += 2) { /* On the first it may be another server. */
+        struct world *w = new_world();
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        for (unsigned i = 0; i < NODES; i++) {
+            w->servers[i].position = (struct position){2, 0x6000};
+            stamp_format("group", &w->core.record, i, 2, w->core.record.rule_number, w->servers[i].stamp,
+                         STAMP_SIZE);
+        }
+        pass(w, 2000);
+        w->servers[PG2].position = (struct position){timeline, 0x5000};
+        w->servers[PG1].follows = w->servers[PG3].follows = NO_NODE;
+        pass(w, 2000);
+        assert_int_equal(w->core.record.primary, timeline == 1 ? PG2 : PG1);
+    }
+}
+
 static void observe_late(struct world *w, uint32_t node, bool in_recovery, uint64_t lsn, uint64_t late_ms)
 {
     struct observation o = {.verdict = VERDICT_UP,
@@ -753,6 +774,9 @@ static void test_r10_an_old_primary_that_was_promoted_anew_has_left_its_timeline
     w->servers[PG1].alive = true; /* Not as it was: somebody had it follow, and promoted it. */
     w->servers[PG1].position.timeline++;
     pass(w, 10000);
+    assert_int_equal(w->core.record.recovery.step, STEP_BEGUN);
+    ask(w, REQUEST_FAILOVER, "pg1", true);
+    pass(w, 10000);
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
     assert_int_equal(w->core.record.primary, PG1);
     assert_int_equal(w->core.record.n_timelines, 1);
@@ -817,6 +841,7 @@ int main(void)
         cmocka_unit_test(test_r12_a_controller_that_stood_still_watches_first),
         cmocka_unit_test(test_r1_what_was_decided_on_a_state_that_has_changed_is_passed_over),
         cmocka_unit_test(test_row_410_replaces_a_primary_that_was_put_back),
+        cmocka_unit_test(test_row_410_replaces_a_primary_that_was_restored_from_an_archive),
         cmocka_unit_test(test_row_410_keeps_a_primary_whose_last_answer_comes_late),
         cmocka_unit_test(test_row_350_keeps_a_candidate_that_was_a_standby_when_it_was_seen),
         cmocka_unit_test(test_r14_a_candidate_that_is_all_there_is_may_be_forced),

@@ -209,8 +209,10 @@ def test_r9_who_diverged_is_seen_although_its_receiver_waits(servers):
 
 
 @pytest.mark.versions
-def test_r4_no_standby_follows_a_primary_that_was_restored_from_a_backup(servers):
-    """PostgreSQL would let it in, and count what it held before as an acknowledgement of what it never got."""
+@pytest.mark.parametrize("has_new_timeline", [False, True])
+def test_r4_no_standby_follows_a_primary_that_was_restored_from_a_backup(servers, has_new_timeline):
+    """PostgreSQL would let it in, and count what it held before as an acknowledgement of what it never got. After a restore from an
+    archive it would seem to have diverged."""
     pg1, pg2, _ = servers
     backup = pg1.data.with_name("backup")
     pg1.stop()
@@ -223,8 +225,12 @@ def test_r4_no_standby_follows_a_primary_that_was_restored_from_a_backup(servers
         pg1.stop()
         shutil.rmtree(pg1.data)
         backup.rename(pg1.data)
+        if has_new_timeline:
+            (pg1.data / "standby.signal").touch()
         postgres.give(pg1.data, *pg1.data.rglob("*"))
         pg1.start()
+        pg1.sql("SELECT pg_promote() WHERE pg_is_in_recovery()")
+        leader.record["timeline"] = 1
         answer = leader.run("follow", PG2, upstream=PG1)
     assert answer["code"] == "REFUSED" and "restored from a backup" in answer["result"]["text"]
     assert not answer["result"].get("diverged"), "it would be cloned, and nobody would hold the table any more"
