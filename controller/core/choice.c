@@ -86,11 +86,11 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
                            uint32_t node, const struct observation *serving)
 {
     const struct node *it = &record->nodes[node];
-    /* What others wrote lies before the timeline that it began in this recovery: as a standby on that it still has it. */
-    bool is_on_its_own = node != rule->primary && record_is_its_own(record, node, it->frozen.timeline) &&
-                         record_was_given_since(record, it->frozen.timeline, record->committed_epoch + 1);
-    if ((serving != NULL || is_on_its_own) && it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE) {
-        return true; /* It was the last one itself, perhaps without a new timeline (R6). */
+    /* It was the last one itself, perhaps without a new timeline (R6). As a standby it is in quarantine if it has less than it had
+     * then (R4, R10); but what it has written since is known to its own standbys only. */
+    if (it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE &&
+        (serving != NULL || node != rule->primary)) {
+        return true;
     }
     bool freeze_counts = true;
     for (unsigned i = 0; i < record->n_timelines; i++) {

@@ -92,7 +92,7 @@ byte i, free, refused; /* Within one step. */
 #define MAY_ACK(p, s) (RULE(p, s) && !unrevoked[p] && !HELD(s, RULE(p, s)) && !HELD(p, RULE(p, s)))
 #define LATER(t, r)   (base[t] && began[t] > r && HOLDS(wal[me], base[t])) /* R5: who was promoted since held it all. */
 #define VOUCHES(p, s) (RULE(p, s) && TIMELINE(heard[s]) >= onto[p] /* R5: or it has acknowledged nothing there. */ && \
-                       !LATER(2, RULE(p, s)) && !LATER(3, RULE(p, s)))
+                       !LATER(2, RULE(p, s)) && !LATER(3, RULE(p, s)) && (p == me || !promoted[me]))
 #define WITNESS(s)    (frozen[s] && (VOUCHES(0, s) || VOUCHES(1, s) || VOUCHES(2, s)))
 #define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
 #define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))

@@ -204,6 +204,19 @@ static void test_r6_who_went_on_holds_what_others_wrote_also_as_a_standby(void *
     assert_int_equal(chosen(w), PG2);
 }
 
+/* pg3 was the only witness of pg1's commits, and was lost after pg2 had been chosen. Its promotion never came to pass. */
+static void test_r5_who_was_to_be_promoted_still_holds_what_others_wrote(void **state)
+{
+    (void)state;
+    for (uint64_t lsn = 0xFF; lsn <= 0x100; lsn++) { /* Less: somebody has restored it. */
+        struct world *w = new_failover_after_a_promotion(false);
+        COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
+        freeze(PG3, 0, 0x200);
+        is_standby(w, PG2, 1, lsn);
+        assert_int_equal(chosen(w), lsn == 0x100 ? PG2 : NO_NODE);
+    }
+}
+
 /* pg1 was promoted as a standby, lost, and was to go on. Then somebody restored it, to less than pg3 has acknowledged. */
 static void test_r6_the_old_primary_does_not_vouch_as_a_standby_for_what_it_wrote(void **state)
 {
@@ -315,6 +328,7 @@ int main(void)
         cmocka_unit_test(test_r6_the_old_primary_goes_on_after_two_candidates_that_began_in_its_history),
         cmocka_unit_test(test_r6_who_was_to_go_on_held_all_there_was_whatever_others_have_fetched_since),
         cmocka_unit_test(test_r6_who_went_on_holds_what_others_wrote_also_as_a_standby),
+        cmocka_unit_test(test_r5_who_was_to_be_promoted_still_holds_what_others_wrote),
         cmocka_unit_test(test_r6_the_old_primary_does_not_vouch_as_a_standby_for_what_it_wrote),
         cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
         cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
