@@ -162,7 +162,7 @@ struct survey {
     uint64_t rule_number; /* Likewise. */
 };
 
-/* What a finished command tells besides its code. */
+/* What a finished command tells besides its code. That is ERR_DAMAGED where FOLLOW finds that the primary has lost WAL (R4). */
 struct result {
     struct position
         position;    /* FREEZE: the node's. PROMOTE: new timeline, switch point. PROVE: the marker. */

@@ -130,6 +130,18 @@ static nodeset eligible_standbys(const struct core *core)
     return (nodeset_count(reached & able) >= core->record.settings.acks ? reached : here) & able;
 }
 
+/* A standby whose FOLLOW found that the primary has lost some of what it had sent (R4); NO_NODE: there is none. What
+ * that primary acknowledged by itself would be built on the loss. */
+static uint32_t find_ahead(const struct core *core)
+{
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        if (core->tasks[COMMAND_FOLLOW][i].code == ERR_DAMAGED && core->record.nodes[i].duty == DUTY_NONE) {
+            return i;
+        }
+    }
+    return NO_NODE;
+}
+
 static bool change_rule(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -162,12 +174,16 @@ static bool change_rule(struct core *core, struct commands *out)
                        core->now_ms - core->shortage_since_ms >= GONE_GRACE_MS;
         degrade |= eligible == 0 && MUTANT("r13-list-cleared");
         nodeset listed = rule_members(newest), broken = listed & broken_nodes(core);
+        uint32_t ahead = find_ahead(core);
         if (restore) {
             eligible = able_standbys(core);
-        } else if (degrade) {
+        } else if (degrade && ahead == NO_NODE) {
             acks = nodeset_count(eligible);
         } else if (broken != 0) { /* It can only be mended when no rule names it. */
             eligible |= listed & ~broken;
+        } else if (ahead != NO_NODE) {
+            return wait_because(core, "%s: %.220s", view_name(core, ahead),
+                                core->tasks[COMMAND_FOLLOW][ahead].text);
         } else {
             return wait_because(core, "%u standbys stream, %u have to acknowledge each commit",
                                 nodeset_count(eligible), acks);

@@ -56,7 +56,7 @@ static void refuse_loser(struct action *action)
     const struct record *record = &action->record;
     const char *upstream = record->nodes[action->command.upstream].spec.name;
     char held[LSN_TEXT_SIZE];
-    action_fail(action, ERR_REFUSED,
+    action_fail(action, ERR_DAMAGED,
                 "it holds WAL up to %s, and its primary %s does not: was %s restored from a backup? To keep "
                 "what %s holds: pgregent failover; to give it up: pgregent node reclone",
                 lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream,

@@ -179,12 +179,21 @@ def back_up(cluster, server):
 
 
 def test_r4_standbys_are_not_rewound_to_a_primary_that_is_restored_from_an_archive(cluster):
-    old = cluster.primary
+    """Nor do commits go on without them. No failover is possible until the second standby is back."""
+    old, (standby, dead) = cluster.primary, cluster.standbys
     restore = back_up(cluster, old)
     cluster.group.cli("pause", CLUSTER, "--reason", "a new disk")
     old.kill()
+    dead.kill()
     restore()
+    while old.value("SELECT pg_switch_wal() < %s", [standby.value("SELECT pg_last_wal_replay_lsn()")]):
+        old.sql("CHECKPOINT")  # Until it shows more than the standby.
+    since = time.monotonic()
     cluster.group.cli("resume", CLUSTER)
+    wait_for(lambda: f"To keep what {standby.name} holds" in cluster.explain()["reason"], "people are told", every=POLL)
+    wait_for(lambda: cluster.since(since + 8, "info"), "a commit waits after twice degrade_after")
+    assert not cluster.since(since, "ok")
+    dead.start()
     cluster.wait_write()
     cluster.judge()
     assert cluster.primary is not old

@@ -322,7 +322,7 @@ static int follow(struct world *world, struct run *run, struct server *server)
                 !record_is_unsettled(record) && postgres_timeline(upstream) != record->timeline &&
                 server->disk.history.parts[server->disk.history.n - 1].timeline == record->timeline;
             return has_lost_some
-                       ? command_fail(ERR_REFUSED, "its primary lacks that: restored from a backup?")
+                       ? command_fail(ERR_DAMAGED, "its primary lacks that: restored from a backup?")
                        : refuse_diverged(server, "its new primary never had that");
         }
         command_result.needs_clone = command_is_on_unknown_timeline(record, &server->disk, run->stamp);

@@ -90,6 +90,27 @@ static void test_row_520_degrades_only_after_its_time(void **state)
     assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
 }
 
+static void test_row_520_does_not_degrade_a_primary_that_lacks_what_a_standby_holds(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG3].alive = false;
+    w->servers[PG2].follows = NO_NODE;
+    w->stuck = COMMAND_FOLLOW;
+    pass(w, 2000);
+    const struct result result = {.text = "it holds more"};
+    feed(w,
+         &(struct event){
+             .kind = EVENT_DONE, .id = w->last[COMMAND_FOLLOW].id, .code = ERR_DAMAGED, .result = &result});
+    pass(w, 60000);
+    assert_string_not_equal(w->servers[PG1].list, "");
+    assert_string_equal(w->core.reason, "pg2: it holds more");
+    w->refused = HOOK_RECLONE;
+    ask(w, REQUEST_RECLONE, "pg2", false); /* People give that up. */
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "");
+}
+
 static void test_row_520_never_degrades_where_commits_are_to_wait(void **state)
 {
     (void)state;
@@ -308,6 +329,7 @@ int main(void)
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_while_it_is_being_proven),
         cmocka_unit_test(test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with),
         cmocka_unit_test(test_row_520_degrades_only_after_its_time),
+        cmocka_unit_test(test_row_520_does_not_degrade_a_primary_that_lacks_what_a_standby_holds),
         cmocka_unit_test(test_row_520_never_degrades_where_commits_are_to_wait),
         cmocka_unit_test(
             test_row_520_a_standby_keeps_its_place_over_a_restart_and_none_gets_one_before_it_streams),

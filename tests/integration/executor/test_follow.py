@@ -232,7 +232,7 @@ def test_r4_no_standby_follows_a_primary_that_was_restored_from_a_backup(servers
         pg1.sql("SELECT pg_promote() WHERE pg_is_in_recovery()")
         leader.record["timeline"] = 1
         answer = leader.run("follow", PG2, upstream=PG1)
-    assert answer["code"] == "REFUSED" and "restored from a backup" in answer["result"]["text"]
+    assert answer["code"] == "DAMAGED" and "restored from a backup" in answer["result"]["text"]
     assert not answer["result"].get("diverged"), "it would be cloned, and nobody would hold the table any more"
 
 
