@@ -166,19 +166,21 @@ static bool change_rule(struct core *core, struct commands *out)
                               : core->shortage_since_ms != 0 ? core->shortage_since_ms
                                                              : core->now_ms;
     if (is_short) {
+        uint32_t ahead = find_ahead(core);
         /* By an answer from after that time: it may have failed just before, and could not be replaced any more. */
-        bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE &&
+        bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && ahead == NO_NODE &&
                        view_asked_ms(primary) >= core->shortage_since_ms + record->settings.degrade_after_ms;
         /* A primary that waits for nobody, against the policy: as adopted, or after a change by hand. */
         bool restore = record->settings.on_shortage == ON_SHORTAGE_BLOCK && newest->acks == 0 &&
                        core->now_ms - core->shortage_since_ms >= GONE_GRACE_MS;
+        /* Or one that still waits for somebody: the mark of a drift is not to be installed. */
+        restore |= record->n_rules > 1 && newest->acks == 0 && primary->observation.sync_names[0] != '\0';
         degrade |= eligible == 0 && MUTANT("r13-list-cleared");
         nodeset listed = rule_members(newest), broken = listed & broken_nodes(core);
-        uint32_t ahead = find_ahead(core);
-        if (restore) {
-            eligible = able_standbys(core);
-        } else if (degrade && ahead == NO_NODE) {
+        if (degrade) {
             acks = nodeset_count(eligible);
+        } else if (restore) {
+            eligible = able_standbys(core);
         } else if (broken != 0) { /* It can only be mended when no rule names it. */
             eligible |= listed & ~broken;
         } else if (ahead != NO_NODE) {
@@ -226,6 +228,10 @@ static bool prove_rule(struct core *core, struct commands *out)
     const struct record *record = &core->record;
     const struct rule *rule = record_newest_rule(record);
     if (record->n_rules == 1 && record->recovery.step != STEP_PROMOTED) {
+        return false;
+    }
+    /* It may be the mark of a drift, as long as row 520 cannot tell whether standbys are short. */
+    if (rule->acks == 0 && record->settings.acks > 0 && core->shortage_since_ms == 0) {
         return false;
     }
     uint32_t primary = record_acting_primary(&core->record);

@@ -50,6 +50,37 @@ static void test_row_510_a_list_changed_by_hand_is_recorded_and_put_right(void *
     assert_int_equal(w->core.record.n_rules, 1);
 }
 
+/* The rule that waits for nobody says that the list is not known. Installed, it would let all waiting commits go. */
+static void test_row_510_a_list_changed_by_hand_is_not_emptied_while_standbys_are_away(void **state)
+{
+    (void)state;
+    for (int is_blocking = 0; is_blocking <= 1; is_blocking++) {
+        struct world *w = new_world();
+        struct spec spec = the_spec();
+        spec.settings.on_shortage = is_blocking ? ON_SHORTAGE_BLOCK : ON_SHORTAGE_DEGRADE;
+        apply(w, spec);
+        w->servers[PG2].alive = w->servers[PG3].alive = false;
+        pass(w, 10000);
+        (void)snprintf(w->servers[PG1].list, LIST_SIZE, "%s", "ANY 1 (pg2, pg3)");
+        for (unsigned ms = 0; ms < 10000; ms += TICK_MS) {
+            pass(w, TICK_MS);
+            assert_string_not_equal(w->servers[PG1].list, "");
+        }
+        assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
+    }
+}
+
+/* The next leader finds that rule, and a primary that has failed since. It may be back at any moment. */
+static void test_row_530_empties_no_list_while_nobody_knows_who_streams(void **state)
+{
+    (void)state;
+    struct world *w = new_world_of(NODES, 1);
+    COMMIT(.kind = ENTRY_RULE, .rule = next_rule(PG1, 0, 0));
+    take_over(w);
+    pass(w, 1000);
+    assert_int_equal(w->ran[COMMAND_INSTALL], 0);
+}
+
 static void test_row_510_a_list_changed_by_hand_while_it_is_being_proven(void **state)
 {
     (void)state;
@@ -326,6 +357,8 @@ int main(void)
         cmocka_unit_test(test_row_520_who_is_drained_acknowledges_until_commits_go_on_without),
         cmocka_unit_test(test_row_520_a_primary_that_lets_no_controller_in_keeps_its_list),
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_is_recorded_and_put_right),
+        cmocka_unit_test(test_row_510_a_list_changed_by_hand_is_not_emptied_while_standbys_are_away),
+        cmocka_unit_test(test_row_530_empties_no_list_while_nobody_knows_who_streams),
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_while_it_is_being_proven),
         cmocka_unit_test(test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with),
         cmocka_unit_test(test_row_520_degrades_only_after_its_time),
