@@ -281,6 +281,18 @@ static void test_no_answer_from_a_leader_exits_with_4(void **state)
     expect_text(run.out.text, "this controller is in no group: it waits to be added");
 }
 
+/* As from a proxy in front of a controller: nobody knows whether the request was carried out. */
+static void test_success_that_is_not_json_exits_with_4(void **state)
+{
+    struct world *world = *state;
+    world->raft.is_leader = false;
+    world->raft.leader_id = 2;
+    world->leader_status = 200;
+    world->leader_body = "<html></html>";
+    pgregent(world, EXIT_UNKNOWN, "resume main");
+    expect_text(run.err.text, "its answer is not JSON");
+}
+
 /* --- Moves */
 
 static uv_timer_t steps;
@@ -491,6 +503,7 @@ int main(void)
         TEST(test_wrong_usage_is_told_before_anything_is_asked),
         TEST(test_a_refusal_exits_with_3),
         TEST(test_no_answer_from_a_leader_exits_with_4),
+        TEST(test_success_that_is_not_json_exits_with_4),
         TEST(test_a_switchover_is_followed_to_its_end),
         TEST(test_a_move_is_over_although_a_hook_never_succeeds),
         TEST(test_data_loss_has_a_price_tag_and_a_question),
