@@ -283,6 +283,22 @@ static void test_r14_only_rules_that_were_not_blocked_are_followed_up(void **sta
     assert_int_equal(record.unrevoked[0].primary, PG2);
 }
 
+/* There is room for one rule of each primary, however often an operator forces a failover. */
+static void test_r14_what_is_followed_up_of_one_primary_counts_as_one_rule(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2 * RULES_MAX; timeline++) {
+        const uint32_t next = record.primary == PG1 ? PG2 : PG1;
+        COMMIT(.kind = ENTRY_RULE, .rule = next_rule(record.primary, 1, NODE_BIT(PG4)));
+        begin_failover();
+        force(next, 0);
+        freeze(next, timeline, timeline);
+        promote(next, timeline, timeline + 1, timeline);
+        prove();
+        assert_int_equal(record.n_unrevoked, timeline == 1 ? 1 : 2);
+    }
+}
+
 static void test_r14_a_price_ends_with_its_epoch_and_max_lag_does_not(void **state)
 {
     (void)state;
@@ -510,6 +526,89 @@ static void test_r10_all_are_cloned_from_a_candidate_that_compares_with_nobody(v
     assert_int_equal(quarantined(), others);
 }
 
+static void test_r10_so_they_are_where_its_promotion_was_never_recorded(void **state)
+{
+    (void)state;
+    begin_failover();
+    freeze_all(1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    COMMIT(.kind = ENTRY_DUTY, .node = PG2, .duty = DUTY_RECLONE);
+    freeze(PG2, 0, 0x200);
+    again();
+    promote(PG2, 1, 2, 0x100);
+    assert_int_equal(quarantined(), NODE_BIT(PG1) | NODE_BIT(PG3) | NODE_BIT(PG4));
+}
+
+/* pg2 is settled on timeline 2. The next candidate stands on timeline 1, and makes that number again. */
+static void test_r10_all_are_cloned_from_a_candidate_that_lacks_a_timeline(void **state)
+{
+    for (uint32_t candidate = PG2; candidate <= PG3; candidate++) { /* The primary itself was restored. */
+        (void)adopt_four(state);
+        begin_failover();
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        prove();
+        begin_failover();
+        freeze(candidate, 1, 0x80);
+        promote(candidate, 1, 2, 0x80);
+        assert_int_equal(quarantined(), (NODE_BIT(PG1) | STANDBYS) & ~NODE_BIT(candidate));
+        assert_int_equal(record.n_timelines, 2);
+    }
+}
+
+static void test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on(void **state)
+{
+    (void)state;
+    begin_failover();
+    freeze(PG2, 2, 0x100); /* Nobody has recorded that timeline. */
+    promote(PG2, 2, 3, 0x100);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
+    again();
+    promote(PG2, 2, 3, 0x100);
+    assert_int_equal(quarantined(), NODE_BIT(PG1) | NODE_BIT(PG4));
+}
+
+static void test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts(void **state)
+{
+    (void)state;
+    freeze(PG3, 2, 0x200);
+    promote(PG3, 2, 3, 0x200);
+    const uint64_t its_stamp = record.recovery.rule_number;
+    again();
+    freeze(PG4, 3, 0x300);
+    promote(PG4, 3, 4, 0x300);
+    assert_true(its_stamp < record_first_rule(&record, 2));
+    assert_true(its_stamp < record_first_rule(&record, 3));
+    assert_int_equal(record_first_rule(&record, 1), 0);
+}
+
+/* pg3 had a history of its own, and was lost. A copy of it may be on timelines with any number. */
+static void test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own(void **state)
+{
+    (void)state;
+    freeze(PG3, 1, 0x100);
+    choose(PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x180}, .parent = 1, .flag = true);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_NONE);
+    const uint64_t its_stamp = record.recovery.rule_number;
+    again();
+    freeze(PG4, 2, 0x200);
+    promote(PG4, 2, 3, 0x200);
+    assert_true(its_stamp < record_first_rule(&record, 1));
+}
+
+static void test_r10_an_old_primary_that_follows_a_candidate_is_chosen_like_any_standby(void **state)
+{
+    (void)state;
+    freeze(PG1, 2, 0x200);
+    freeze(PG3, 2, 0x200);
+    promote(PG1, 2, 3, 0x200);
+    assert_int_equal(quarantined(), NODE_BIT(PG2));
+}
+
 static void test_r6_the_old_primary_goes_on_without_a_new_timeline(void **state)
 {
     (void)state;
@@ -533,6 +632,19 @@ static void test_r4_what_a_server_held_is_forgotten_where_it_needed_repair(void 
     assert_int_equal(record.nodes[PG5].floor.timeline, 0);
     /* R10: the number of the timeline that was given up is free again. */
     assert_int_equal(record_first_rule(&record, 2), record.recovery.rule_number);
+}
+
+static void test_r4_so_it_is_where_it_waits_for_one_or_held_more_than_the_new_primary(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_REJOIN);
+    begin_failover();
+    freeze_all(1, 0x100);
+    freeze(PG4, 1, 0x180);
+    promote(PG2, 1, 2, 0x100);
+    prove();
+    assert_int_equal(record.nodes[PG3].floor.timeline, 0);
+    assert_int_equal(record.nodes[PG4].floor.timeline, 0);
 }
 
 /* --- What is kept for people. */
@@ -615,6 +727,7 @@ int main(void)
         TEST(test_r9_all_standbys_prove_the_first_rule_that_needs_slots),
         TEST(test_r13_a_shortage_counts_from_its_first_rule),
         TEST(test_r14_only_rules_that_were_not_blocked_are_followed_up),
+        TEST(test_r14_what_is_followed_up_of_one_primary_counts_as_one_rule),
         TEST(test_r14_a_price_ends_with_its_epoch_and_max_lag_does_not),
         TEST(test_r14_a_log_is_shared_up_to_where_the_histories_part),
         TEST(test_r4_who_holds_less_than_it_did_was_restored),
@@ -630,8 +743,15 @@ int main(void)
         TEST_AFTER_LOSS(test_r10_all_are_cloned_from_a_candidate_whose_number_a_later_one_got),
         TEST_AFTER_LOSS(test_r10_a_candidate_that_was_passed_over_may_go_on_with_its_own_timeline),
         TEST_AFTER_LOSS(test_r10_all_are_cloned_from_a_candidate_that_compares_with_nobody),
+        TEST(test_r10_so_they_are_where_its_promotion_was_never_recorded),
+        TEST(test_r10_all_are_cloned_from_a_candidate_that_lacks_a_timeline),
+        TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
+        TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts),
+        TEST_AFTER_LOSS(test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own),
+        TEST_AFTER_LOSS(test_r10_an_old_primary_that_follows_a_candidate_is_chosen_like_any_standby),
         TEST(test_r6_the_old_primary_goes_on_without_a_new_timeline),
         TEST_AFTER_LOSS(test_r4_what_a_server_held_is_forgotten_where_it_needed_repair),
+        TEST(test_r4_so_it_is_where_it_waits_for_one_or_held_more_than_the_new_primary),
         TEST(test_the_ledger_has_one_line_for_each_hook_event_epoch_and_node),
         TEST(test_the_oldest_make_room_after_many_failovers),
     };
