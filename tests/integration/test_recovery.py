@@ -161,8 +161,10 @@ def back_up(cluster, server):
     backup = server.data.with_name("backup")
     server.host.run([program("pg_basebackup"), "--host", server.address, "--username", "replicator", "--no-password",
                      "--checkpoint", "fast", "--pgdata", backup], env={"PGPASSFILE": passfile(cluster.lab)}).check_returncode()
-    server.sql("SELECT pg_switch_wal()")  # More than it will write by itself.
     cluster.wait_write(server)
+    written = server.value("SELECT pg_switch_wal()")  # More than it will write by itself.
+    for standby in cluster.standbys:
+        wait_for(lambda it=standby: it.value("SELECT pg_last_wal_replay_lsn() > %s", [written]), f"{standby.name} has more")
 
     def restore():
         wait_for(lambda: not server.pids(), f"{server.name} has ended")
