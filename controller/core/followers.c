@@ -46,11 +46,16 @@ static bool is_locked_up(const struct core *core, uint32_t node)
     return longest_ms > STARTING_GRACES * core->record.settings.crash_restart_grace_ms;
 }
 
-/* Does @node write on a timeline that is on record as another one's? People have promoted it, to the same number. */
+/* Does @node write on a timeline whose number only others were promoted to? Then people have promoted it. */
 static bool writes_on_anothers(const struct record *record, uint32_t node, const struct observation *seen)
 {
-    return seen != NULL && !seen->in_recovery && record_was_given_since(record, seen->position.timeline, 0) &&
-           !record_is_its_own(record, node, seen->position.timeline);
+    bool is_taken = false, was_its_own = false;
+    for (unsigned i = 0; seen != NULL && !seen->in_recovery && i < record->n_timelines; i++) {
+        bool is_same = record->timelines[i].number == seen->position.timeline;
+        is_taken |= is_same;
+        was_its_own |= is_same && record->timelines[i].node == node;
+    }
+    return is_taken && !was_its_own;
 }
 
 /* Who diverged, or is out of recovery without being the primary, needs more than a new upstream. */
