@@ -31,6 +31,8 @@ WRONG = [
     ("ledger", "two-primaries", [("add", 1, ONE), ("add", 2, {**TWO, "timeline": 1}), ("read", [1, 2])]),
     ("ledger", "two-primaries", [("add", 1, {**ONE, "started": "noon"}), ("add", 2, {**TWO, "started": "one", "timeline": 1}),
                                  ("read", [1, 2])]),
+    ("ledger", "two-primaries", [("add", 1, {**ONE, "started": "noon"}), ("add", 2, {**ONE, "started": "one"}),
+                                 ("add", 3, {**ONE, "started": "noon"}), ("read", [1, 2, 3])]),  # At one address.
     ("ledger", "not-replicated", [("add", 1), ("?add", 2, {"warning": True}), ("read", [1, 2])]),
     ("register", "not-linearizable", [("write", ["x", 1]), ("write", ["x", 2]), ("read", ["x", 1])]),
     ("register", "not-linearizable", [("write", ["x", 1]), ("cas", ["x", [2, 3]]), ("read", ["x", 3])]),
@@ -69,6 +71,12 @@ def test_right_is_valid_and_nothing_is_unknown(name):
     f, value, *_ = RIGHT[name][0]
     cut_off = history.pair([*events(RIGHT[name]), toy.event("invoke", 99, value, f)])
     assert CHECKS[name](cut_off).word == "unknown"
+
+
+def test_server_that_first_answers_at_the_address_of_another_is_the_same_after_a_restart():
+    steps = [("add", 1, {**TWO, "started": "noon", "node": "pg1"}), ("add", 2, {**TWO, "started": "noon"}),
+             ("add", 3, {**TWO, "started": "one"}), ("read", [1, 2, 3])]
+    assert CHECKS["ledger"](history.pair(events(steps))).word == "valid"
 
 
 def test_rows_without_an_answer_are_explained_and_not_judged():

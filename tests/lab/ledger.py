@@ -61,11 +61,18 @@ def _overlaps(acknowledged):
     """Operations that began after a newer timeline had acknowledged one, or on a timeline that two servers write."""
     found = []
     successors = {}  # By timeline: when a newer one acknowledged first.
-    owners, names = {}, {}
+    # By each start of a server. It may answer at another one's address, too; after a restart at one of them, and only later.
+    addresses, last_begin = collections.defaultdict(set), collections.defaultdict(lambda: float("-inf"))
     for operation in acknowledged:
-        server = names.setdefault(operation.started or operation.server, operation.server)
-        owner = owners.setdefault(operation.timeline, server)
-        if server != owner or operation.begin > successors.get(operation.timeline, float("inf")):
+        start = operation.started or operation.server
+        addresses[start].add(operation.server)
+        last_begin[start] = max(last_begin[start], operation.begin)
+    owners = {}
+    for operation in acknowledged:
+        start = operation.started or operation.server
+        owner = owners.setdefault(operation.timeline, start)
+        is_owner = start == owner or (addresses[start] & addresses[owner] and last_begin[owner] < operation.end)
+        if not is_owner or operation.begin > successors.get(operation.timeline, float("inf")):
             found.append(operation)
         for timeline in range(1, operation.timeline):
             successors.setdefault(timeline, operation.end)
