@@ -284,7 +284,8 @@ def test_r10_a_timeline_of_its_own_needs_a_clone(servers):
     assert act(pg1, "rejoin", 3, pg2) == 0
     assert_follows(pg1, pg2, 3)
     pg1.sql("SELECT pg_promote()")
-    assert act(pg3, "rejoin", 4, pg1, PGREGENT_TIMELINE_RULES="2=3 3=4") == 2
+    for rules in ("2=3 3=4", "2=1 3=2 2=3", "1=3 3=4"):
+        assert act(pg3, "rejoin", 4, pg1, PGREGENT_TIMELINE_RULES=rules) == 2, rules
     assert act(pg3, "reclone", 4, pg1) == 0
     assert_follows(pg3, pg1, 4)
 
