@@ -315,6 +315,36 @@ static bool chase_unrevoked(struct core *core, struct commands *out)
     return false;
 }
 
+/* People have restarted the primary through a recovery. It may have lost commits by that, unless every standby could follow it. */
+static bool adopt_timeline(struct core *core, struct commands *out)
+{
+    const struct record *record = &core->record;
+    const struct observation *primary = view_since_step(core, record->primary);
+    if (primary == NULL || primary->in_recovery || primary->position.timeline <= record->timeline) {
+        return false;
+    }
+    nodeset missing = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct observation *seen = view_since_step(core, i);
+        bool has_followed = seen != NULL && seen->position.timeline == primary->position.timeline &&
+                            view_is_streaming(core, i);
+        bool matters = view_exists(core, i) && i != record->primary && record->nodes[i].duty == DUTY_NONE;
+        missing |= matters && !has_followed ? NODE_BIT(i) : 0;
+    }
+    if (missing != 0) {
+        char names[TEXT_SIZE / 2];
+        return wait_because(
+            core,
+            "somebody has put %s on a new timeline, and not all have followed (%s): bring them back, or give up "
+            "what they hold with `pgregent node reclone`",
+            view_name(core, record->primary), view_names(core, missing, names, sizeof names));
+    }
+    struct entry *entry;
+    (void)task_propose(core, out, ENTRY_TIMELINE, &entry);
+    entry->position.timeline = primary->position.timeline;
+    return true;
+}
+
 const struct row follower_rows[] = {
     {610, WHEN_SERVING | WHEN_PROMOTED, follow, "standbys follow the primary (R9)"},
     {620, WHEN_SERVING | WHEN_PROMOTED, assign_duty, "a node that diverged has to be mended (R9, R10)"},
@@ -323,5 +353,7 @@ const struct row follower_rows[] = {
     {640, WHEN_SERVING, announce_replicas, "tell the frontends which standbys can be read"},
     {642, WHEN_STEADY, run_hooks_again, "an operator wants a hook to run again"},
     {650, WHEN_SERVING, chase_unrevoked, "what a forced failover left behind (R14)"},
+    {660, WHEN_SERVING, adopt_timeline,
+     "all have followed the primary onto a timeline that people began (R15)"},
     {0, 0, NULL, NULL},
 };

@@ -22,6 +22,11 @@ static bool describe(const struct record *record, const struct entry *entry, uin
     case ENTRY_ADOPT:
         (void)snprintf(ret_text, TEXT_SIZE, "now managed: %s is the primary", node);
         return true;
+    case ENTRY_TIMELINE:
+        (void)snprintf(ret_text, TEXT_SIZE,
+                       "somebody has put %s on timeline %u, and its standbys have followed",
+                       name_of(record, record->primary), record->timeline);
+        return true;
     case ENTRY_RULE:
         (void)snprintf(ret_text, TEXT_SIZE, "standbys that each commit waits for: %u%s%.180s",
                        entry->rule.acks, entry->text[0] == '\0' ? "" : "; ", entry->text);

@@ -47,11 +47,11 @@ bool record_knows(const struct record *record, uint32_t timeline)
 
 uint64_t record_first_rule(const struct record *record, uint32_t timeline)
 {
-    uint64_t number = 0;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        number = record->timelines[i].number == timeline ? record->timelines[i].rule_number : number;
+    struct timeline nearest = {.number = 0};
+    for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
+        nearest = it->number <= timeline && it->number >= nearest.number ? *it : nearest;
     }
-    return number > record->least_rule_number ? number : record->least_rule_number;
+    return nearest.rule_number > record->least_rule_number ? nearest.rule_number : record->least_rule_number;
 }
 
 unsigned record_proof_size(const struct record *record, const struct rule *rule)
@@ -122,11 +122,13 @@ bool record_was_restored(const struct record *record, uint32_t node, struct posi
     const struct node *it = &record->nodes[node];
     bool is_before = record_contains(record, it->floor.timeline, (struct position){now.timeline, 0}) &&
                      record_compare(record, it->floor, now) > 0;
+    /* Of a timeline that people began, only the number tells that it came later (R15). */
+    bool is_missing =
+        record_contains(record, record->timeline, it->floor) || now.timeline < it->floor.timeline;
     /* It may have been rewound to follow a candidate of this recovery. */
     bool is_beside = it->promoted_epoch == 0 &&
                      !record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
-                     record_contains(record, record->timeline, it->floor) &&
-                     record_compare(record, it->floor, now) == 2;
+                     is_missing && record_compare(record, it->floor, now) == 2;
     return it->floor.timeline != 0 && (is_before || is_beside) && !MUTANT("r4-restored-unnoticed");
 }
 
@@ -224,6 +226,16 @@ static void add_timeline(struct record *record, const struct timeline *timeline)
     record->timelines[record->n_timelines++] = *timeline;
 }
 
+/* The primary is on @number, and nobody saw where that began (R15). */
+static void take_timeline(struct record *record, uint32_t number)
+{
+    record->timeline = number;
+    add_timeline(record, &(struct timeline){.number = number,
+                                            .rule_number = record->recovery.rule_number,
+                                            .node = record->primary,
+                                            .epoch = record->committed_epoch});
+}
+
 static bool apply_adopt(struct record *record, const struct entry *entry)
 {
     if (record->adopted || !is_node(record, entry->node) || entry->epoch <= record->epoch) {
@@ -233,10 +245,21 @@ static bool apply_adopt(struct record *record, const struct entry *entry)
     record->epoch = record->committed_epoch = entry->epoch;
     record->system_identifier = entry->system_identifier;
     record->primary = entry->node;
-    record->timeline = entry->position.timeline;
+    take_timeline(record, entry->position.timeline);
     record->rule_number = entry->rule.number;
     record->n_rules = 1;
     record->rules[0] = entry->rule;
+    return true;
+}
+
+/* Lost candidates may have had this number, or one of those before it, and only the stamp tells who is on theirs (R10). */
+static bool apply_timeline(struct record *record, const struct entry *entry)
+{
+    if (!record->adopted || record_is_unsettled(record) || entry->position.timeline <= record->timeline) {
+        return false;
+    }
+    take_timeline(record, entry->position.timeline);
+    record->least_rule_number = record->recovery.rule_number;
     return true;
 }
 
@@ -766,6 +789,7 @@ static bool apply(struct record *record, const struct entry *entry)
     switch (entry->kind) {
     case ENTRY_SPEC: take_spec(record, &entry->spec); return true;
     case ENTRY_ADOPT: return apply_adopt(record, entry);
+    case ENTRY_TIMELINE: return apply_timeline(record, entry);
     case ENTRY_RULE: return apply_rule(record, entry);
     case ENTRY_PROVEN: return apply_proven(record, entry);
     case ENTRY_BEGIN: return apply_begin(record, entry);

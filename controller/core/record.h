@@ -195,7 +195,7 @@ struct record {
     uint32_t committed_epoch; /* Of the last settled primary. */
     uint64_t rule_number;     /* Highest given out. */
     uint32_t primary;         /* Slot of the last committed primary. */
-    uint32_t timeline;        /* Which it was settled on, or adopted with. */
+    uint32_t timeline;        /* Which it was settled on, or adopted with (R15). */
     unsigned n_rules; /* In force: some server may be applying any of them (R2). The last is the newest. */
     struct rule rules[RULES_MAX];
     unsigned n_unrevoked; /* Left behind by a forced failover: they may still acknowledge (R14). */
@@ -240,7 +240,8 @@ struct record {
     X(HOOKS, "hooks") /* hooks[] */                                                                          \
     X(PAUSE, "pause") /* text, duration_ms, operator */                                                      \
     X(RESUME, "resume")                                                                                      \
-    X(CHASED, "chased") /* rule.number: an unrevoked rule is blocked now */                                  \
+    X(CHASED, "chased")     /* rule.number: an unrevoked rule is blocked now */                              \
+    X(TIMELINE, "timeline") /* position.timeline: people have put the settled primary on it (R15) */         \
     X(RELEASED, "released")                                                                                  \
     X(FORGET, "forget")
 #define X(name, text) ENTRY_##name,
@@ -340,7 +341,8 @@ bool record_is_its_own(const struct record *record, uint32_t node, uint32_t time
 bool record_knows(const struct record *record, uint32_t timeline);
 
 /* Number of the first rule after the last recorded promotion to that number: who got there with it has that one in its
- * stamp, or a later one. Never less than least_rule_number; 0: any stamp will do. */
+ * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number; 0: any stamp
+ * will do. */
 uint64_t record_first_rule(const struct record *record, uint32_t timeline);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further

@@ -375,7 +375,7 @@ static bool may_be_cut_off(const struct core *core)
 }
 
 /* Have people put the old primary on another timeline? Then nothing shows what it has kept of its own commits (R4), and it may pass
- * for a lost candidate (R10). A planned move leads back within seconds, to a primary that may have been promoted by hand long before. */
+ * for a lost candidate (R10). A planned move leads back within seconds, to a primary whose timeline may not be adopted yet (R15). */
 static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32_t timeline)
 {
     const struct record *record = &core->record;
@@ -479,7 +479,10 @@ static bool wait_for_holder(struct core *core, nodeset ready)
     uint32_t last = record_newest_rule(&core->record)->primary;
     nodeset missing = record_frozen_since(&core->record, core->record.committed_epoch) & ~ready;
     if (missing == 0 && view_is_up(core, last)) {
-        return wait_because(core, "no server that answers is known to hold all acknowledged commits");
+        return wait_because(
+            core,
+            "no server that answers is known to hold all acknowledged commits: bring back the others, or see "
+            "what `pgregent failover --accept-data-loss` would cost");
     }
     char names[TEXT_SIZE / 2];
     return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",

@@ -6,10 +6,33 @@
 /* When the primary is given up (R12), and why not: a failover begins only where it can end without a loss. What
  * bars one is known beforehand, so that `status` can say it before anything happens. */
 
+/* Those of @standbys that are on a timeline which people began, or that stream from a primary on one. What they hold compares with
+ * nothing until that is adopted (R15). */
+static nodeset find_off_record(const struct core *core, nodeset standbys)
+{
+    const struct record *record = &core->record;
+    const struct seen *primary = view_latest(core, record->primary);
+    bool has_left = primary != NULL && primary->observation.position.timeline > record->timeline;
+    nodeset off = has_left ? view_streaming(core) : 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct seen *seen = (standbys & NODE_BIT(i)) != 0 ? view_latest(core, i) : NULL;
+        off |= seen != NULL && seen->observation.position.timeline > record->timeline ? NODE_BIT(i) : 0;
+    }
+    return off & standbys;
+}
+
 bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size)
 {
     const struct record *record = &core->record;
     char names[TEXT_SIZE / 2];
+    nodeset off_record = find_off_record(core, reachable);
+    if (off_record != 0 && move_is_barred(core, reachable & ~off_record, ret_why, size)) {
+        (void)snprintf(
+            ret_why, size,
+            "%s got onto a timeline that is not on record, and would not count: see `pgregent explain`",
+            view_names(core, off_record, names, sizeof names));
+        return true;
+    }
     for (unsigned i = 0; i < record->n_rules; i++) {
         const struct rule *rule = &record->rules[i];
         if (rule->acks == 0 && record->settings.acks > 0 && !MUTANT("r13-degraded-fails-over")) {

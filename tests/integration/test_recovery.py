@@ -219,6 +219,23 @@ def test_r6_primary_that_is_restored_from_an_archive_is_no_way_back(cluster):
     assert cluster.primary is not old
 
 
+def test_r15_primary_that_people_have_put_on_a_new_timeline_is_replaced_like_any(cluster):
+    """As after a move to new disks, for which it has replayed all of its WAL."""
+    old = cluster.primary
+    cluster.group.cli("pause", CLUSTER, "--reason", "new disks")
+    old.stop()
+    (old.data / "standby.signal").touch()
+    old.start()
+    old.sql("SELECT pg_promote()")
+    cluster.wait_write(old)
+    cluster.group.cli("resume", CLUSTER)
+    wait_for(lambda: f"put {old.name} on timeline" in cluster.group.run("events", CLUSTER).stdout, "it is adopted", every=POLL)
+    cluster.wait_whole()
+    old.kill()
+    cluster.wait_successor(old)
+    cluster.judge()
+
+
 def test_r5_most_advanced_standby_is_waited_for(cluster):
     old = cluster.primary
     ahead, behind = cluster.standbys

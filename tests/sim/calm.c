@@ -256,13 +256,20 @@ static bool is_changed_by_hand(const struct world *world)
     return is_changed;
 }
 
+/* Somebody has put the primary on a new timeline, and it was given up or lost, or a standby was, before that was adopted (R15). */
+static bool is_timeline_off_record(const struct world *world)
+{
+    return world->timeline_by_hand > world->truth.timeline &&
+           (record_is_unsettled(&world->truth) || world->gone != 0);
+}
+
 /* Somebody did what controllers must not answer for: changed servers, forced a failover, or wanted no acknowledgements.
  * That a server is gone for good is no such thing (L2). */
 static bool needs_people(const struct world *world)
 {
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
-           is_lost_after_demotion(world) || is_old_primary_fenced_off(world);
+           is_lost_after_demotion(world) || is_old_primary_fenced_off(world) || is_timeline_off_record(world);
 }
 
 static bool is_serving(const struct server *server)
@@ -326,7 +333,7 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
     const struct server *server = &world->servers[at];
     if (!server->up || !postgres_receives(server, record->primary) ||
         server->disk.len != world->servers[record->primary].disk.flushed ||
-        server->name.epoch != record->committed_epoch) {
+        postgres_find_sender(&world->servers[record->primary], at, record->committed_epoch, false) == NULL) {
         return "a standby does not stream";
     }
     if (node->duty != DUTY_NONE || node->promoted_epoch != 0) {

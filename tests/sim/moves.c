@@ -80,6 +80,26 @@ static bool promote_by_hand(struct world *world, unsigned at)
     return may;
 }
 
+/* Somebody restarts the settled primary through a recovery, as a tool does that moves it to new disks. It has all of its WAL then,
+ * and a new timeline. */
+static bool recover_by_hand(struct world *world)
+{
+    unsigned at = world->truth.primary % SERVERS_MAX;
+    struct server *server = &world->servers[at];
+    if (!world->truth.adopted || record_is_unsettled(&world->truth) || server->disk.standby_file ||
+        server->paused || server->stopped || server->held || server->storage != STORAGE_GOOD ||
+        server->disk.history.n >= PARTS_MAX / 2 || server->disk.len > WAL_MAX / 2) {
+        return false;
+    }
+    (void)postgres_stop(world, at);
+    server->disk.standby_file = true;
+    server->promoting = postgres_start(world, at);
+    while (postgres_replay(world, at)) {
+    }
+    world->timeline_by_hand = postgres_timeline(server);
+    return true;
+}
+
 /* --- Faults that are aimed. */
 
 static bool split(struct world *world, unsigned at, unsigned host)
@@ -185,6 +205,7 @@ static const struct move {
     {"resume-replay", REPAIR, 1, {SERVER}, .to = fault_resume_replay},
     {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless},
     {"promote", FAULT, 4, {SERVER}, .to = promote_by_hand},
+    {"recover", OPERATOR, 1, {NOTHING}, .happen = recover_by_hand},
     {"back-up", SYSTEM, 1, {SERVER}, .to = files_back_up},
     {"restore", OPERATOR, 2, {SERVER}, .to = files_restore},
     {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild},

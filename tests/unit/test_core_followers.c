@@ -550,6 +550,105 @@ static void test_r11_a_clone_goes_on_when_it_is_asked_for_once_more(void **state
     assert_int_equal(w->ran[COMMAND_REJOIN], 1);
 }
 
+/* People have restarted pg1 through a recovery, and @followers have got onto its new timeline. The others are down. */
+static struct world *new_world_on_another_timeline(nodeset followers)
+{
+    struct world *w = new_world();
+    w->servers[PG1].position.timeline = 2;
+    for (uint32_t i = PG2; i <= PG3; i++) {
+        w->servers[i].alive = (followers & NODE_BIT(i)) != 0;
+        w->servers[i].position.timeline += w->servers[i].alive;
+    }
+    return w;
+}
+
+static void test_row_660_a_timeline_is_adopted_when_all_have_followed(void **state)
+{
+    (void)state;
+    struct world *w = new_world_on_another_timeline(NODE_BIT(PG2) | NODE_BIT(PG3));
+    pass(w, 1000);
+    assert_int_equal(w->core.record.timeline, 2);
+    assert_non_null(strstr(w->told, "somebody has put pg1 on timeline 2"));
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
+    assert_int_equal(w->core.record.nodes[PG3].duty_epoch, 0);
+}
+
+/* pg3 may hold what the primary has lost. It has left the list by then, so that no rule would wait for it. */
+static void test_row_660_no_move_rests_on_a_timeline_that_a_standby_has_not_followed(void **state)
+{
+    (void)state;
+    struct world *w = new_world_on_another_timeline(NODE_BIT(PG2));
+    pass(w, 20000);
+    assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG2));
+    expect_reason(w, "somebody has put pg1 on a new timeline, and not all have followed (pg3)");
+    expect_not_ready(w, "pg2 got onto a timeline that is not on record");
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    expect_refusal(w, "pg2 got onto a timeline that is not on record");
+    w->servers[PG1].alive = false;
+    w->servers[PG1].is_unheard = true;
+    take_over(w);
+    pass(w, 10000);
+    assert_int_equal(w->core.record.recovery.id, 0);
+}
+
+static void test_row_660_waits_for_nobody_whom_an_operator_has_given_up(void **state)
+{
+    (void)state;
+    struct world *w = new_world_on_another_timeline(NODE_BIT(PG2));
+    w->stuck = COMMAND_REJOIN;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.timeline, 1);
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 1000);
+    assert_int_equal(w->core.record.timeline, 2);
+
+    w = new_world_on_another_timeline(NODE_BIT(PG3));
+    struct spec spec = the_spec();
+    spec.nodes[PG2] = spec.nodes[--spec.n_nodes];
+    apply(w, spec);
+    pass(w, 1000);
+    assert_int_equal(w->core.record.timeline, 2);
+}
+
+/* One was promoted by hand to the same number, or has stopped at the end of the last timeline. */
+static void test_row_660_to_follow_is_to_stream_that_timeline_from_the_primary(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2; timeline++) {
+        struct world *w = new_world_on_another_timeline(NODE_BIT(PG2) | NODE_BIT(PG3));
+        w->stuck = COMMAND_FOLLOW;
+        w->servers[PG3].position.timeline = timeline;
+        w->servers[PG3].follows = timeline == 1 ? PG1 : NO_NODE;
+        pass(w, 1000);
+        assert_int_equal(w->core.record.timeline, 1);
+        expect_not_ready(w, "got onto a timeline that is not on record");
+    }
+}
+
+static void test_row_660_a_primary_that_is_still_in_recovery_has_not_begun_its_timeline(void **state)
+{
+    (void)state;
+    struct world *w = new_world_on_another_timeline(NODE_BIT(PG2) | NODE_BIT(PG3));
+    w->core.record.settings.failover_mode = FAILOVER_MANUAL;
+    w->servers[PG1].in_recovery = true;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.timeline, 1);
+}
+
+static void test_row_660_a_standby_that_commits_do_not_wait_for_bars_no_failover(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    char why[TEXT_SIZE];
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    pass(w, 3000);
+    w->servers[PG3].position.timeline = 2;
+    pass(w, 1000);
+    assert_true(core_failover_ready(&w->core, why, sizeof why));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -583,6 +682,12 @@ int main(void)
         cmocka_unit_test(test_row_640_who_streams_is_not_known_once_the_primary_is_silent),
         cmocka_unit_test(test_row_642_runs_only_what_is_open_in_this_epoch),
         cmocka_unit_test(test_row_650_a_rule_is_followed_up_until_its_standbys_are_ours),
+        cmocka_unit_test(test_row_660_a_timeline_is_adopted_when_all_have_followed),
+        cmocka_unit_test(test_row_660_no_move_rests_on_a_timeline_that_a_standby_has_not_followed),
+        cmocka_unit_test(test_row_660_waits_for_nobody_whom_an_operator_has_given_up),
+        cmocka_unit_test(test_row_660_to_follow_is_to_stream_that_timeline_from_the_primary),
+        cmocka_unit_test(test_row_660_a_primary_that_is_still_in_recovery_has_not_begun_its_timeline),
+        cmocka_unit_test(test_row_660_a_standby_that_commits_do_not_wait_for_bars_no_failover),
         cmocka_unit_test(test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next),
         cmocka_unit_test(test_r11_nor_does_one_whose_end_is_not_recorded_yet),
         cmocka_unit_test(test_r11_a_clone_goes_on_when_it_is_asked_for_once_more),

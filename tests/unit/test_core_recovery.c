@@ -243,7 +243,7 @@ static void test_r14_the_price_is_that_of_the_server_which_is_named(void **state
 
     /* pg2 was left behind in an earlier failover, and has written more than its successor. */
     record->timelines[record->n_timelines++] =
-        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 0x4000};
+        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 0x4000, .epoch = 2};
     record->timeline = w->core.seen[PG1].observation.position.timeline = 2;
     w->core.seen[PG2].observation.position.lsn = 0x7000;
     expect_price(w, PG2, "8192 bytes known (0/4000 to 0/6000)");
@@ -779,8 +779,8 @@ static void test_r10_an_old_primary_that_was_promoted_anew_has_left_its_timeline
     pass(w, 10000);
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
     assert_int_equal(w->core.record.primary, PG1);
-    assert_int_equal(w->core.record.n_timelines, 1);
-    assert_int_equal(w->core.record.timelines[0].number, w->servers[PG1].position.timeline);
+    assert_int_equal(w->core.record.n_timelines, 2);
+    assert_int_equal(w->core.record.timelines[1].number, w->servers[PG1].position.timeline);
 }
 
 /* Its names of the new epoch were given to nobody. So whoever was frozen before still counts against its old list. */

@@ -107,6 +107,7 @@ static void test_r15_nothing_begins_before_an_adoption_above_all_epochs(void **s
     specify(NODE_BIT(PG1) | NODE_BIT(PG2), 1);
     EXPECT_PASSED_OVER(.kind = ENTRY_BEGIN);
     EXPECT_PASSED_OVER(.kind = ENTRY_PROVEN);
+    EXPECT_PASSED_OVER(.kind = ENTRY_TIMELINE, .position = {2, 0});
     EXPECT_PASSED_OVER(.kind = ENTRY_ADOPT, .node = PG1, .epoch = 7);
     EXPECT_PASSED_OVER(.kind = ENTRY_ADOPT, .node = PG3, .epoch = 8);
     COMMIT(.kind = ENTRY_ADOPT, .node = PG1, .epoch = 8);
@@ -458,7 +459,7 @@ static void test_r10_who_is_in_the_history_of_the_next_candidate_just_follows(vo
     freeze(PG4, 1, 0x100);
     promote(PG3, 2, 3, 0x200);
     assert_int_equal(quarantined(), NODE_BIT(PG2));
-    assert_int_equal(record.timelines[1].parent, 2);
+    assert_int_equal(record.timelines[2].parent, 2);
 }
 
 static void test_r6_a_candidate_that_comes_back_keeps_its_timeline_and_its_standbys(void **state)
@@ -467,7 +468,7 @@ static void test_r6_a_candidate_that_comes_back_keeps_its_timeline_and_its_stand
     freeze(PG3, 2, 0x200);
     promote(PG2, 0, 2, 0x300);
     assert_int_equal(quarantined(), 0);
-    assert_int_equal(record.n_timelines, 1);
+    assert_int_equal(record.n_timelines, 2);
 }
 
 static void test_r10_after_two_lost_candidates_nobody_knows_whom_a_standby_followed(void **state)
@@ -554,7 +555,7 @@ static void test_r10_all_are_cloned_from_a_candidate_that_lacks_a_timeline(void 
         freeze(candidate, 1, 0x80);
         promote(candidate, 1, 2, 0x80);
         assert_int_equal(quarantined(), (NODE_BIT(PG1) | STANDBYS) & ~NODE_BIT(candidate));
-        assert_int_equal(record.n_timelines, 2);
+        assert_int_equal(record.n_timelines, 3);
     }
 }
 
@@ -615,7 +616,32 @@ static void test_r6_the_old_primary_goes_on_without_a_new_timeline(void **state)
     begin_failover();
     promote(PG1, 0, 1, 0x100);
     assert_int_equal(quarantined(), 0);
-    assert_int_equal(record.n_timelines, 0);
+    assert_int_equal(record.n_timelines, 1);
+}
+
+static void test_r10_a_timeline_that_nobody_recorded_goes_by_the_next_lower_number(void **state)
+{
+    (void)state;
+    record.timelines[record.n_timelines++] = (struct timeline){.number = 3, .rule_number = 5};
+    record.timelines[record.n_timelines++] = (struct timeline){.number = 2, .rule_number = 7};
+    assert_int_equal(record_first_rule(&record, 3), 5);
+    assert_int_equal(record_first_rule(&record, 4), 5);
+}
+
+static void test_r15_no_stamp_from_before_the_last_recovery_counts_where_people_began_a_timeline(void **state)
+{
+    (void)state;
+    EXPECT_PASSED_OVER(.kind = ENTRY_TIMELINE, .position = {1, 0});
+    begin_failover();
+    EXPECT_PASSED_OVER(.kind = ENTRY_TIMELINE, .position = {2, 0});
+    promote(PG1, 0, 1, 0x100);
+    prove();
+    assert_int_equal(record_first_rule(&record, 2), 0);
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {3, 0});
+    assert_int_equal(record.timeline, 3);
+    for (uint32_t timeline = 2; timeline <= 4; timeline++) {
+        assert_int_equal(record_first_rule(&record, timeline), record.recovery.rule_number);
+    }
 }
 
 static void test_r4_what_a_server_held_is_forgotten_where_it_needed_repair(void **state)
@@ -750,6 +776,8 @@ int main(void)
         TEST_AFTER_LOSS(test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own),
         TEST_AFTER_LOSS(test_r10_an_old_primary_that_follows_a_candidate_is_chosen_like_any_standby),
         TEST(test_r6_the_old_primary_goes_on_without_a_new_timeline),
+        TEST(test_r10_a_timeline_that_nobody_recorded_goes_by_the_next_lower_number),
+        TEST(test_r15_no_stamp_from_before_the_last_recovery_counts_where_people_began_a_timeline),
         TEST_AFTER_LOSS(test_r4_what_a_server_held_is_forgotten_where_it_needed_repair),
         TEST(test_r4_so_it_is_where_it_waits_for_one_or_held_more_than_the_new_primary),
         TEST(test_the_ledger_has_one_line_for_each_hook_event_epoch_and_node),
