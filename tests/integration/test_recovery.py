@@ -163,7 +163,7 @@ def back_up(cluster, server):
                      "--checkpoint", "fast", "--pgdata", backup], env={"PGPASSFILE": passfile(cluster.lab)}).check_returncode()
     cluster.wait_write(server)
     written = server.value("SELECT pg_switch_wal()")  # More than it will write by itself.
-    for standby in cluster.standbys:
+    for standby in filter(lambda it: it.pids(), cluster.standbys):
         wait_for(lambda it=standby: it.value("SELECT pg_last_wal_replay_lsn() > %s", [written]), f"{standby.name} has more")
 
     def restore():
@@ -217,6 +217,30 @@ def test_r6_primary_that_is_restored_from_an_archive_is_no_way_back(cluster):
     dead.start()
     cluster.judge()
     assert cluster.primary is not old
+
+
+def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(cluster):
+    """It was far behind, so that commits go on. The other standby alone has those that the primary has lost."""
+    old, (ahead, behind) = cluster.primary, cluster.standbys
+    behind.stop()
+    restore = back_up(cluster, old)
+    first = min((old.data.with_name("backup") / "pg_wal").glob("0*"))
+    for segment in (old.data / "pg_wal").glob("0" + "?" * 23):  # What an archive would have for the one that is behind.
+        if segment.name < first.name:
+            shutil.copy(segment, first.parent)
+    cluster.group.cli("pause", CLUSTER, "--reason", "a new disk")
+    old.kill()
+    restore()
+    behind.start()
+    cluster.wait_write(old)
+    cluster.group.cli("resume", CLUSTER)
+    wait_for(lambda: ahead.name not in old.value("SHOW synchronous_standby_names"), "no rule needs the other one")
+    wait_for(lambda: "not on record" in cluster.group.run("status").stdout, "people are told", every=POLL)
+    assert "not on record" in cluster.group.run("switchover", CLUSTER).stderr
+    assert cluster.node(ahead.name)["duty"] == "none"
+    cluster.group.cli("node", "reclone", CLUSTER, ahead.name)
+    cluster.wait_whole()
+    cluster.switch_over(ahead)
 
 
 def test_r15_primary_that_people_have_put_on_a_new_timeline_is_replaced_like_any(cluster):
