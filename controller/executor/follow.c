@@ -130,14 +130,24 @@ static bool has_another_history(const struct action *action)
            its.parent != last->parent || its.switch_lsn != last->switch_lsn;
 }
 
+/* The answer is the standby's history of an earlier timeline than its new primary's. Does it wait for that one? Not if it was past
+ * its beginning already. */
+static bool waits_for_a_lost_one(const struct action *action)
+{
+    const struct position held = action->result.position;
+    struct timeline its;
+    return history_parse(action_text(action, 0, 1), 0, &its, 1) > 0 &&
+           (held.timeline != its.parent || held.lsn <= its.switch_lsn);
+}
+
 /* It may ask for ever. Either for WAL that was removed: it was away for long, or its new primary is a clone itself,
  * and there is no archive, or none that it may use: see run_open_archive(). Or because it followed a candidate that was
  * lost, and has nothing of that one's WAL, but its history file, which pg_rewind does not see. PostgreSQL sticks to the
- * latest timeline that it knows (xlogrecovery.c, rescanLatestTimeLine()), and fetches no file that it has
+ * latest timeline that it knows, or those that descend from it (xlogrecovery.c, rescanLatestTimeLine()), and fetches no file that it has
  * (walreceiver.c, WalRcvFetchTimeLineHistoryFiles()), though the next candidate gave the same number (R10). */
 static void run_examine_supply(struct action *action, int step)
 {
-    enum { START, SEEN, COMPARE, ASKED };
+    enum { START, SEEN, COMPARE, PASSED_OVER, ASKED };
     bool is_there = action->result.position.timeline == action->timeline;
     uint32_t newest;
     switch (step) {
@@ -154,6 +164,9 @@ static void run_examine_supply(struct action *action, int step)
             refuse_without_a_clone(action, "never had the last timeline that it knows of");
         } else if (newest == action->timeline && !is_there) {
             action_ask(action, action->server->session, COMPARE, "TIMELINE_HISTORY %" PRIu32, newest);
+        } else if (newest > action->result.position.timeline &&
+                   !record_contains(&action->record, action->timeline, (struct position){newest, 0})) {
+            action_ask(action, action->server->session, PASSED_OVER, "TIMELINE_HISTORY %" PRIu32, newest);
         } else if (is_there && action_true(action, 0, 0)) {
             action_return(action);
         } else {
@@ -164,6 +177,13 @@ static void run_examine_supply(struct action *action, int step)
         if (has_another_history(action)) {
             refuse_without_a_clone(action,
                                    "began its timeline elsewhere than one of that number that it knows of");
+        } else {
+            ask_for_gap(action, action->result.position.lsn, ASKED);
+        }
+        return;
+    case PASSED_OVER:
+        if (waits_for_a_lost_one(action)) {
+            refuse_without_a_clone(action, "never had the last timeline that it knows of");
         } else {
             ask_for_gap(action, action->result.position.lsn, ASKED);
         }

@@ -267,7 +267,13 @@ bool postgres_waits_for_another(const struct server *upstream, const struct serv
     const struct timeline_history *history = &standby->disk.history;
     uint32_t known = standby->disk.newest_timeline;
     bool is_there = history->parts[part_at(history, standby->disk.len)].timeline == newest->timeline;
-    return newest->timeline < known ||
+    bool is_passed_over = known > history->parts[history->n - 1].timeline &&
+                          standby->replayed <= standby->disk.newest_begin &&
+                          newest->begin > standby->disk.newest_begin;
+    for (unsigned i = 0; i < upstream->disk.history.n; i++) {
+        is_passed_over &= upstream->disk.history.parts[i].timeline != known;
+    }
+    return newest->timeline < known || is_passed_over ||
            (newest->timeline == known && newest->begin != standby->disk.newest_begin && !is_there);
 }
 

@@ -162,6 +162,25 @@ def test_r10_who_knows_of_another_promotion_to_that_timeline_needs_a_clone(serve
 
 
 @pytest.mark.versions
+@pytest.mark.parametrize("switch_lsn, code", [("0/F000000", "REFUSED"), ("0/1000", "OK")])
+def test_r10_who_waits_for_a_timeline_that_the_next_one_passed_over_needs_a_clone(servers, switch_lsn, code):
+    """Both got the history file of a lost candidate, and nothing of its WAL. pg2 was past its beginning, so that timeline 3 begins
+    in 1. PostgreSQL does not turn to that, once it has turned to 2."""
+    _, pg2, pg3 = servers
+    with Leader(servers) as leader:
+        leader.freeze_for(PG2, PG3)
+        for server, lsn in (pg2, "0/1000"), (pg3, switch_lsn):
+            (server.data / "pg_wal/00000002.history").write_text(f"1\t{lsn}\tno recovery target specified\n")
+            postgres.give(server.data / "pg_wal/00000002.history")
+        if code == "REFUSED":
+            wait_for(lambda: "new target timeline is 2" in (pg3.host.directory / "postgres.log").read_text(), "pg3 waits for it")
+        leader.do("install", PG2, rule=rule(PG2, [PG3]))
+        assert leader.do("promote", PG2)["position"]["timeline"] == 3
+        answer = leader.run("follow", PG3, upstream=PG2)
+    assert answer["code"] == code and answer["result"].get("needs_clone", False) == (code == "REFUSED"), answer
+
+
+@pytest.mark.versions
 def test_r9_failover_verifies_before_it_gives_out_names(servers):
     """The old primary has written on, and somebody starts it as a standby."""
     pg1, pg2, pg3 = servers
