@@ -224,8 +224,9 @@ def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(clu
     old, (ahead, behind) = cluster.primary, cluster.standbys
     behind.stop()
     restore = back_up(cluster, old)
-    first = min((old.data.with_name("backup") / "pg_wal").glob("0*"))
-    for segment in (old.data / "pg_wal").glob("0" + "?" * 23):  # What an archive would have for the one that is behind.
+    segments = "pg_wal/" + "[0-9A-F]" * 24
+    first = min(old.data.with_name("backup").glob(segments))
+    for segment in old.data.glob(segments):  # What an archive would have for the one that is behind.
         if segment.name < first.name:
             shutil.copy(segment, first.parent)
     cluster.group.cli("pause", CLUSTER, "--reason", "a new disk")
