@@ -76,6 +76,7 @@ void client_lose(struct world *world, unsigned at)
     while ((needed & NODE_BIT(at)) != 0 && !check_holds(&world->servers[at], ledger, ledger->n) &&
            lsn_of(ledger->n) > record->nodes[at].floor.lsn) {
         ledger->n--;
+        ledger->timeline = 0; /* That of the commit which is written off. */
     }
 }
 
