@@ -41,17 +41,7 @@ void world_init(struct world *world, const struct options *options)
     (void)memset(world->raft.stored, 0, sizeof world->raft.stored);
     record_init(&world->truth);
     world->runs_end = 0;
-    (void)memset(world->cut, 0, sizeof world->cut);
-    world->pooler = (struct pooler){.server = 0};
-    world->broken = 0;
-    (void)memset(world->served, 0, sizeof world->served);
-    world->ledger.n = 0;
-    world->ledger.timeline = 0;
-    world->gone = world->cloned = 0;
-    world->is_healed = world->was_free = world->was_deceived = false;
-    world->last_pid = 0;
-    world->moves = world->events = 0;
-    world->violation[0] = '\0';
+    (void)memset(world->cut, 0, offsetof(struct world, verbose) - offsetof(struct world, cut));
     init_servers(world);
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         struct controller *controller = &world->controllers[c];

@@ -346,6 +346,7 @@ struct world {
     struct record run_records[RUNS_MAX]; /* For those whose controller's has changed since. */
     unsigned n_lists;
     struct list lists[LISTS_MAX];
+    /* From here to @verbose everything is zero in a fresh world, so that no schedule learns of the one before. */
     uint16_t cut[HOSTS]; /* Bit j of cut[i]: nothing gets from i to j. Controllers come first. */
     struct pooler pooler;
     uint32_t broken; /* Hooks that fail: one bit for each event. That of `switch` is the pooler's for all. */
@@ -362,12 +363,12 @@ struct world {
     uint64_t last_request;
     uint64_t turns; /* That commands have had. */
     unsigned moves;
-    unsigned progress; /* Statements that did not just look again. */
-    bool verbose;
+    unsigned progress;   /* Statements that did not just look again. */
     char headline[96];   /* Of the move being made, until it is traced. */
     char violation[256]; /* Empty: all is well. */
     unsigned events;     /* Moves, and what the cores were told. */
-    struct marks marks;  /* Over all schedules. */
+    bool verbose;
+    struct marks marks; /* Over all schedules. */
 };
 
 /* A fresh world: pg1 is the primary of an ordinary cluster that nobody takes care of yet. */
