@@ -27,10 +27,16 @@ void detector_asked(struct detector *detector, enum question question, uint64_t 
     }
 }
 
+static void drop_complaint(struct detector *detector, enum question question)
+{
+    detector->complaints[question].code = 0;
+    detector->complaints[question].message[0] = '\0';
+}
+
 void detector_withdraw(struct detector *detector, enum question question)
 {
     detector->waiting_ms[question] = 0;
-    detector->complaints[question] = (struct error){.code = 0};
+    drop_complaint(detector, question);
 }
 
 void detector_connected(struct detector *detector, bool connected)
@@ -70,12 +76,10 @@ void detector_answered(struct detector *detector, enum question question, const 
         detector->alive_ms = now_ms;
     }
     /* A read or a write whose connection ended says nothing by itself; the login after it does. */
-    struct error *complaint = &detector->complaints[question];
     if (err != NULL && (is_login || alive)) {
-        *complaint = *err;
+        detector->complaints[question] = *err;
     } else {
-        complaint->code = 0;
-        complaint->message[0] = '\0';
+        drop_complaint(detector, question);
     }
 }
 

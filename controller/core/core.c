@@ -190,13 +190,13 @@ static void note_entry(struct core *core, const struct entry *entry)
     if (entry->kind == ENTRY_DUTY && entry->duty != DUTY_NONE) {
         forget_repairs(core, entry->node, had_duty);
     }
-    count_slots(core);
-    core->accepted_id = entry->id;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
+    for (uint32_t i = 0; i < core->n_slots; i++) { /* As many as there were before. */
         if (record->nodes[i].spec.name[0] == '\0') {
             forget_node(core, i); /* The next one in this slot is another. */
         }
     }
+    count_slots(core);
+    core->accepted_id = entry->id;
     if (record->recovery.step != step || record->epoch != epoch) {
         core->step_since_ms = core->now_ms;
     }

@@ -17,9 +17,9 @@ static char *put(char *at, const char *end, const char *text)
     return at;
 }
 
-static char *put_number(char *at, const char *end, uint32_t number)
+static char *put_number(char *at, const char *end, uint64_t number)
 {
-    char digits[sizeof "4294967295"];
+    char digits[sizeof "18446744073709551615"];
     char *first = &digits[sizeof digits - 1];
     *first = '\0';
     do {
@@ -82,8 +82,12 @@ char *rule_format(const struct record *record, const struct rule *rule, char *re
 char *stamp_format(const char *group, const struct record *record, uint32_t node, uint32_t epoch,
                    uint64_t rule_number, char *ret_text, size_t size)
 {
-    (void)snprintf(ret_text, size, "%s/%s/%s/e%" PRIu32 "/r%" PRIu64, group, record->settings.cluster,
-                   record->nodes[node].spec.name, epoch, rule_number);
+    const char *end = ret_text + size;
+    char *at = put(put(ret_text, end, group), end, "/");
+    at = put(put(at, end, record->settings.cluster), end, "/");
+    at = put(at, end, record->nodes[node].spec.name);
+    at = put_number(put(at, end, "/e"), end, epoch);
+    (void)put_number(put(at, end, "/r"), end, rule_number);
     return ret_text;
 }
 

@@ -212,9 +212,6 @@ static bool check_release(struct core *core, struct commands *out, const struct 
 static bool is_acceptable(struct core *core, struct commands *out, const struct request *request)
 {
     bool is_move = request->kind == REQUEST_SWITCHOVER || request->kind == REQUEST_FAILOVER;
-    if (core->waiting.id != 0) {
-        return refuse(out, request, "another request is being worked on: try again");
-    }
     if (core->record.released) {
         return refuse(
             out, request,
@@ -245,24 +242,32 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     return refuse(out, request, "unknown request");
 }
 
-void request_take(struct core *core, const struct request *request, struct commands *out)
+static void begin_work(struct core *core)
 {
-    if (!is_acceptable(core, out, request)) {
-        return;
-    }
-    core->waiting = *request;
     core->waiting_entry_id = core->release_entry_id = 0;
     /* It is about the primary that there is now, not about whoever takes its place before the hooks have answered. */
     core->waiting.committed_epoch = core->record.committed_epoch;
 }
 
+void request_take(struct core *core, const struct request *request, struct commands *out)
+{
+    if (core->waiting.id != 0) {
+        (void)refuse(out, request, "another request is being worked on: try again");
+    } else if (is_acceptable(core, out, request)) {
+        core->waiting = *request;
+        begin_work(core);
+    }
+}
+
 /* Does it still make sense? While it waited, for hooks or another entry, the primary may have failed. */
 static bool is_still_acceptable(struct core *core, struct commands *out)
 {
-    const struct request request = core->waiting;
-    core->waiting.id = 0;
-    request_take(core, &request, out);
-    return core->waiting.id != 0;
+    if (!is_acceptable(core, out, &core->waiting)) {
+        core->waiting.id = 0;
+        return false;
+    }
+    begin_work(core);
+    return true;
 }
 
 static bool give_up(struct core *core, struct commands *out, const char *what, const char *why)
@@ -533,8 +538,6 @@ void request_entry_ended(struct core *core, struct commands *out, int code)
         task_reply(out, core->waiting.id, code, "leadership changed hands: look at `pgregent status`");
         core->waiting.id = 0;
     } else { /* Overtaken by another entry, after which it may have to be refused. */
-        const struct request request = core->waiting;
-        core->waiting.id = 0;
-        request_take(core, &request, out);
+        (void)is_still_acceptable(core, out);
     }
 }
