@@ -261,12 +261,12 @@ static void read_paragraphs(char *text)
 void fuzz_answers(const uint8_t *bytes, size_t length)
 {
     enum { TURNS = 300 }; /* Some commands look again until their deadline. */
-    static void *world;
+    static struct world *world;
     static uv_loop_t loop;
     if (world == NULL) {
-        (void)world_open(&world);
+        world = world_open_for_good();
         (void)uv_loop_init(&loop);
-        struct core *core = &((struct world *)world)->core;
+        struct core *core = &world->core;
         core->leads = true;
         core->record.system_identifier = 7398472934723;
         core->record.settings.n_frontends = 1;

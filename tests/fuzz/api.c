@@ -14,11 +14,11 @@ static void on_answer(void *ctx, int status, const char *body)
 
 void fuzz_api(const uint8_t *bytes, size_t length)
 {
-    static void *world; /* For the life of the process: it has certificates to make. */
+    static struct world *world; /* For the life of the process: it has certificates to make. */
     if (world == NULL) {
-        (void)world_open(&world);
-        struct world *it = world; /* That stands in the way of some specifications. */
-        it->findings[it->n_findings++] =
+        world = world_open_for_good();
+        /* That stands in the way of some specifications. */
+        world->findings[world->n_findings++] =
             (struct finding){.node = "pg1", .level = FINDING_ERROR, .what = "no"};
     }
     char *text = calloc(1, length + 1);

@@ -166,10 +166,10 @@ static void hear(const struct world *world, uv_loop_t *loop, bool leads, const u
 
 void fuzz_peers(const uint8_t *bytes, size_t length)
 {
-    static void *world;
+    static struct world *world;
     static uv_loop_t loop;
     if (world == NULL) {
-        (void)world_open(&world);
+        world = world_open_for_good();
         (void)uv_loop_init(&loop);
     }
     hear(world, &loop, false, bytes, length);

@@ -183,6 +183,13 @@ static void make_certificates(const char *directory)
     }
 }
 
+static void remove_certificates(const struct world *world)
+{
+    char command[80];
+    (void)snprintf(command, sizeof command, "rm -r %s", world->directory);
+    assert_int_equal(system(command), 0);
+}
+
 int world_open(void **state)
 {
     struct world *world = calloc(1, sizeof *world);
@@ -230,7 +237,6 @@ static void on_closed(void *data)
 int world_close(void **state)
 {
     struct world *world = *state;
-    char command[80];
     api_close(world->api, on_closed);
     assert_int_equal(uv_run(&world->loop, UV_RUN_DEFAULT), 0);
     assert_true(world->is_closed);
@@ -239,10 +245,17 @@ int world_close(void **state)
         world_reply(world);
     }
     assert_int_equal(uv_loop_close(&world->loop), 0);
-    (void)snprintf(command, sizeof command, "rm -r %s", world->directory);
-    assert_int_equal(system(command), 0);
+    remove_certificates(world);
     free(world);
     return 0;
+}
+
+struct world *world_open_for_good(void)
+{
+    void *world;
+    (void)world_open(&world);
+    remove_certificates(world);
+    return world;
 }
 
 static void on_deadline(uv_timer_t *timer)

@@ -46,6 +46,9 @@ struct world {
 int world_open(void **state);
 int world_close(void **state);
 
+/* One that lasts as long as the process and leaves no files behind, so that no client can connect to it. */
+struct world *world_open_for_good(void);
+
 /* Runs the loop until @flag is set; the test fails after two minutes. */
 void world_wait(struct world *world, const bool *flag);
 
