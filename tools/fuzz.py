@@ -2,10 +2,11 @@
 """Has libFuzzer make up input for every decoder of bytes from outside or from disk (tests/fuzz).
 
 What ends a decoder stays in build/fuzz/TARGET; put into tests/fuzz/corpus/TARGET it is a unit test from then on.
-tests/fuzz/campaign.json says for how long each target was searched since the code last changed.
+tests/fuzz/campaign.json says for how long each target was searched since the code that it comes to last changed.
 """
 import argparse
 import concurrent.futures
+import functools
 import hashlib
 import json
 import os
@@ -66,11 +67,18 @@ def search(target, seconds, options):
         return fuzzer.returncode == 0, output.read()
 
 
-def reach(target):
-    """Do the inputs in the tree come to all that they should? Says so where they do not."""
+@functools.cache
+def list_functions(target):
+    """All of the program: name, source file, and whether the inputs in the tree come to it."""
     said = subprocess.run([BUILD / "tests/fuzz/fuzz", "-runs=0", "-print_coverage=1", CORPUS / target], cwd=BUILD, text=True,
                           errors="replace", env={**os.environ, "PGREGENT_FUZZ": target}, capture_output=True, check=False).stderr
-    missed = set(TARGETS[target].split()) - set(re.findall(r"^COVERED_FUNC: .* edges: \S+ (\w+)", said, re.MULTILINE))
+    return [(name, pathlib.Path(source).resolve(), not un) for un, name, source in
+            re.findall(r"^(UN)?COVERED_FUNC: .* edges: \S+ (\w+)\S* (.+):\d+$", said, re.MULTILINE)]
+
+
+def reach(target):
+    """Do the inputs in the tree come to all that they should? Says so where they do not."""
+    missed = set(TARGETS[target].split()) - {name for name, _, is_reached in list_functions(target) if is_reached}
     if missed:
         print(f"not ok - {target}: nothing in tests/fuzz/corpus/{target} comes to {', '.join(sorted(missed))}", flush=True)
     return not missed
@@ -95,30 +103,49 @@ def fuzz(target, seconds, same):
     return None
 
 
-def version():
-    """Of the code under test, and of what it is tested with."""
-    rooms = ("base", "cli", "controller", "health", "hooks", "raftlog", "tests/fuzz")
-    sources = sorted(path for room in rooms for path in (ROOT / room).rglob("*.[ch]"))
-    return hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
+def sources(target):
+    """What @target is made of: the files that it comes to, all that these are compiled with, and the tables beside any of them,
+    which have no function to come to. So an hour of one decoder is not lost by a change of another."""
+    listing = subprocess.run(["ninja", "-C", BUILD, "-t", "deps"], text=True, stdout=subprocess.PIPE, check=True).stdout
+    files = [[(BUILD / name).resolve() for name in re.findall(r"^ +(.+)", unit, re.MULTILINE)] for unit in listing.split("\n\n")]
+    units = [{path for path in unit if ROOT in path.parents and BUILD not in path.parents} for unit in files]  # Of the tree.
+    reached = {source for _, source, is_reached in list_functions(target) if is_reached and source.suffix == ".c"}
+    used = reached.union(*(unit for unit in units if unit & reached))
+    tables = {path for unit in units for path in unit if path.suffix == ".c"} - {source for _, source, _ in list_functions(target)}
+    return sorted(used | {table for table in tables if table.parent in {path.parent for path in used}})
+
+
+def version(target):
+    return hashlib.sha256(b"".join(path.read_bytes() for path in sources(target))).hexdigest()[:12]
+
+
+def save(ledger):
+    """One line for each target. A campaign may be ended at any moment."""
+    draft = LEDGER.with_suffix(".new")
+    draft.write_text("{\n" + ",\n".join(f'"{target}": {json.dumps(ledger[target])}' for target in sorted(ledger)) + "\n}\n")
+    draft.replace(LEDGER)
 
 
 def campaign(pool, targets, total):
-    """Turn after turn, until each target has had @total seconds or has failed. It may be ended at any moment."""
-    ledger = json.loads(LEDGER.read_text()) if LEDGER.exists() else {}
-    if ledger.get("version") != version():
-        ledger = {"version": version(), "seconds": dict.fromkeys(TARGETS, 0), "inputs": dict.fromkeys(TARGETS, 0)}
-    had, failed = ledger["seconds"], set()
-    while due := sorted((target for target in targets if had[target] < total and target not in failed), key=had.get):
-        turns = {target: min(TURN_SECONDS, total - had[target]) for target in due}
+    """Turn after turn, until each target has had @total seconds or has failed."""
+    ledger, failed = json.loads(LEDGER.read_text()) if LEDGER.exists() else {}, set()
+    for target in targets:
+        if ledger.get(target, {}).get("version") != version(target):
+            ledger[target] = {"version": version(target), "seconds": 0, "inputs": 0}
+
+    def had(target):
+        return ledger[target]["seconds"]
+
+    while due := sorted((target for target in targets if had(target) < total and target not in failed), key=had):
+        turns = {target: min(TURN_SECONDS, total - had(target)) for target in due}
         for target, inputs in zip(due, pool.map(fuzz, due, turns.values(), [False] * len(due))):
             if inputs is None:
                 failed.add(target)
                 continue
-            had[target] += turns[target]
-            ledger["inputs"][target] += inputs
-            LEDGER.with_suffix(".new").write_text(json.dumps(ledger, indent=1) + "\n")
-            LEDGER.with_suffix(".new").replace(LEDGER)
-    print(f"# each has had {min(had[target] for target in targets)} seconds or more with this version")
+            ledger[target]["seconds"] += turns[target]
+            ledger[target]["inputs"] += inputs
+            save(ledger)
+    print(f"# each has had {min(map(had, targets))} seconds or more as it is now")
     return not failed
 
 
@@ -127,7 +154,7 @@ def main():
     parser.add_argument("targets", nargs="*", metavar="TARGET", help=f"default: all, which are {', '.join(TARGETS)}")
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--seconds", type=int, default=30, help="of a processor, for each target; two run at a time")
-    length.add_argument("--total", type=int, metavar="SECONDS", help="until each has had so many with this version, in all runs")
+    length.add_argument("--total", type=int, metavar="SECONDS", help="until each has had so many as it is now, in all runs")
     parser.add_argument("--same", action="store_true", help="from the same seed in each run, and from the corpus in the tree alone")
     options = parser.parse_args()
     targets = options.targets or list(TARGETS)
