@@ -271,7 +271,7 @@ struct entry {
     unsigned n_hooks;
     struct hook_result hooks[8];
     struct recovery recovery; /* ENTRY_BEGIN */
-    struct spec spec;         /* ENTRY_SPEC; last, for task_propose(). */
+    struct spec spec;         /* ENTRY_SPEC */
 };
 
 void record_init(struct record *record);

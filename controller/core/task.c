@@ -161,7 +161,7 @@ bool task_propose(struct core *core, struct commands *out, enum entry_kind kind,
     struct command *command = add_command(core, out, COMMAND_PROPOSE, 0);
     core->proposal_id = command->id;
     struct entry *entry = &out->entry;
-    (void)memset(entry, 0, offsetof(struct entry, spec.nodes)); /* Those are most of it, and have a count. */
+    (void)memset(entry, 0, sizeof *entry);
     entry->kind = kind;
     entry->id = core->term << 32 | core->next_id;
     entry->version = core->record.version;
