@@ -415,6 +415,14 @@ static void empty_candidate_rule(struct record *record)
     }
 }
 
+/* Is @candidate the primary of an earlier epoch, which an operator names for want of another? */
+static bool is_former(const struct record *record, uint32_t candidate)
+{
+    const struct node *its = &record->nodes[candidate];
+    return its->frozen_epoch != record->recovery.epoch && its->promoted_epoch == 0 &&
+           candidate != record->recovery.old_primary;
+}
+
 static bool apply_again(struct record *record, const struct entry *entry)
 {
     if (!record_is_unsettled(record)) {
@@ -433,10 +441,14 @@ static bool apply_again(struct record *record, const struct entry *entry)
         (void)snprintf(record->recovery.operator_name, OPERATOR_SIZE, "%s", entry->recovery.operator_name);
     }
     (void)snprintf(record->recovery.again, TEXT_SIZE, "%s", entry->text);
-    if (entry->duty != DUTY_NONE && record->recovery.candidate != NO_NODE) {
-        struct node *candidate = &record->nodes[record->recovery.candidate];
-        set_duty(record, candidate, entry->duty, entry->text);
-        candidate->frozen_epoch = 0; /* It is not what was frozen. */
+    const uint32_t candidate = record->recovery.candidate;
+    if (candidate != NO_NODE && entry->duty != DUTY_NONE) {
+        set_duty(record, &record->nodes[candidate], entry->duty, entry->text);
+        record->nodes[candidate].frozen_epoch = 0; /* It is not what was frozen. */
+    } else if (candidate != NO_NODE && is_former(record, candidate)) {
+        /* No freeze has looked at its timeline, and the stamp that came with its rule would count on any. */
+        set_duty(record, &record->nodes[candidate], DUTY_RECLONE,
+                 "a former primary that was chosen, and did not go on (R10)");
     }
     new_epoch(record, entry);
     return true;
@@ -551,13 +563,11 @@ static const char *why_apart(const struct record *record, uint32_t candidate)
 {
     const struct node *its = &record->nodes[candidate];
     bool was_frozen_now = its->frozen_epoch == record->recovery.epoch;
-    /* The primary of an earlier epoch, which an operator names for want of another. */
-    bool is_former = !was_frozen_now && its->promoted_epoch == 0 && candidate != record->recovery.old_primary;
     /* In quarantine since an earlier recovery, or changed by somebody (apply_again()), or on a timeline that compares with no
      * other. It goes on since nobody else can, or is forced to: the others may be on a timeline of the same number. */
     bool was_given_up = its->duty == DUTY_RECLONE && (its->promoted_epoch <= record->committed_epoch ||
                                                       its->frozen_epoch == 0 || its->frozen.timeline == 0);
-    if (was_given_up || is_former) {
+    if (was_given_up || is_former(record, candidate)) {
         return "the primary is one that had been given up (R10)";
     }
     /* It lacks a whole timeline, on which nothing was acknowledged, or an operator forces it, and gets that number. */

@@ -705,9 +705,9 @@ static void test_r14_a_candidate_that_is_all_there_is_may_be_forced(void **state
     assert_int_equal(w->core.record.primary, PG2);
 }
 
-static void test_r14_a_former_primary_that_is_all_there_is_may_be_forced(void **state)
+/* pg1 was replaced, and is back; the others are gone. */
+static struct world *new_world_with_a_former_primary(void)
 {
-    (void)state;
     struct world *w = new_world();
     w->stuck = COMMAND_REJOIN;
     w->servers[PG1].alive = false;
@@ -717,6 +717,13 @@ static void test_r14_a_former_primary_that_is_all_there_is_may_be_forced(void **
     pass(w, 5000);
     w->servers[PG2].alive = w->servers[PG3].alive = false;
     pass(w, 5000);
+    return w;
+}
+
+static void test_r14_a_former_primary_that_is_all_there_is_may_be_forced(void **state)
+{
+    (void)state;
+    struct world *w = new_world_with_a_former_primary();
     ask(w, REQUEST_FAILOVER, "", true);
     assert_int_equal(w->reply_code, ERR_REFUSED);
     ask(w, REQUEST_FAILOVER, "pg1", true);
@@ -725,6 +732,28 @@ static void test_r14_a_former_primary_that_is_all_there_is_may_be_forced(void **
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
     assert_int_equal(w->core.record.primary, PG1);
     assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_RECLONE);
+}
+
+static void test_r10_a_former_primary_that_is_lost_before_its_promotion_is_cloned(void **state)
+{
+    (void)state;
+    struct world *w = new_world_with_a_former_primary();
+    w->stuck = COMMAND_INSTALL;
+    ask(w, REQUEST_FAILOVER, "pg1", true);
+    pass(w, 10000);
+    assert_int_equal(w->core.record.recovery.step, STEP_CHOSEN);
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_REJOIN);
+    w->servers[PG1].alive = false;
+    pass(w, 5000);
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_RECLONE);
+
+    w->stuck = COMMAND_NONE; /* Should it come back, it may still be named. */
+    w->servers[PG1].alive = true;
+    pass(w, 5000);
+    ask(w, REQUEST_FAILOVER, "pg1", true);
+    pass(w, 60000);
+    assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
+    assert_int_equal(w->core.record.primary, PG1);
 }
 
 /* While a planned move leads back nobody fences the old primary; when that does not return it is fenced after all. */
@@ -846,6 +875,7 @@ int main(void)
         cmocka_unit_test(test_row_350_keeps_a_candidate_that_was_a_standby_when_it_was_seen),
         cmocka_unit_test(test_r14_a_candidate_that_is_all_there_is_may_be_forced),
         cmocka_unit_test(test_r14_a_former_primary_that_is_all_there_is_may_be_forced),
+        cmocka_unit_test(test_r10_a_former_primary_that_is_lost_before_its_promotion_is_cloned),
         cmocka_unit_test(test_row_325_a_required_fence_after_a_move_that_failed),
         cmocka_unit_test(test_row_410_every_failure_is_a_question_of_its_own_to_the_veto_hooks),
         cmocka_unit_test(test_r10_an_old_primary_that_was_promoted_anew_has_left_its_timeline),
