@@ -323,13 +323,17 @@ static bool adopt_timeline(struct core *core, struct commands *out)
     if (primary == NULL || primary->in_recovery || primary->position.timeline <= record->timeline) {
         return false;
     }
-    nodeset missing = 0;
+    /* Who is on a timeline before the settled one has acknowledged nothing, by R5. So no rule in force may name one. */
+    nodeset missing = 0, listed = 0;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        listed |= rule_members(&record->rules[i]);
+    }
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct observation *seen = view_since_step(core, i);
         bool has_followed = seen != NULL && seen->position.timeline == primary->position.timeline &&
                             view_is_streaming(core, i);
         bool matters = view_exists(core, i) && i != record->primary && record->nodes[i].duty == DUTY_NONE;
-        missing |= matters && !has_followed ? NODE_BIT(i) : 0;
+        missing |= (matters || (listed & NODE_BIT(i)) != 0) && !has_followed ? NODE_BIT(i) : 0;
     }
     if (missing != 0) {
         char names[TEXT_SIZE / 2];

@@ -612,6 +612,21 @@ static void test_row_660_waits_for_nobody_whom_an_operator_has_given_up(void **s
     assert_int_equal(w->core.record.timeline, 2);
 }
 
+/* Else it would block that rule in a failover, and pass for one that has acknowledged nothing (R5). */
+static void test_row_660_waits_until_no_rule_in_force_names_who_was_given_up(void **state)
+{
+    (void)state;
+    struct world *w = new_world_on_another_timeline(NODE_BIT(PG2));
+    w->stuck = COMMAND_REJOIN;
+    w->failing = COMMAND_PROVE;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 3000);
+    assert_int_equal(w->core.record.timeline, 1);
+    w->failing = COMMAND_NONE;
+    pass(w, 10000);
+    assert_int_equal(w->core.record.timeline, 2);
+}
+
 /* One was promoted by hand to the same number, or has stopped at the end of the last timeline. */
 static void test_row_660_to_follow_is_to_stream_that_timeline_from_the_primary(void **state)
 {
@@ -685,6 +700,7 @@ int main(void)
         cmocka_unit_test(test_row_660_a_timeline_is_adopted_when_all_have_followed),
         cmocka_unit_test(test_row_660_no_move_rests_on_a_timeline_that_a_standby_has_not_followed),
         cmocka_unit_test(test_row_660_waits_for_nobody_whom_an_operator_has_given_up),
+        cmocka_unit_test(test_row_660_waits_until_no_rule_in_force_names_who_was_given_up),
         cmocka_unit_test(test_row_660_to_follow_is_to_stream_that_timeline_from_the_primary),
         cmocka_unit_test(test_row_660_a_primary_that_is_still_in_recovery_has_not_begun_its_timeline),
         cmocka_unit_test(test_row_660_a_standby_that_commits_do_not_wait_for_bars_no_failover),
