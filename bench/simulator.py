@@ -23,7 +23,7 @@ def run(schedules, events):
 def main():
     parser = argparse.ArgumentParser(prog="./dev bench simulator", description=__doc__)
     parser.add_argument("--schedules", type=int, default=3000)
-    parser.add_argument("--events", type=int, default=600, help="after so many a schedule ends; its cluster may then have to get well")
+    parser.add_argument("--events", type=int, default=510, help="after so many a schedule ends; its cluster may then have to get well")
     parser.add_argument("--runs", type=int, default=10)
     arguments = parser.parse_args()
     seconds, events = min(run(arguments.schedules, arguments.events) for _ in range(arguments.runs))

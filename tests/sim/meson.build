@@ -1,10 +1,25 @@
 # The core's object code in a simulated world (world.h): `sim --seeds 1-100000` looks for what breaks an invariant.
+world_sources = files('calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c', 'files.c',
+  'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
+  'situation.c', 'world.c', '../../health/detector.c')
+world_deps = [core_dep, base_dep, config_dep, raftlog_dep]
+world_options = {'dependencies': world_deps, 'override_options': ['optimization=3', 'unity=on', 'unity_size=30'], 'pic': false}
+world_args = ['-fno-stack-protector']
+
+# gcc lays the world out by the branches that some schedules take, which makes the simulator a seventh faster. The core is left
+# as it ships. A seed that fails here is for the tests to report. Messages are meant to be cut short.
+if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none' and not get_option('b_coverage') and not get_option('failpoints')
+  world_args += ['-dumpbase', meson.current_build_dir() / 'world']  # One writes world.gcda, and the other reads it.
+  counting = static_library('world_counting', world_sources, c_args: world_args + '-fprofile-generate', kwargs: world_options)
+  world_sources += custom_target(output: 'world.gcda',
+    command: ['sh', '-c', 'rm -f "$1"; timeout 60 "$0" --seeds 1000001-1002000 --events 600 > /dev/null; touch "$1"',
+              executable('sim_counting', 'main.c', link_with: counting, link_args: '-fprofile-generate', dependencies: world_deps), '@OUTPUT@'])
+  world_args += ['-fprofile-use', '-Wno-format-truncation']
+endif
+world = static_library('world', world_sources, c_args: world_args, kwargs: world_options)
+sim = executable('sim', 'main.c', link_with: world, dependencies: world_deps)
+
 # These seeds come to every row of the core's tables, and have to.
-world = static_library('world', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c',
-  'files.c', 'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c',
-  'sequel.c', 'situation.c', 'world.c', '../../health/detector.c', dependencies: [core_dep, base_dep, config_dep, raftlog_dep],
-  c_args: '-fno-stack-protector', override_options: ['optimization=3', 'unity=on', 'unity_size=30'], pic: false)
-sim = executable('sim', 'main.c', link_with: world, dependencies: [core_dep, base_dep, config_dep, raftlog_dep])
 test('sim', sim, args: ['--complete', '--seeds', '1-6000'], suite: 'sim', timeout: 600)
 
 # So long that many come to the end of their world's room.
