@@ -114,10 +114,19 @@ def disk(_options):
     return program("build/tests/disk/crash_points", "6")
 
 
+def run_in_memory(command):
+    """With its temporary files in a file system that nobody else sees, and that ends with it. A lab writes thousands of files to
+    the disk before its test begins. The fault tests keep theirs, and who tests a disk brings one."""
+    with tempfile.TemporaryDirectory(prefix="m") as directory:
+        return run(["unshare", "--mount", "--propagation", "private", "sh", "-c", 'mount -t tmpfs tmpfs "$TMPDIR" && exec "$@"', "sh",
+                    *command], TMPDIR=directory)
+
+
 def pytest(directory, *options):
     report = ROOT / "build/pytest.xml"
     report.unlink(missing_ok=True)
-    code = run([sys.executable, "-m", "pytest", directory, "--junitxml", report, *options])
+    runner = run_in_memory if directory.startswith("tests/integration") else run
+    code = runner([sys.executable, "-m", "pytest", directory, "--junitxml", report, *options])
     count = collections.Counter()
     for group in xml.etree.ElementTree.parse(report).getroot().iter("testsuite") if report.exists() else ():
         failed = int(group.get("failures")) + int(group.get("errors"))
