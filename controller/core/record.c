@@ -445,10 +445,12 @@ static bool apply_again(struct record *record, const struct entry *entry)
     if (candidate != NO_NODE && entry->duty != DUTY_NONE) {
         set_duty(record, &record->nodes[candidate], entry->duty, entry->text);
         record->nodes[candidate].frozen_epoch = 0; /* It is not what was frozen. */
-    } else if (candidate != NO_NODE && is_former(record, candidate)) {
-        /* No freeze has looked at its timeline, and the stamp that came with its rule would count on any. */
+    } else if (candidate != NO_NODE &&
+               (is_former(record, candidate) || record->nodes[candidate].duty == DUTY_RECLONE)) {
+        /* No freeze has looked at its timeline, and the stamp that came with its rule would count on any. So a clone from
+         * before does not do. */
         set_duty(record, &record->nodes[candidate], DUTY_RECLONE,
-                 "a former primary that was chosen, and did not go on (R10)");
+                 "was chosen with a history of its own, and did not go on (R10)");
     }
     new_epoch(record, entry);
     return true;

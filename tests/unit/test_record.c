@@ -571,6 +571,23 @@ static void test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_wh
     assert_int_equal(quarantined(), NODE_BIT(PG1) | NODE_BIT(PG4));
 }
 
+/* It may have been copied from any timeline, and has the stamp of its new rule since. */
+static void test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_RECLONE);
+    COMMIT(.kind = ENTRY_HOOKS, .n_hooks = 1,
+           .hooks = {{.event = HOOK_RECLONE, .epoch = 1, .node = "pg4", .done = true}});
+    begin_failover();
+    force(PG4, 0);
+    freeze(PG4, 0, 0x100);
+    choose(PG4);
+    again();
+    assert_int_equal(record.nodes[PG4].duty, DUTY_RECLONE);
+    assert_int_equal(record.n_ledger, 0);
+    assert_true(record.nodes[PG4].duty_epoch > 1); /* Nor does one that is reported later. */
+}
+
 static void test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts(void **state)
 {
     (void)state;
@@ -772,6 +789,7 @@ int main(void)
         TEST(test_r10_so_they_are_where_its_promotion_was_never_recorded),
         TEST(test_r10_all_are_cloned_from_a_candidate_that_lacks_a_timeline),
         TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
+        TEST(test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts),
         TEST_AFTER_LOSS(test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own),
         TEST_AFTER_LOSS(test_r10_an_old_primary_that_follows_a_candidate_is_chosen_like_any_standby),
