@@ -1,7 +1,6 @@
 """Hosts that have the directories of Debian's packages to themselves, so that what the documents say is run as it stands
 there. Only systemd and the installation are missing."""
 import re
-import subprocess
 
 from lab import postgres
 from lab.controllers import ROOT, Controllers, node_hooks
@@ -42,17 +41,13 @@ class Server(postgres.Postgres):
             (self.own / path).mkdir(parents=True)
             postgres.give(self.own / path)
             mounts.append((self.own / path, f"/{path}"))
-        # In memory: each copy, and each first start of it, syncs a thousand files one by one, and nobody cuts the power here.
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", self.own / "var/lib/postgresql"], check=True)
-        postgres.give(self.own / "var/lib/postgresql")
         mounts.append((host.directory, "/run/postgresql"))
         systemctl = self.own / "systemctl"
         systemctl.write_text(SYSTEMCTL)
         systemctl.chmod(0o755)
         mounts.append((systemctl, "/usr/bin/systemctl"))
         # A copy of other labs' disks would keep their power on.
-        script = (f"grep -o ' {host.lab.directory.parent}/pgregent-[^ ]*' /proc/self/mounts | grep -v ' {self.own}/' |"
-                  " xargs -r umount --lazy || :\n")
+        script = f"grep -o ' {host.lab.directory.parent}/pgregent-[^ ]*' /proc/self/mounts | xargs -r umount --lazy || :\n"
         script += "".join(f"mount --rbind {source} {place}\n" for source, place in mounts)
         process = host.start(["unshare", "--mount", "bash", "-ec", f"{script}touch {self.own}/ready; exec sleep infinity"],
                              log="mounts")
