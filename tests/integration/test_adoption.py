@@ -35,6 +35,12 @@ def fixture_stranger(servers):
     return stranger
 
 
+@pytest.fixture(name="adopted")
+def fixture_adopted(group, servers):
+    """For a test that is run by itself, too."""
+    group.apply(*servers, durability={"acks": 2})
+
+
 def settings_of(server):
     return dict(server.sql("SELECT name, setting FROM pg_file_settings WHERE applied"))
 
@@ -84,6 +90,7 @@ def test_r15_adoption_changes_what_check_announced_and_nothing_else(group, serve
     assert pg1.sql("SELECT slot_name FROM pg_replication_slots ORDER BY 1") == [("pgregent_pg2",), ("pgregent_pg3",)]
 
 
+@pytest.mark.usefixtures("adopted")
 def test_apply_refuses_errors_of_its_own_making(group, servers, stranger):
     expect_refusal(group, "pg1: login refused", *servers, login={"user": "pgergent"})
     expect_refusal(group, "pg1: login refused", *servers, login={"dbname": "postgers"})
@@ -91,6 +98,7 @@ def test_apply_refuses_errors_of_its_own_making(group, servers, stranger):
     expect_refusal(group, "pg4: this is no copy", stranger, *servers)
 
 
+@pytest.mark.usefixtures("adopted")
 def test_apply_goes_on_while_a_node_is_down(group, servers):
     servers[2].stop()
     path = write(group, *servers, durability={"acks": 1})
