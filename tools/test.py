@@ -125,7 +125,7 @@ def run_in_memory(command):
 def pytest(directory, *options):
     report = ROOT / "build/pytest.xml"
     report.unlink(missing_ok=True)
-    runner = run_in_memory if directory.startswith("tests/integration") else run
+    runner = run_in_memory if directory.startswith("tests/integration") and not os.environ.get("PGREGENT_KEEP") else run
     code = runner([sys.executable, "-m", "pytest", directory, "--junitxml", report, *options])
     count = collections.Counter()
     for group in xml.etree.ElementTree.parse(report).getroot().iter("testsuite") if report.exists() else ():
