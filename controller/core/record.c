@@ -54,6 +54,13 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline)
     return nearest.rule_number > record->least_rule_number ? nearest.rule_number : record->least_rule_number;
 }
 
+bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number, uint32_t timeline)
+{
+    uint64_t void_number = owner == NO_NODE ? 0 : record->nodes[owner].void_rule_number;
+    return rule_number >= record_first_rule(record, timeline) &&
+           (void_number == 0 || rule_number > void_number);
+}
+
 unsigned record_proof_size(const struct record *record, const struct rule *rule)
 {
     unsigned size = rule->acks;
@@ -172,7 +179,9 @@ static void free_slots(struct record *record)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node *node = &record->nodes[i];
         if (node->leaving && (named & NODE_BIT(i)) == 0 && !record_is_recovering(record)) {
-            struct node left = {.duty = node->duty, .duty_epoch = node->duty_epoch};
+            struct node left = {.duty = node->duty,
+                                .duty_epoch = node->duty_epoch,
+                                .void_rule_number = node->void_rule_number};
             (void)memcpy(left.former, node->spec.name, NAME_SIZE);
             (void)memcpy(left.duty_why, node->duty_why, TEXT_SIZE);
             *node = left;
@@ -429,6 +438,12 @@ static bool apply_again(struct record *record, const struct entry *entry)
         return false;
     }
     empty_candidate_rule(record);
+    /* No freeze has held its timeline against its stamp, and the one that came with its rule would count on any: in a backup
+     * of it, too (R10). */
+    const uint32_t candidate = record->recovery.candidate;
+    if (candidate != NO_NODE && (is_former(record, candidate) || record_is_forced(record, candidate))) {
+        record->nodes[candidate].void_rule_number = record->recovery.rule_number;
+    }
     record->recovery.wanted = entry->node;
     record->recovery.rolled_back = entry->flag;
     /* The price was stated for what could be lost then, not for what is acknowledged since (R14). */
@@ -441,14 +456,12 @@ static bool apply_again(struct record *record, const struct entry *entry)
         (void)snprintf(record->recovery.operator_name, OPERATOR_SIZE, "%s", entry->recovery.operator_name);
     }
     (void)snprintf(record->recovery.again, TEXT_SIZE, "%s", entry->text);
-    const uint32_t candidate = record->recovery.candidate;
     if (candidate != NO_NODE && entry->duty != DUTY_NONE) {
         set_duty(record, &record->nodes[candidate], entry->duty, entry->text);
         record->nodes[candidate].frozen_epoch = 0; /* It is not what was frozen. */
     } else if (candidate != NO_NODE &&
                (is_former(record, candidate) || record->nodes[candidate].duty == DUTY_RECLONE)) {
-        /* No freeze has looked at its timeline, and the stamp that came with its rule would count on any. So a clone from
-         * before does not do. */
+        /* Whatever timeline it is on, it has a new stamp there. So a clone from before does not do. */
         set_duty(record, &record->nodes[candidate], DUTY_RECLONE,
                  "was chosen with a history of its own, and did not go on (R10)");
     }

@@ -104,6 +104,8 @@ struct node {
     struct position floor;  /* What it has been proven to hold: less means that it was restored (R4). */
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
     uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
+    uint64_t
+        void_rule_number; /* A stamp in its name with this one or a lower one counts nowhere (R10); 0: none. */
 };
 
 struct frozen {
@@ -344,6 +346,11 @@ bool record_knows(const struct record *record, uint32_t timeline);
  * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number; 0: any stamp
  * will do. */
 uint64_t record_first_rule(const struct record *record, uint32_t timeline);
+
+/* Does a stamp with @rule_number show that its server is on the @timeline that is meant here, and not on another one of that
+ * number (R10)? @owner: the slot of the node whose name the stamp has, or NO_NODE. */
+bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number,
+                         uint32_t timeline);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further
  * along one history; 2 where neither contains the other. */

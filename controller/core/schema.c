@@ -109,6 +109,7 @@ static const struct field node_fields[] = {
     FIELD_STRUCT(struct node, floor, position_schema),
     FIELD_U32(struct node, chosen_epoch),
     FIELD_U32(struct node, promoted_epoch),
+    FIELD_U64(struct node, void_rule_number),
     FIELD_END,
 };
 const struct schema node_schema = SCHEMA("node", struct node, node_fields);

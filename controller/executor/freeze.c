@@ -69,9 +69,10 @@ static const char end_oldest_sql[] =
  * one. Who carries none came in some other way. */
 static bool came_by_another_promotion(const struct action *action, uint32_t timeline)
 {
-    return action->stamp.rule_number < record_first_rule(&action->record, timeline) &&
-           !record_is_forced(&action->record, action->command.node) &&
-           !MUTANT("r10-same-number-same-timeline");
+    const struct record *record = &action->record;
+    return !record_trusts_stamp(record, record_find(record, action->stamp.node), action->stamp.rule_number,
+                                timeline) &&
+           !record_is_forced(record, action->command.node) && !MUTANT("r10-same-number-same-timeline");
 }
 
 static void refuse_other_promotion(struct action *action)

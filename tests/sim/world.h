@@ -124,6 +124,7 @@ struct settings_file {
     uint8_t upstream; /* primary_conninfo; NOBODY: '' */
     struct label name;
     uint32_t stamp_epoch; /* 0: "none" */
+    uint8_t stamp_owner;  /* The server whose name it has. */
     uint64_t stamp_rule;
     bool read_only; /* No client writes: halted. */
     bool closed;    /* No new client sessions: fenced. */

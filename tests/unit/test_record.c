@@ -588,6 +588,34 @@ static void test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_va
     assert_true(record.nodes[PG4].duty_epoch > 1); /* Nor does one that is reported later. */
 }
 
+/* A backup has that stamp, and a timeline that nobody has looked at. */
+static void test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_REJOIN);
+    begin_failover();
+    force(PG4, 0);
+    choose(PG4);
+    const uint64_t its_stamp = record.rule_number;
+    again();
+    assert_false(record_trusts_stamp(&record, PG4, its_stamp, 1));
+    assert_true(record_trusts_stamp(&record, PG4, record.rule_number, 1));
+    assert_true(record_trusts_stamp(&record, PG3, 1, 1));
+    assert_true(record_trusts_stamp(&record, NO_NODE, 0, 1));
+}
+
+static void test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp(void **state)
+{
+    (void)state;
+    begin_failover();
+    force(PG4, 0);
+    freeze(PG4, 1, 0x100);
+    choose(PG4);
+    const uint64_t its_stamp = record.rule_number;
+    again();
+    assert_true(record_trusts_stamp(&record, PG4, its_stamp, 1));
+}
+
 static void test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts(void **state)
 {
     (void)state;
@@ -790,6 +818,8 @@ int main(void)
         TEST(test_r10_all_are_cloned_from_a_candidate_that_lacks_a_timeline),
         TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
         TEST(test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain),
+        TEST(test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain),
+        TEST(test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts),
         TEST_AFTER_LOSS(test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own),
         TEST_AFTER_LOSS(test_r10_an_old_primary_that_follows_a_candidate_is_chosen_like_any_standby),
