@@ -7,14 +7,15 @@ world_options = {'dependencies': world_deps, 'override_options': ['optimization=
 world_args = ['-fno-stack-protector']
 
 # gcc lays the world out by the branches that some schedules take, which makes the simulator a seventh faster. The core is left
-# as it ships. A seed that fails here is for the tests to report. Messages are meant to be cut short.
+# as it ships. A seed that fails here is for the tests to report. Messages are meant to be cut short. And gcc 12 takes an
+# empty string in a constant struct for one out of bounds there; the build that counts still has both warnings.
 if cc.get_id() == 'gcc' and get_option('b_sanitize') == 'none' and not get_option('b_coverage') and not get_option('failpoints')
   world_args += ['-dumpbase', meson.current_build_dir() / 'world']  # One writes world.gcda, and the other reads it.
   counting = static_library('world_counting', world_sources, c_args: world_args + '-fprofile-generate', kwargs: world_options)
   world_sources += custom_target(output: 'world.gcda',
     command: ['sh', '-c', 'rm -f "$1"; timeout 60 "$0" --seeds 1000001-1002000 --events 600 > /dev/null; touch "$1"',
               executable('sim_counting', 'main.c', link_with: counting, link_args: '-fprofile-generate', dependencies: world_deps), '@OUTPUT@'])
-  world_args += ['-fprofile-use', '-Wno-format-truncation']
+  world_args += ['-fprofile-use', '-Wno-format-truncation', '-Wno-array-bounds']
 endif
 world = static_library('world', world_sources, c_args: world_args, kwargs: world_options)
 sim = executable('sim', 'main.c', link_with: world, dependencies: world_deps)
