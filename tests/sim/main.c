@@ -13,20 +13,19 @@
  * sim [--verbose] --replay FILE…
  *
  * A directory stands for the schedules in it. A search goes on from the schedules in these files, or begins with new clusters. With --explore it goes on from whatever
- * led to a situation that was not seen before.
+ * led to a situation that was seldom seen.
  * Where an invariant was broken the seed is printed, and the shortest schedule that still breaks it is
  * written to sim-<seed>.schedule. With --list the search goes on after that. With
  * --complete a search has to have reached every mark (struct marks). --set "servers=3 gone=0" takes these
  * options instead of drawing them. */
 
-enum { REPEAT_EVERY = 100, KEPT_MAX = 1 << 17 }; /* Schedules. */
+enum { REPEAT_EVERY = 100 }; /* Schedules. */
 
 enum { CLEAN = 0, FOUND = 1, USAGE = 2, UNKNOWN = 3 }; /* Exit codes. */
 
 static struct world world;
 static struct schedule schedule;
-static struct schedule *earlier[KEPT_MAX]; /* To go on from. */
-static unsigned n_earlier;
+static struct plan plan = {.events = 3000, .options = ""};
 static struct situations situations;
 static uint64_t seed;
 
@@ -51,15 +50,6 @@ static bool read_file(struct schedule *ret_schedule, const char *path)
     return code == ERR_OK;
 }
 
-/* The first @n moves of @schedule led to something. */
-static void keep(unsigned n)
-{
-    if (n_earlier < KEPT_MAX) {
-        earlier[n_earlier] = schedule_cut(&schedule, n);
-        n_earlier += earlier[n_earlier] != NULL;
-    }
-}
-
 static int replay(const char *path)
 {
     if (!read_file(&schedule, path)) {
@@ -76,7 +66,11 @@ static int keep_file(const char *path)
     if (!read_file(&schedule, path)) {
         return 1;
     }
-    keep(schedule.n);
+    if (plan.n_given == GIVEN_MAX) {
+        (void)fprintf(stderr, "%s: a search begins like %d schedules at most\n", path, GIVEN_MAX);
+        return 1;
+    }
+    plan.given[plan.n_given++] = schedule_copy(&schedule);
     return 0;
 }
 
@@ -122,20 +116,11 @@ static bool is_repeatable(void)
     return world.now_ms == now_ms && world.truth.version == version && world.events == events;
 }
 
-/* Which one the next schedule goes on from; NULL: it begins anew. */
-static const struct schedule *choose_earlier(bool explores)
-{
-    uint64_t chance = (seed + 1) * 0x9E3779B97F4A7C15ULL >> 32;
-    bool begins_anew = n_earlier == 0 || (explores && chance % 8 == 0);
-    return begins_anew ? NULL : earlier[chance / 8 % n_earlier];
-}
-
-static int search(uint64_t first, uint64_t last, struct plan *plan, bool lists, bool complete)
+static int search(uint64_t first, uint64_t last, bool lists, bool complete)
 {
     uint64_t began_ms = clock_now_ms(), made = 0, failed = 0;
     for (seed = first; seed <= last; seed++) {
-        plan->earlier = choose_earlier(plan->situations != NULL);
-        unsigned n_new = schedule_draw(&world, seed, plan, &schedule);
+        schedule_draw(&world, seed, &plan, &schedule);
         made += world.events;
         bool is_found = world.violation[0] != '\0';
         if (is_found && !lists) {
@@ -148,14 +133,12 @@ static int search(uint64_t first, uint64_t last, struct plan *plan, bool lists, 
         }
         if (is_found) {
             failed += (uint64_t)report();
-        } else if (n_new > 0) {
-            keep(n_new);
         }
     }
     (void)printf("%llu schedules, %llu events in %.1f s\n", (unsigned long long)(last - first + 1),
                  (unsigned long long)made, (double)(clock_now_ms() - began_ms) / 1000);
-    if (plan->situations != NULL) {
-        (void)printf("%u situations, %u schedules to go on from\n", situations.n, n_earlier);
+    if (plan.situations != NULL) {
+        (void)printf("%u situations\n", situations.n);
     }
     bool all_reached = marks_print(&world.marks) == 0;
     return failed > 0 ? FOUND : complete && !all_reached ? UNKNOWN : CLEAN;
@@ -173,7 +156,6 @@ int main(int argc, char **argv)
                                             {"explore", no_argument, NULL, 'x'},
                                             {NULL, 0, NULL, 0}};
     unsigned long long first = 1, last = 1000;
-    struct plan plan = {.events = 3000, .options = ""};
     bool replays = false, lists = false, complete = false;
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -206,5 +188,5 @@ int main(int argc, char **argv)
     for (int i = optind; i < argc; i++) {
         failed |= for_each_file(argv[i], replays ? replay : keep_file);
     }
-    return replays ? failed : failed != 0 ? USAGE : search(first, last, &plan, lists, complete);
+    return replays ? failed : failed != 0 ? USAGE : search(first, last, lists, complete);
 }

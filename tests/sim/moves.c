@@ -347,11 +347,12 @@ void odds_draw(uint64_t *random, const struct options *options, struct odds *ret
     }
 }
 
-struct choice move_draw(const struct world *world, const struct odds *odds, bool after_entry,
-                        uint64_t *random)
+/* One in @fault_every is of the second sort. */
+static struct choice draw(const struct world *world, const struct odds *odds, unsigned fault_every,
+                          uint64_t *random)
 {
     uint64_t chance = random_next(random);
-    bool fault = choose(&chance, after_entry ? 1 + odds->fault_every / 8 : odds->fault_every) == 0;
+    bool fault = choose(&chance, fault_every) == 0;
     struct choice choice = {.move = odds->lots[fault][choose(&chance, odds->n[fault])]};
     const struct move *move = &moves[choice.move];
     unsigned by, target;
@@ -373,6 +374,17 @@ struct choice move_draw(const struct world *world, const struct odds *odds, bool
         choice.values[0] = (uint8_t)record_acting_primary(&world->truth);
     }
     return choice;
+}
+
+struct choice move_draw(const struct world *world, const struct odds *odds, bool after_entry,
+                        uint64_t *random)
+{
+    return draw(world, odds, after_entry ? 1 + odds->fault_every / 8 : odds->fault_every, random);
+}
+
+struct choice move_draw_accident(const struct world *world, const struct odds *odds, uint64_t *random)
+{
+    return draw(world, odds, 1, random);
 }
 
 /* --- Text */

@@ -5,6 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
+
+enum { ACCIDENT_TRIES = 16 }; /* Most that are drawn cannot happen. */
+
 #define OPTION_MAP(X)                                                                                        \
     X(servers)                                                                                               \
     X(acks)                                                                                                  \
@@ -99,71 +103,111 @@ static bool has_room(const struct world *world)
     return is_free && world->raft.n_proposed < LOG_MAX * 2 / 3 && world->n_lists < LISTS_MAX * 2 / 3;
 }
 
-/* Begins as @earlier did, which may have been left at any move. Returns the events until there. */
-static unsigned begin_like(struct world *world, const struct schedule *earlier, uint64_t *random,
-                           struct schedule *ret_schedule)
+/* A schedule that is being drawn. */
+struct draft {
+    struct world *world;
+    const struct plan *plan;
+    struct schedule *schedule;
+    uint64_t random;
+    struct odds odds;
+    bool after_entry; /* The last move has committed one. */
+    bool is_spent;    /* Its world has no room left. */
+};
+
+static bool goes_on(const struct draft *draft)
 {
-    struct options drawn = ret_schedule->options;
-    ret_schedule->options = earlier->options;
-    ret_schedule->options.settle = drawn.settle; /* What only its end depends on. */
-    ret_schedule->options.fate = drawn.fate;
-    ret_schedule->options.sequel = drawn.sequel;
-    ret_schedule->options.anew = drawn.anew;
-    unsigned n = random_below(random, 2) == 0 ? earlier->n : random_below(random, earlier->n);
-    begin(world, &ret_schedule->options);
-    for (unsigned i = 0; i < n && world->violation[0] == '\0'; i++) {
-        ret_schedule->choices[ret_schedule->n] = earlier->choices[i];
-        ret_schedule->n += move_make(world, &earlier->choices[i]);
-    }
-    return world->events;
+    return draft->schedule->n < SCHEDULE_MAX && !draft->is_spent && draft->world->violation[0] == '\0';
 }
 
-unsigned schedule_draw(struct world *world, uint64_t seed, const struct plan *plan,
-                       struct schedule *ret_schedule)
+/* Makes the move, and writes it down. False: it cannot happen now. */
+static bool add(struct draft *draft, struct choice choice)
 {
-    unsigned events = plan->events, n_new = 0;
-    uint64_t random = (seed + 1) * 0x9E3779B97F4A7C15ULL;
-    struct odds odds;
-    (void)random_below(&random, 1);
-    draw_options(&random, &ret_schedule->options);
-    read_options(plan->options, &ret_schedule->options);
-    ret_schedule->n = 0;
-    if (plan->earlier != NULL) {
-        events += begin_like(world, plan->earlier, &random, ret_schedule);
-    } else {
-        begin(world, &ret_schedule->options);
+    struct world *world = draft->world;
+    struct schedule *schedule = draft->schedule;
+    const uint64_t version = world->truth.version;
+    schedule->choices[schedule->n] = choice; /* Before it is made: it may end in an assertion. */
+    bool happened = move_make(world, &choice);
+    schedule->n += happened;
+    draft->is_spent = happened && !has_room(world);
+    draft->after_entry = world->truth.version != version;
+    if (draft->after_entry && draft->plan->situations != NULL && goes_on(draft)) {
+        situations_visit(draft->plan->situations, world, schedule);
     }
-    odds_draw(&random, &ret_schedule->options, &odds);
-    uint64_t version = world->truth.version;
-    bool is_spent = !has_room(world);
-    while (world->events < events && ret_schedule->n < SCHEDULE_MAX && !is_spent &&
-           world->violation[0] == '\0') {
-        struct choice choice = move_draw(world, &odds, world->truth.version != version, &random);
-        version = world->truth.version;
-        ret_schedule->choices[ret_schedule->n] = choice; /* Before it is made: it may end in an assertion. */
-        if (move_make(world, &choice)) {
-            ret_schedule->n++;
-            is_spent = !has_room(world);
+    return happened;
+}
+
+/* The world of @earlier, but for what only its end depends on. */
+static void take_options(struct options *options, const struct schedule *earlier)
+{
+    const struct options drawn = *options;
+    *options = earlier->options;
+    options->settle = drawn.settle;
+    options->fate = drawn.fate;
+    options->sequel = drawn.sequel;
+    options->anew = drawn.anew;
+}
+
+/* Which one a schedule begins like; NULL: none. The caller frees it. */
+static struct schedule *choose_earlier(const struct plan *plan, uint64_t *random)
+{
+    const struct schedule *earlier = NULL;
+    if (plan->situations != NULL && random_below(random, 8) != 0) {
+        earlier = situations_choose(plan->situations, random);
+    } else if (plan->n_given > 0) {
+        earlier = plan->given[random_below(random, plan->n_given)];
+    }
+    return earlier == NULL ? NULL : schedule_copy(earlier);
+}
+
+/* The moves of @earlier: as they are, up to any of them, or with a few accidents in between and a few moves less. Most accidents leave
+ * its course as it is, so a long chain that chance has put together once is tried with one more link anywhere. */
+static void begin_like(struct draft *draft, const struct schedule *earlier)
+{
+    uint64_t *random = &draft->random;
+    const unsigned n = random_below(random, 8) == 0 ? random_below(random, earlier->n) : earlier->n;
+    const unsigned changes = random_below(random, 1U << random_below(random, 6));
+    for (unsigned i = 0; i < n && goes_on(draft); i++) {
+        unsigned tries = random_below(random, n) < changes ? ACCIDENT_TRIES : 0;
+        while (tries > 0 && !add(draft, move_draw_accident(draft->world, &draft->odds, random))) {
+            tries--;
         }
-        if (plan->situations != NULL && world->truth.version != version &&
-            situation_is_new(plan->situations, world)) {
-            n_new = ret_schedule->n;
+        if (goes_on(draft) && random_below(random, 4 * n) >= changes) {
+            (void)add(draft, earlier->choices[i]);
         }
+    }
+}
+
+void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan, struct schedule *ret_schedule)
+{
+    struct draft draft = {world, plan, ret_schedule, .random = (seed + 1) * 0x9E3779B97F4A7C15ULL};
+    struct options *options = &ret_schedule->options;
+    unsigned events = plan->events;
+    (void)random_below(&draft.random, 1);
+    draw_options(&draft.random, options);
+    read_options(plan->options, options);
+    struct schedule *earlier = choose_earlier(plan, &draft.random);
+    if (earlier != NULL) {
+        take_options(options, earlier);
+    }
+    odds_draw(&draft.random, options, &draft.odds);
+    ret_schedule->n = 0;
+    begin(world, options);
+    if (earlier != NULL) {
+        begin_like(&draft, earlier);
+        events += world->events;
+        free(earlier);
+    }
+    while (world->events < events && goes_on(&draft)) {
+        (void)add(&draft, move_draw(world, &draft.odds, draft.after_entry, &draft.random));
     }
     end(world);
-    return n_new;
 }
 
-struct schedule *schedule_cut(const struct schedule *schedule, unsigned n)
+struct schedule *schedule_copy(const struct schedule *schedule)
 {
     /* Most are short, and a search keeps many. */
-    struct schedule *cut = malloc(offsetof(struct schedule, choices) + n * sizeof cut->choices[0]);
-    if (cut != NULL) {
-        cut->options = schedule->options;
-        cut->n = n;
-        (void)memcpy(cut->choices, schedule->choices, n * sizeof cut->choices[0]);
-    }
-    return cut;
+    const size_t size = offsetof(struct schedule, choices) + schedule->n * sizeof schedule->choices[0];
+    return allocate_copy(schedule, size);
 }
 
 void schedule_replay(struct world *world, const struct schedule *schedule)

@@ -6,7 +6,7 @@
 #include "tests/sim/moves.h"
 #include "tests/sim/situation.h"
 
-enum { SCHEDULE_MAX = 40000 };
+enum { SCHEDULE_MAX = 40000, GIVEN_MAX = 4096 };
 
 struct schedule {
     struct options options;
@@ -18,18 +18,19 @@ struct schedule {
 struct plan {
     unsigned events;     /* Each move is one, and whatever a core is told. */
     const char *options; /* Those that are not drawn, as in a file: "servers=3 gone=0". */
-    const struct schedule
-        *earlier; /* NULL, or one to begin with, the whole or a part. Its events do not count. */
-    struct situations *situations; /* NULL, or those that were seen. */
+    unsigned n_given;
+    struct schedule *given[GIVEN_MAX]; /* To begin like one of them, whose events do not count. */
+    struct situations
+        *situations; /* NULL, or those that were seen: then most begin like the way to a rare one. */
 };
 
 /* Draw moves among those that can happen, and make them. All functions stop at the first violation, which is then in
- * world->violation. Returns how many moves led to the last situation that was not seen before; 0: there was none. */
-unsigned schedule_draw(struct world *world, uint64_t seed, const struct plan *plan,
-                       struct schedule *ret_schedule);
+ * world->violation. */
+void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan,
+                   struct schedule *ret_schedule);
 
-/* Its first @n moves, for struct plan; NULL: no memory. The caller frees it. */
-struct schedule *schedule_cut(const struct schedule *schedule, unsigned n);
+/* With no room for more moves. The caller frees it. */
+struct schedule *schedule_copy(const struct schedule *schedule);
 
 /* Make the moves of @schedule again; those that cannot happen are left out. */
 void schedule_replay(struct world *world, const struct schedule *schedule);

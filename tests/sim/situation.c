@@ -1,44 +1,104 @@
 #include "tests/sim/situation.h"
 
-/* What a server is, and what the record has of it. */
-static uint32_t describe_server(const struct world *world, unsigned at)
+#include <stdlib.h>
+
+#include "tests/sim/schedule.h"
+
+enum { RIVALS = 8 }; /* Of so many situations the rarest is chosen. */
+
+/* One more trait, which has @n values; greater ones count as the last. */
+static void add_trait(uint64_t *traits, unsigned value, unsigned n)
+{
+    *traits = *traits * n + (value < n ? value : n - 1);
+}
+
+static void add_order(uint64_t *traits, uint32_t a, uint32_t b)
+{
+    add_trait(traits, a < b ? 0 : a == b ? 1 : 2, 3);
+}
+
+static uint64_t describe_cluster(const struct world *world)
+{
+    const struct record *record = &world->truth;
+    const bool is_unsettled = record_is_unsettled(record);
+    uint64_t traits = 0;
+    add_trait(&traits, is_unsettled ? record->recovery.step : STEP_NONE, STEP_NR);
+    add_trait(&traits, is_unsettled && record->recovery.accept_loss, 2);
+    add_trait(&traits, record->least_rule_number > record->rules[0].number, 2);
+    return traits;
+}
+
+/* What they hold, and whether numbers and stamp tell that (R9, R10). */
+static void describe_files(const struct world *world, const struct files *files, uint64_t *traits)
+{
+    const struct record *record = &world->truth;
+    const struct server *primary = &world->servers[record_acting_primary(record)];
+    const uint32_t timeline = files->history.parts[files->history.n - 1].timeline;
+    unsigned end;
+    add_trait(traits, files->standby_file, 2);
+    add_trait(traits, files_have_diverged(files, &primary->disk), 2);
+    add_trait(traits, postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end, 2);
+    add_trait(traits, command_is_on_another_timeline(record, files, files->file.stamp_rule), 2);
+    add_trait(traits, record_knows(record, timeline), 2);
+    add_order(traits, timeline, record->timeline);
+    add_order(traits, timeline, postgres_timeline(primary));
+}
+
+static uint64_t describe_server(const struct world *world, unsigned at)
 {
     const struct record *record = &world->truth;
     const struct node *node = &record->nodes[at];
     const struct server *server = &world->servers[at];
-    uint32_t newest = server->disk.history.parts[server->disk.history.n - 1].timeline;
-    uint32_t is = !server->up || server->paused ? 0 : server->in_recovery ? 1 : 2;
-    uint32_t role = record_acting_primary(record) == at ? 2 : record->primary == at;
-    uint32_t ahead = newest > record->timeline ? newest - record->timeline : 0;
-    return is | role << 2 | (ahead < 3 ? ahead : 3) << 4 | (uint32_t)node->duty << 6 |
-           (uint32_t)(node->promoted_epoch != 0) << 8 | (uint32_t)(node->spec.name[0] == '\0') << 9;
+    uint64_t traits = describe_cluster(world);
+    describe_files(world, &server->disk, &traits);
+    add_trait(&traits, check_holds(server, &world->ledger, world->ledger.n), 2);
+    add_trait(&traits, at == record->primary, 2);
+    add_trait(&traits, at == record_acting_primary(record), 2);
+    add_trait(&traits, (rule_members(&record->rules[0]) & NODE_BIT(at)) != 0, 2);
+    add_trait(&traits, node->duty, DUTY_NR);
+    add_trait(&traits, node->promoted_epoch != 0, 2);
+    add_trait(&traits, node->chosen_epoch > record->committed_epoch, 2);
+    add_trait(&traits, node->frozen_epoch > record->committed_epoch, 2);
+    return traits;
 }
 
-bool situation_is_new(struct situations *situations, const struct world *world)
+/* NULL: it is new, and there is no room. */
+static struct situation *find_or_add(struct situations *situations, uint64_t traits)
 {
-    const struct recovery *recovery = &world->truth.recovery;
-    uint32_t servers[SERVERS_MAX] = {0};
-    for (unsigned i = 0; i < world->options.servers; i++) {
-        uint32_t described = describe_server(world, i);
-        unsigned place = i;
-        for (; place > 0 && servers[place - 1] > described; place--) {
-            servers[place] = servers[place - 1];
+    uint32_t at = (uint32_t)(traits * 0x9E3779B97F4A7C15ULL >> 32) % (2 * SITUATIONS_MAX);
+    while (situations->places[at] != 0 && situations->list[situations->places[at] - 1].traits != traits) {
+        at = (at + 1) % (2 * SITUATIONS_MAX);
+    }
+    if (situations->places[at] == 0 && situations->n < SITUATIONS_MAX) {
+        situations->list[situations->n].traits = traits;
+        situations->places[at] = ++situations->n;
+    }
+    return situations->places[at] == 0 ? NULL : &situations->list[situations->places[at] - 1];
+}
+
+void situations_visit(struct situations *situations, const struct world *world,
+                      const struct schedule *schedule)
+{
+    for (unsigned i = 0; world->truth.adopted && i < world->options.servers; i++) {
+        struct situation *situation = find_or_add(situations, describe_server(world, i));
+        if (situation != NULL && (situation->visits++ == 0 || world->events < situation->events)) {
+            free(situation->way);
+            situation->way = schedule_copy(schedule);
+            situation->events = world->events;
         }
-        servers[place] = described;
     }
-    uint64_t hash = (uint64_t)recovery->step | (uint64_t)recovery->kind << 4 |
-                    (uint64_t)recovery->accept_loss << 5 | (uint64_t)recovery->rolled_back << 6 |
-                    (uint64_t)(world->truth.n_rules < 4 ? world->truth.n_rules : 4) << 7 |
-                    (uint64_t)(world->truth.n_unrevoked > 0) << 10;
-    for (unsigned i = 0; i < SERVERS_MAX; i++) { /* splitmix64 */
-        hash = (hash ^ servers[i]) + 0x9E3779B97F4A7C15ULL;
-        hash = (hash ^ (hash >> 30)) * 0xBF58476D1CE4E5B9ULL;
-        hash = (hash ^ (hash >> 27)) * 0x94D049BB133111EBULL;
-        hash ^= hash >> 31;
+}
+
+const struct schedule *situations_choose(struct situations *situations, uint64_t *random)
+{
+    if (situations->n == 0) {
+        return NULL;
     }
-    uint64_t bit = hash % SITUATIONS_MAX;
-    bool is_new = (situations->seen[bit / 64] & 1ULL << bit % 64) == 0;
-    situations->seen[bit / 64] |= 1ULL << bit % 64;
-    situations->n += is_new;
-    return is_new;
+    struct situation *rarest = NULL;
+    for (unsigned i = 0; i < RIVALS; i++) {
+        struct situation *rival = &situations->list[random_below(random, situations->n)];
+        rarest = rarest == NULL || rival->visits < rarest->visits ? rival : rarest;
+    }
+    rarest->visits++; /* Even if a variation of its way leads elsewhere. */
+    return rarest->way;
 }
