@@ -395,10 +395,11 @@ static bool go_back(struct core *core, struct commands *out)
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct node *node = &core->record.nodes[i];
-        /* One that began in quarantine has lost some of what it held. An operator may go back to the primary of an earlier
-         * epoch, if that is all there is (R14). */
+        /* One that began in quarantine has lost some of what it held, and a candidate of an earlier recovery has nothing of the settled
+         * primary's, whatever numbers say (R10). An operator may go back to those, if that is all there is (R14). */
         bool was_primary = (i == recovery->old_primary && node->duty != DUTY_RECLONE) ||
-                           node->promoted_epoch != 0 || (recovery->accept_loss && recovery->wanted == i);
+                           node->promoted_epoch > core->record.committed_epoch ||
+                           (recovery->accept_loss && recovery->wanted == i);
         bool is_unwanted = recovery->accept_loss && recovery->wanted != NO_NODE && recovery->wanted != i;
         const struct observation *seen = was_primary && !is_unwanted && view_is_up(core, i)
                                              ? view_after(core, i, core->epoch_since_ms)

@@ -313,6 +313,23 @@ static void test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_agai
     assert_int_equal(chosen(w), PG1);
 }
 
+/* pg2 made timeline 2 and was lost; pg1 went on and was settled. What pg3 has acknowledged since is on another timeline 2, which people
+ * began on pg1. */
+static void test_r6_a_candidate_of_an_earlier_recovery_goes_on_only_by_force(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    freeze(PG3, 1, 0x100);
+    promote(PG1, 0, 1, 0);
+    prove();
+    begin_failover();
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG2, 2, 0x300);
+    assert_int_equal(chosen(w), NO_NODE);
+    force(PG2, 0);
+    assert_int_equal(chosen(w), PG2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -337,6 +354,7 @@ int main(void)
         cmocka_unit_test(test_r6_an_old_primary_that_was_promoted_by_hand_goes_on_only_by_force),
         cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
         cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
+        cmocka_unit_test(test_r6_a_candidate_of_an_earlier_recovery_goes_on_only_by_force),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
