@@ -42,7 +42,7 @@ static void put_replicas(FILE *out, const struct node_spec *const *replicas, uns
     (void)fputc('\0', out);
 }
 
-/* "2=7 3=9": timeline 2 began with rule 7. */
+/* "2=7 3=9": on timeline 2 a stamp needs rule 7 or a later one. */
 static void put_timelines(FILE *out, const struct timeline *timelines, unsigned n)
 {
     (void)fputs("PGREGENT_TIMELINE_RULES=", out);

@@ -25,7 +25,7 @@ struct hook_context {
     /* `rejoin` and `reclone`: what the node gets before it starts as a standby. */
     const char *primary_conninfo; /* Complete, application_name included (R9). */
     const char *stamp; /* With other events about a node, too: a later one means that they come late. */
-    const struct timeline *timelines; /* Those on record, and with which rule each began (R10). */
+    const struct timeline *timelines; /* As of record_list_first_rules() (R10). */
     unsigned n_timelines;
     const char *const *configured; /* "NAME=value" from the configuration file's `env`, NULL at the end. */
 };

@@ -61,6 +61,24 @@ bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t r
            (void_number == 0 || rule_number > void_number);
 }
 
+unsigned record_list_first_rules(const struct record *record, struct timeline *ret_timelines)
+{
+    /* A copy has the stamp of another node, and a hook does not know whose stamps are void: rather one clone too many. */
+    uint64_t least = record->least_rule_number;
+    for (const struct node *it = record->nodes; it < record->nodes + NODES_MAX; it++) {
+        least = it->void_rule_number != 0 && it->void_rule_number >= least ? it->void_rule_number + 1 : least;
+    }
+    unsigned n = 0;
+    if (least != 0) { /* For those from before the first one on record. */
+        ret_timelines[n++] = (struct timeline){.number = 1, .rule_number = least};
+    }
+    for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
+        ret_timelines[n++] = (struct timeline){
+            .number = it->number, .rule_number = it->rule_number > least ? it->rule_number : least};
+    }
+    return n;
+}
+
 unsigned record_proof_size(const struct record *record, const struct rule *rule)
 {
     unsigned size = rule->acks;

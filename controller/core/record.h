@@ -103,9 +103,8 @@ struct node {
     struct position frozen; /* Its position then; timeline 0: on one that compares with no other. */
     struct position floor;  /* What it has been proven to hold: less means that it was restored (R4). */
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
-    uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
-    uint64_t
-        void_rule_number; /* A stamp in its name with this one or a lower one counts nowhere (R10); 0: none. */
+    uint32_t promoted_epoch;   /* A promotion was issued in this epoch and not committed since; 0: none. */
+    uint64_t void_rule_number; /* Up to this one no stamp in its name counts (R10); 0: all may. */
 };
 
 struct frozen {
@@ -351,6 +350,10 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline);
  * number (R10)? @owner: the slot of the node whose name the stamp has, or NO_NODE. */
 bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number,
                          uint32_t timeline);
+
+/* The same for hooks, which have no record: numbers of timelines, each with the least rule in a stamp that counts there and up to the
+ * next one. Of a number that is there twice the last counts. Returns how many: TIMELINES_MAX + 1 at most. */
+unsigned record_list_first_rules(const struct record *record, struct timeline *ret_timelines);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further
  * along one history; 2 where neither contains the other. */

@@ -228,6 +228,7 @@ static const char **compose_environment(const struct hook_job *job, const struct
     uint32_t primary = record_acting_primary(record);
     uint32_t old = record->recovery.id == 0 ? NO_NODE : record->recovery.old_primary;
     char stamp[STAMP_SIZE];
+    struct timeline timelines[TIMELINES_MAX + 1];
     return hook_environment_new(&(struct hook_context){
         .event = job->event,
         .news = action->command.kind == COMMAND_HOOKS ? action->command.text : NULL,
@@ -247,8 +248,8 @@ static const char **compose_environment(const struct hook_job *job, const struct
                                    : stamp_format(action->executor->options.group, record,
                                                   record_find(record, job->node->name), action->command.epoch,
                                                   action->command.rule_number, stamp, sizeof stamp),
-        .timelines = record->timelines,
-        .n_timelines = record->n_timelines,
+        .timelines = timelines,
+        .n_timelines = record_list_first_rules(record, timelines),
         .configured = configured,
     });
 }

@@ -172,14 +172,19 @@ static void check_copies(struct world *world)
     }
 }
 
-/* Have these files diverged from the primary, and would get a name there all the same, were they started as a standby's? */
+/* Have these files diverged from the primary, and would get a name there all the same: were they started as a standby's, or after
+ * a `rejoin` hook has given them a new stamp? */
 static bool would_pass(const struct record *record, const struct server *primary, const struct files *files)
 {
+    if (files->identifier != primary->disk.identifier || !files_have_diverged(files, &primary->disk)) {
+        return false;
+    }
     unsigned end;
-    return files->identifier == primary->disk.identifier && files_have_diverged(files, &primary->disk) &&
-           postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end &&
-           !command_is_on_another_timeline(record, files, files->file.stamp_rule) &&
-           !command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
+    bool would_follow = postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end &&
+                        !command_is_on_another_timeline(record, files, files->file.stamp_rule) &&
+                        !command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
+    return would_follow ||
+           (files_stay_diverged(files, primary) && !command_is_refused_by_hook(record, files));
 }
 
 /* I7, without waiting for the server that comes back, or the backup that is restored. */

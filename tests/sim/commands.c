@@ -594,13 +594,23 @@ bool command_is_on_host(const struct world *world, unsigned at, const struct run
     return false;
 }
 
+/* As is_own_timeline() of the shipped one. */
+bool command_is_refused_by_hook(const struct record *record, const struct files *files)
+{
+    struct timeline told[TIMELINES_MAX + 1], nearest = {.number = 0};
+    const uint32_t timeline = files->history.parts[files->history.n - 1].timeline;
+    for (unsigned i = 0, n = record_list_first_rules(record, told); i < n; i++) {
+        nearest = told[i].number <= timeline && told[i].number >= nearest.number ? told[i] : nearest;
+    }
+    return files->file.stamp_rule < nearest.rule_number;
+}
+
 /* pg_rewind, where the server cannot just follow. What the hook finds on the host decides whether it can do
  * it. */
 static int rewind_files(struct world *world, struct run *run, struct server *server)
 {
     bool was_standby = server->up && server->in_recovery;
-    bool is_untouched =
-        command_is_on_another_timeline(run->record, &server->disk, server->disk.file.stamp_rule);
+    bool is_untouched = command_is_refused_by_hook(run->record, &server->disk);
     server->stopped = true;
     (void)postgres_stop(world, run->server);
     int code = is_untouched ? ERR_REFUSED : files_rewind(world, run->server, run->command.upstream);

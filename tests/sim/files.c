@@ -45,23 +45,57 @@ static bool has_other_wal(const struct files *disk, const struct files *source, 
     return !disk->standby_file && end > 0 && (disk->len < end || disk->wal[end - 1] != source->wal[end - 1]);
 }
 
-/* Histories are compared by their numbers: on the timeline of @from there seems nothing to do, which is right
- * for a standby that did not go further. */
+/* Where two logs part, by their histories (pg_rewind.c, findCommonAncestorTimeline()). */
+static unsigned find_fork(const struct files *a, const struct files *b)
+{
+    unsigned i = 1;
+    while (i < a->history.n && i < b->history.n &&
+           memcmp(&a->history.parts[i], &b->history.parts[i], sizeof(struct part)) == 0) {
+        i++;
+    }
+    unsigned a_end = i < a->history.n ? a->history.parts[i].begin : a->len;
+    unsigned b_end = i < b->history.n ? b->history.parts[i].begin : b->len;
+    return postgres_whole(a, a_end < b_end ? a_end : b_end);
+}
+
+/* What the hook makes of them. Histories are compared by their numbers: on the timeline of @source there seems nothing to do,
+ * which is right for a standby that did not go further. */
+enum repair { REPAIR_NONE, REPAIR_REWIND, REPAIR_CLONE };
+
+static enum repair find_repair(const struct files *files, const struct server *source)
+{
+    unsigned end;
+    if (!postgres_leads_on(source, files, &end)) {
+        return REPAIR_REWIND;
+    }
+    bool is_hopeless = end == UINT32_MAX ? !files->standby_file || files->len > source->disk.len
+                                         : has_other_wal(files, &source->disk, end);
+    return is_hopeless ? REPAIR_CLONE : postgres_whole(files, files->len) > end ? REPAIR_REWIND : REPAIR_NONE;
+}
+
+bool files_stay_diverged(const struct files *files, const struct server *source)
+{
+    enum repair repair = find_repair(files, source);
+    unsigned kept =
+        repair == REPAIR_NONE ? postgres_whole(files, files->len) : find_fork(files, &source->disk);
+    return repair != REPAIR_CLONE && memcmp(files->wal, source->disk.wal, kept * sizeof(piece)) != 0;
+}
+
 int files_rewind(struct world *world, unsigned at, unsigned from)
 {
     struct server *server = &world->servers[at];
     const struct server *source = &world->servers[from];
-    unsigned end;
-    bool known = postgres_leads_on(source, &server->disk, &end);
-    if ((known && end == UINT32_MAX && (!server->disk.standby_file || server->disk.len > source->disk.len)) ||
-        (known && end != UINT32_MAX && has_other_wal(&server->disk, &source->disk, end))) {
+    enum repair repair = find_repair(&server->disk, source);
+    if (repair == REPAIR_CLONE) {
         return ERR_REFUSED;
     }
-    if (!known || postgres_whole(&server->disk, server->disk.len) > end) {
+    if (repair == REPAIR_REWIND) {
         if (source->disk.checkpoint_timeline != postgres_timeline(source)) {
             return ERR_REJECTED; /* It would find nothing to do. */
         }
-        files_clone(world, at, from);
+        files_clone(world, at, from); /* Of what follows the fork. */
+        (void)memcpy(server->clone.wal, server->disk.wal,
+                     find_fork(&server->disk, &source->disk) * sizeof(piece));
         files_replace(world, at);
     }
     server->disk.standby_file = true;

@@ -463,6 +463,9 @@ void files_clone(struct world *world, unsigned at, unsigned from);
 void files_replace(struct world *world, unsigned at);
 /* It is stopped. ERR_REFUSED: it needs a clone. ERR_REJECTED: later, after a checkpoint of @from. */
 int files_rewind(struct world *world, unsigned at, unsigned from);
+/* Would they hold a record that @source has not, after a rewind that ends well? That undoes only what was written since their
+ * histories part. */
+bool files_stay_diverged(const struct files *files, const struct server *source);
 bool files_back_up(struct world *world, unsigned at);
 /* Do they hold a record that @from has not? */
 bool files_have_diverged(const struct files *files, const struct files *from);
@@ -580,6 +583,8 @@ void executor_lose_sight(struct world *world, unsigned by, unsigned at);
 bool command_is_on_another_timeline(const struct record *record, const struct files *files, uint64_t stamp);
 /* Or that of one whose promotion nobody recorded? */
 bool command_is_on_unknown_timeline(const struct record *record, const struct files *files, uint64_t stamp);
+/* Can a `rejoin` hook tell the first of these, by what it is told? */
+bool command_is_refused_by_hook(const struct record *record, const struct files *files);
 /* Does a hook replace its files? @run: NULL, or one that does not count. */
 bool command_is_on_host(const struct world *world, unsigned at, const struct run *run);
 

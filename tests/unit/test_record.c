@@ -604,6 +604,28 @@ static void test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain(void **
     assert_true(record_trusts_stamp(&record, NO_NODE, 0, 1));
 }
 
+static void test_r10_hooks_are_told_of_every_stamp_that_does_not_count(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t least, voided;
+        const char *told;
+    } cases[] = {{0, 0, " 3=0 4=7"}, {5, 0, " 1=5 3=5 4=7"}, {5, 2, " 1=5 3=5 4=7"}, {7, 7, " 1=8 3=8 4=8"}};
+    record.n_timelines = 2;
+    record.timelines[0] = (struct timeline){.number = 3};
+    record.timelines[1] = (struct timeline){.number = 4, .rule_number = 7};
+    for (unsigned c = 0; c < sizeof cases / sizeof cases[0]; c++) {
+        struct timeline list[TIMELINES_MAX + 1];
+        char told[64] = "";
+        record.least_rule_number = cases[c].least;
+        record.nodes[PG4].void_rule_number = cases[c].voided;
+        for (unsigned i = 0, n = record_list_first_rules(&record, list); i < n; i++) {
+            (void)sprintf(told + strlen(told), " %u=%u", list[i].number, (unsigned)list[i].rule_number);
+        }
+        assert_string_equal(told, cases[c].told);
+    }
+}
+
 static void test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp(void **state)
 {
     (void)state;
@@ -819,6 +841,7 @@ int main(void)
         TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
         TEST(test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain),
         TEST(test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain),
+        TEST(test_r10_hooks_are_told_of_every_stamp_that_does_not_count),
         TEST(test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts),
         TEST_AFTER_LOSS(test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own),

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from lab import postgres
+from lab.controllers import SCRIPTS
 from lab.hosts import wait_for
 from leader import PG1, PG2, PG3, Leader, rule
 from traffic import END_OF_WAL, STREAMING
@@ -343,6 +344,32 @@ def test_r10_who_was_rewound_by_hand_is_known_by_the_settings_that_came_with_it(
             settings.write_text(f"{own}\nprimary_conninfo = 'host={pg2.host.storage} user=postgres'\n")
         pg1.start()
         assert leader.run("follow", PG1, epoch=2, rule_number=3, upstream=PG2)["code"] == code
+
+
+@pytest.mark.versions
+def test_r10_no_rewind_takes_the_place_of_a_stamp_that_counts_nowhere(servers):
+    """pg3 is a backup from another timeline 2, which nobody recorded. By numbers it has nothing too much, so the shipped hook would
+    start it as it is, with a new stamp."""
+    _, pg2, pg3 = servers
+    lab, hook = pg3.host.lab, pg3.host.directory / "hook"
+    hook.write_text(f"#!/bin/sh\nHOOK_SSH='{lab.ssh}' exec {SCRIPTS}/ssh-node\n")
+    hook.chmod(0o755)
+    for server, rows in (pg3, 1), (pg2, 100000):
+        server.configure(synchronous_standby_names="")
+        server.sql("SELECT pg_promote()")
+        server.sql(f"CREATE TABLE only_on_{server.name} AS SELECT generate_series(1, {rows})")
+    pg3.configure(**{"pgregent.stamp": "group/main/pg3/e1/r2"})
+    pg3.stop()
+    (pg3.data / "standby.signal").touch()
+    pg3.start()
+    with Leader(servers, hooks=[hook]) as leader:
+        leader.record["rules"] = [rule(PG2, [PG1])]
+        leader.record["nodes"][PG3]["spec"].update(data_dir=str(pg3.data), bin_dir=str(postgres.programs()))
+        for of_all, of_pg3 in (3, 0), (0, 2):
+            leader.record["least_rule_number"], leader.record["nodes"][PG3]["void_rule_number"] = of_all, of_pg3
+            assert leader.run("follow", PG3, epoch=2, rule_number=3, upstream=PG2)["result"]["diverged"]
+            answer = leader.run("rejoin", PG3, epoch=2, rule_number=3, upstream=PG2, hook="rejoin")
+            assert answer["code"] == "REJECTED" and "it needs a clone" in answer["result"]["text"], answer
 
 
 def test_r11_rejoin_has_the_new_primary_write_one_checkpoint(servers):
