@@ -76,6 +76,11 @@ unsigned record_list_first_rules(const struct record *record, struct timeline *r
         ret_timelines[n++] = (struct timeline){
             .number = it->number, .rule_number = it->rule_number > least ? it->rule_number : least};
     }
+    /* A lost candidate may have begun it, and people once more on the primary. */
+    if (record->recovery.rule_number > least && !record_knows(record, record->timeline + 1)) {
+        ret_timelines[n++] =
+            (struct timeline){.number = record->timeline + 1, .rule_number = record->recovery.rule_number};
+    }
     return n;
 }
 

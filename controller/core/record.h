@@ -18,6 +18,7 @@ enum {
     CONTROLLERS_MAX = 7,       /* Five, and up to two that are being exchanged. */
     RULES_MAX = NODES_MAX + 2, /* The settled one, one of the past for each primary, and the newest. */
     TIMELINES_MAX = 32,
+    FIRST_RULES_MAX = TIMELINES_MAX + 2,
     HISTORY_MAX = 16,
     LEDGER_MAX = 48,
     NOTICES_MAX = 64,
@@ -352,7 +353,7 @@ bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t r
                          uint32_t timeline);
 
 /* The same for hooks, which have no record: numbers of timelines, each with the least rule in a stamp that counts there and up to the
- * next one. Of a number that is there twice the last counts. Returns how many: TIMELINES_MAX + 1 at most. */
+ * next one. Of a number that is there twice the last counts. Returns how many: FIRST_RULES_MAX at most. */
 unsigned record_list_first_rules(const struct record *record, struct timeline *ret_timelines);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further

@@ -228,7 +228,7 @@ static const char **compose_environment(const struct hook_job *job, const struct
     uint32_t primary = record_acting_primary(record);
     uint32_t old = record->recovery.id == 0 ? NO_NODE : record->recovery.old_primary;
     char stamp[STAMP_SIZE];
-    struct timeline timelines[TIMELINES_MAX + 1];
+    struct timeline timelines[FIRST_RULES_MAX];
     return hook_environment_new(&(struct hook_context){
         .event = job->event,
         .news = action->command.kind == COMMAND_HOOKS ? action->command.text : NULL,

@@ -173,18 +173,33 @@ static void check_copies(struct world *world)
 }
 
 /* Have these files diverged from the primary, and would get a name there all the same: were they started as a standby's, or after
- * a `rejoin` hook has given them a new stamp? */
-static bool would_pass(const struct record *record, const struct server *primary, const struct files *files)
+ * a `rejoin` hook has given them a new stamp? @is_copy: an old one, of which nobody makes a standby by hand. */
+static bool would_pass(const struct record *record, const struct server *primary, const struct files *files,
+                       bool is_copy)
 {
     if (files->identifier != primary->disk.identifier || !files_have_diverged(files, &primary->disk)) {
         return false;
     }
     unsigned end;
-    bool would_follow = postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end &&
+    bool would_follow = (files->standby_file || !is_copy) && postgres_leads_on(primary, files, &end) &&
+                        postgres_whole(files, files->len) <= end &&
                         !command_is_on_another_timeline(record, files, files->file.stamp_rule) &&
                         !command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
     return would_follow ||
            (files_stay_diverged(files, primary) && !command_is_refused_by_hook(record, files));
+}
+
+/* A quarantine ends with a clone. That anybody has made a backup just before it began is too rare to be left to chance. */
+static void keep_suspects(struct world *world)
+{
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        struct server *server = &world->servers[i];
+        bool is_quarantined = world->truth.nodes[i].duty == DUTY_RECLONE;
+        if (is_quarantined && !server->is_quarantined) {
+            server->suspect = server->disk;
+        }
+        server->is_quarantined = is_quarantined;
+    }
 }
 
 /* I7, without waiting for the server that comes back, or the backup that is restored. */
@@ -196,11 +211,12 @@ static void check_strangers(struct world *world)
                        (!record_is_unsettled(record) || record->recovery.step == STEP_PROMOTED);
     for (unsigned i = 0; gives_names && i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
-        if (record->nodes[i].duty != DUTY_RECLONE && !server->disk.old_copy &&
-            would_pass(record, primary, &server->disk)) {
+        if (record->nodes[i].duty != DUTY_RECLONE &&
+            would_pass(record, primary, &server->disk, server->disk.old_copy)) {
             check_failed(world, "I7: pg%u has diverged, and nothing tells", i + 1);
         }
-        if (server->backup.standby_file && would_pass(record, primary, &server->backup)) {
+        if (would_pass(record, primary, &server->backup, true) ||
+            would_pass(record, primary, &server->suspect, true)) {
             check_failed(world, "I7: a backup of pg%u has diverged, and nothing tells", i + 1);
         }
     }
@@ -245,6 +261,7 @@ void check_entry(struct world *world, const struct entry *entry)
         ledger->n = ledger->timeline = 0;
     }
     check_copies(world);
+    keep_suspects(world);
     check_strangers(world);
     for (unsigned i = 0; (entry->kind == ENTRY_CHOSEN || is_paid) && i < world->options.servers; i++) {
         struct server *server = &world->servers[i];

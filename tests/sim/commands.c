@@ -597,7 +597,7 @@ bool command_is_on_host(const struct world *world, unsigned at, const struct run
 /* As is_own_timeline() of the shipped one. */
 bool command_is_refused_by_hook(const struct record *record, const struct files *files)
 {
-    struct timeline told[TIMELINES_MAX + 1], nearest = {.number = 0};
+    struct timeline told[FIRST_RULES_MAX], nearest = {.number = 0};
     const uint32_t timeline = files->history.parts[files->history.n - 1].timeline;
     for (unsigned i = 0, n = record_list_first_rules(record, told); i < n; i++) {
         nearest = told[i].number <= timeline && told[i].number >= nearest.number ? told[i] : nearest;

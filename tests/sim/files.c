@@ -139,6 +139,7 @@ void files_discard_backups(struct world *world)
     const struct files *primary = &world->servers[world->truth.primary % SERVERS_MAX].disk;
     for (unsigned i = 0; i < world->options.servers; i++) {
         struct files *backup = &world->servers[i].backup;
+        world->servers[i].suspect.identifier = 0;
         backup->len = world->truth.adopted && files_have_diverged(backup, primary) ? 0 : backup->len;
     }
 }

@@ -384,7 +384,7 @@ struct choice move_draw(const struct world *world, const struct odds *odds, bool
 
 struct choice move_draw_accident(const struct world *world, const struct odds *odds, uint64_t *random)
 {
-    return draw(world, odds, 1, random);
+    return draw(world, odds, 2, random);
 }
 
 /* --- Text */

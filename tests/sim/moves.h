@@ -32,7 +32,7 @@ void odds_draw(uint64_t *random, const struct options *options, struct odds *ret
 struct choice move_draw(const struct world *world, const struct odds *odds, bool after_entry,
                         uint64_t *random);
 
-/* A candidate for one that goes wrong, mends something or is asked for. */
+/* Likewise, but every second one goes wrong, mends something or is asked for. */
 struct choice move_draw_accident(const struct world *world, const struct odds *odds, uint64_t *random);
 
 /* NULL: there are no more. */

@@ -136,7 +136,7 @@ static bool add(struct draft *draft, struct choice choice)
     return happened;
 }
 
-/* The world of @earlier, but for what only its end depends on. */
+/* The world of @earlier, but for what only its end depends on, and for what else people may do. */
 static void take_options(struct options *options, const struct schedule *earlier)
 {
     const struct options drawn = *options;
@@ -145,6 +145,7 @@ static void take_options(struct options *options, const struct schedule *earlier
     options->fate = drawn.fate;
     options->sequel = drawn.sequel;
     options->anew = drawn.anew;
+    options->hands |= drawn.hands;
 }
 
 /* Which one a schedule begins like; NULL: none. The caller frees it. */

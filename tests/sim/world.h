@@ -211,7 +211,9 @@ struct server {
     bool was_left_free;  /* It was replaced under acks: 0, which stops nobody from acknowledging. */
     uint32_t host_epoch; /* The last one that a hook on its host has served. */
     struct files clone;  /* Written beside it, while the server still runs. */
-    struct files backup; /* An old copy of its own. */
+    bool is_quarantined;
+    struct files suspect; /* What it had when it last got there: anybody may have backed that up. */
+    struct files backup;  /* An old copy of its own. */
 };
 
 /* --- Controllers. */

@@ -608,15 +608,22 @@ static void test_r10_hooks_are_told_of_every_stamp_that_does_not_count(void **st
 {
     (void)state;
     static const struct {
+        uint32_t settled;
         uint64_t least, voided;
         const char *told;
-    } cases[] = {{0, 0, " 3=0 4=7"}, {5, 0, " 1=5 3=5 4=7"}, {5, 2, " 1=5 3=5 4=7"}, {7, 7, " 1=8 3=8 4=8"}};
+    } cases[] = {{3, 0, 0, " 3=0 4=7"},
+                 {4, 0, 0, " 3=0 4=7 5=9"},
+                 {3, 5, 0, " 1=5 3=5 4=7"},
+                 {3, 5, 2, " 1=5 3=5 4=7"},
+                 {4, 9, 9, " 1=10 3=10 4=10"}};
+    record.recovery.rule_number = 9;
     record.n_timelines = 2;
     record.timelines[0] = (struct timeline){.number = 3};
     record.timelines[1] = (struct timeline){.number = 4, .rule_number = 7};
     for (unsigned c = 0; c < sizeof cases / sizeof cases[0]; c++) {
-        struct timeline list[TIMELINES_MAX + 1];
+        struct timeline list[FIRST_RULES_MAX];
         char told[64] = "";
+        record.timeline = cases[c].settled;
         record.least_rule_number = cases[c].least;
         record.nodes[PG4].void_rule_number = cases[c].voided;
         for (unsigned i = 0, n = record_list_first_rules(&record, list); i < n; i++) {

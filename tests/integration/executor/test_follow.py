@@ -367,6 +367,7 @@ def test_r10_no_rewind_takes_the_place_of_a_stamp_that_counts_nowhere(servers):
         leader.record["nodes"][PG3]["spec"].update(data_dir=str(pg3.data), bin_dir=str(postgres.programs()))
         for of_all, of_pg3 in (3, 0), (0, 2):
             leader.record["least_rule_number"], leader.record["nodes"][PG3]["void_rule_number"] = of_all, of_pg3
+            wait_for(lambda: pg3.value("SELECT pg_is_in_recovery()"), "it is up")  # The hook does not wait for that.
             assert leader.run("follow", PG3, epoch=2, rule_number=3, upstream=PG2)["result"]["diverged"]
             answer = leader.run("rejoin", PG3, epoch=2, rule_number=3, upstream=PG2, hook="rejoin")
             assert answer["code"] == "REJECTED" and "it needs a clone" in answer["result"]["text"], answer
