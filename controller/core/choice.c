@@ -34,12 +34,11 @@ unsigned choice_count_unblocked(const struct core *core)
 }
 
 /* Does the record mean the same by the number of the timeline that @node shows, out of recovery? Quarantined, it may be
- * on another one (R10), unless that began with its own promotion, or it is the old primary, and never left its own. */
+ * on another one (R10), unless that number was last given to itself. */
 static bool is_on_record(const struct record *record, uint32_t node, const struct observation *serving)
 {
-    uint32_t timeline = serving->position.timeline;
-    return record->nodes[node].duty != DUTY_RECLONE || record_is_its_own(record, node, timeline) ||
-           (node == record->recovery.old_primary && timeline == record->timeline);
+    return record->nodes[node].duty != DUTY_RECLONE ||
+           record_is_its_own(record, node, serving->position.timeline);
 }
 
 /* Is @heard in the history of @node? */

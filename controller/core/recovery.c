@@ -375,13 +375,17 @@ static bool may_be_cut_off(const struct core *core)
 }
 
 /* Have people put the old primary on another timeline? Then nothing shows what it has kept of its own commits (R4), and it may pass
- * for a lost candidate (R10). A planned move leads back within seconds, to a primary whose timeline may not be adopted yet (R15). */
+ * for a lost candidate (R10). A planned move leads back within seconds, to a primary whose timeline may not be adopted yet (R15),
+ * unless it has come to a promotion. */
 static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32_t timeline)
 {
     const struct record *record = &core->record;
+    bool has_rival = false;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        has_rival |= record->nodes[i].promoted_epoch > record->committed_epoch;
+    }
     return node == record->primary && record->nodes[node].promoted_epoch == 0 &&
-           timeline != record->timeline &&
-           (!is_going_back(core) || record_was_given_since(record, timeline, record->committed_epoch + 1));
+           timeline != record->timeline && (!is_going_back(core) || has_rival);
 }
 
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and

@@ -330,6 +330,34 @@ static void test_r6_a_candidate_of_an_earlier_recovery_goes_on_only_by_force(voi
     assert_int_equal(chosen(w), PG2);
 }
 
+/* Its history may have the number of pg2's timeline, whichever it shows. */
+static void test_r6_no_planned_move_leads_back_to_a_timeline_by_hand_after_a_promotion(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(false);
+    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .flag = true);
+    is_serving(w, PG1, 3, 0x300);
+    assert_int_equal(chosen(w), NO_NODE);
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_RECLONE);
+}
+
+/* pg1 was to go on, and was lost again. pg2 was forced from timeline 1, so that what pg3 has acknowledged is on another timeline 2. */
+static void test_r10_the_old_primary_does_not_go_on_by_a_number_that_was_given_again(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_on_timeline_2();
+    choose(PG1);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    force(PG2, 0);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
+    again();
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 2, 0x300);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -355,6 +383,8 @@ int main(void)
         cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
         cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
         cmocka_unit_test(test_r6_a_candidate_of_an_earlier_recovery_goes_on_only_by_force),
+        cmocka_unit_test(test_r6_no_planned_move_leads_back_to_a_timeline_by_hand_after_a_promotion),
+        cmocka_unit_test(test_r10_the_old_primary_does_not_go_on_by_a_number_that_was_given_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
