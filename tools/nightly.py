@@ -15,19 +15,20 @@ def main():
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--schedules", type=int, default=100_000_000,
                         help="for the simulator: it goes on until this version has been through so many")
-    length.add_argument("--minutes", type=float, help="for the simulator, instead")
+    length.add_argument("--minutes", type=float, help="for the simulator, instead; and to explore, instead of an hour")
     parser.add_argument("--seconds", type=int, default=3600, help="for each decoder, with this version, in all runs together")
     arguments = parser.parse_args()
     size = ["--minutes", arguments.minutes] if arguments.minutes else ["--schedules", arguments.schedules]
-    parts = {"sim": size, "model": ["--large"], "fuzz": ["--total", arguments.seconds], "disk": [], "mutants": [],
-             "conditions": []}
+    parts = [["sim", "--explore", arguments.minutes or 60], ["sim", *size], ["model", "--large"],
+             ["fuzz", "--total", arguments.seconds], ["disk"], ["mutants"], ["conditions"]]
     subprocess.run(["./dev", "build"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
     codes, lines = [], []
-    for name, options in parts.items():
-        print(f"# ./dev verify {name}", flush=True)
+    for name, *options in parts:
+        words = " ".join([name, *map(str, options)])
+        print(f"# ./dev verify {words}", flush=True)
         begin = time.monotonic()
         codes.append(subprocess.run([ROOT / f"tools/{name}.py", *map(str, options)], cwd=ROOT, check=False).returncode)
-        lines.append(f"{WORDS.get(codes[-1], 'not ok')} - {name}, {(time.monotonic() - begin) / 60:.0f} minutes")
+        lines.append(f"{WORDS.get(codes[-1], 'not ok')} - {words}, {(time.monotonic() - begin) / 60:.0f} minutes")
     print("\n".join(lines))
     sys.exit(max(codes) if set(codes) <= set(WORDS) else 1)
 

@@ -29,11 +29,12 @@ UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run aga
            "no standby is up: name a server that is (--to NODE), if any is left"}
 KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
 # After 600 events a schedule ends, and its cluster may have to get well: 1,000 in all. Some defects take a longer chain of accidents.
-# To explore is to go on from whatever led to a new situation; at first from what once broke an invariant, for where there was one
+# To explore is to go on from whatever led to a rare situation; at first from what once broke an invariant, for where there was one
 # defect the next is near.
 SHORT, LONG = ["--events", "600"], ["--events", "3000"]
 NEAR_KEPT = ["--events", "300", "--explore", KEPT, GUARDS]
 ANYWHERE = ["--events", "1500", "--explore", "--set", "settle=1"]
+AT_LENGTH = ["--events", "800", "--explore", KEPT]
 SORTS = (LONG, NEAR_KEPT, SHORT, SHORT, ANYWHERE, NEAR_KEPT, SHORT, SHORT)  # Chunk after chunk.
 
 
@@ -159,6 +160,24 @@ def fresh(seconds):
     return int(any(said))
 
 
+def explore(minutes):
+    """One search on each core for all of that time: the rarest situations are reached by way of others, which a chunk of the campaign
+    forgets too soon. The seeds follow from the time of day, so that each run goes other ways."""
+    first = int(time.time()) << 32
+
+    def search(core):
+        seed = first + (core << 24)
+        healing = ["--set", "settle=0"] if core % 2 else []  # Without L1 – L4 it comes to more situations.
+        options = ["--seeds", f"{seed}-{seed + (1 << 24) - 1}", "--seconds", str(round(60 * minutes)), *healing]
+        done = subprocess.run([SIMULATOR, *options, *AT_LENGTH], text=True, stdout=subprocess.PIPE, check=False)
+        print(f"from seed {seed} on: {done.stdout.partition('reached:')[0]}", end="", flush=True)
+        return done.returncode
+
+    cores = range(len(os.sched_getaffinity(0)))
+    with concurrent.futures.ThreadPoolExecutor(len(cores)) as pool:
+        return int(any(list(pool.map(search, cores))))
+
+
 def main():
     parser = argparse.ArgumentParser(prog="./dev verify sim", description=__doc__)
     length = parser.add_mutually_exclusive_group()
@@ -166,10 +185,14 @@ def main():
     length.add_argument("--minutes", type=float, default=10, help="for how long")
     length.add_argument("--fresh", type=float, metavar="SECONDS",
                         help="on all cores, on seeds that belong to this version of the core; the books stay as they are")
+    length.add_argument("--explore", type=float, metavar="MINUTES",
+                        help="on all cores, from one rare situation to the next; the books stay as they are")
     arguments = parser.parse_args()
     build(ROOT / "build")
     if arguments.fresh:
         sys.exit(fresh(arguments.fresh))
+    if arguments.explore:
+        sys.exit(explore(arguments.explore))
     sys.exit(campaign(arguments.schedules, arguments.minutes))
 
 

@@ -9,11 +9,11 @@
 #include "base/clock.h"
 #include "tests/sim/schedule.h"
 
-/* sim [--seeds A-B] [--events N] [--set OPTIONS] [--explore] [--list] [--complete] [--verbose] [FILE…], or
+/* sim [--seeds A-B] [--seconds S] [--events N] [--set OPTIONS] [--explore] [--list] [--complete] [--verbose] [FILE…], or
  * sim [--verbose] --replay FILE…
  *
  * A directory stands for the schedules in it. A search goes on from the schedules in these files, or begins with new clusters. With --explore it goes on from whatever
- * led to a situation that was seldom seen.
+ * led to a situation that was seldom seen (situation.h). It ends with its last seed, or after --seconds.
  * Where an invariant was broken the seed is printed, and the shortest schedule that still breaks it is
  * written to sim-<seed>.schedule. With --list the search goes on after that. With
  * --complete a search has to have reached every mark (struct marks). --set "servers=3 gone=0" takes these
@@ -116,10 +116,10 @@ static bool is_repeatable(void)
     return world.now_ms == now_ms && world.truth.version == version && world.events == events;
 }
 
-static int search(uint64_t first, uint64_t last, bool lists, bool complete)
+static int search(uint64_t first, uint64_t last, uint64_t seconds, bool lists, bool complete)
 {
     uint64_t began_ms = clock_now_ms(), made = 0, failed = 0;
-    for (seed = first; seed <= last; seed++) {
+    for (seed = first; seed <= last && (clock_now_ms() - began_ms) / 1000 < seconds; seed++) {
         schedule_draw(&world, seed, &plan, &schedule);
         made += world.events;
         bool is_found = world.violation[0] != '\0';
@@ -135,10 +135,10 @@ static int search(uint64_t first, uint64_t last, bool lists, bool complete)
             failed += (uint64_t)report();
         }
     }
-    (void)printf("%llu schedules, %llu events in %.1f s\n", (unsigned long long)(last - first + 1),
+    (void)printf("%llu schedules, %llu events in %.1f s\n", (unsigned long long)(seed - first),
                  (unsigned long long)made, (double)(clock_now_ms() - began_ms) / 1000);
     if (plan.situations != NULL) {
-        (void)printf("%u situations\n", situations.n);
+        (void)printf("%u situations and %u near misses\n", situations.others.n, situations.near_misses.n);
     }
     bool all_reached = marks_print(&world.marks) == 0;
     return failed > 0 ? FOUND : complete && !all_reached ? UNKNOWN : CLEAN;
@@ -146,16 +146,13 @@ static int search(uint64_t first, uint64_t last, bool lists, bool complete)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seeds", required_argument, NULL, 's'},
-                                            {"events", required_argument, NULL, 'e'},
-                                            {"set", required_argument, NULL, 'o'},
-                                            {"replay", no_argument, NULL, 'r'},
-                                            {"list", no_argument, NULL, 'l'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"complete", no_argument, NULL, 'c'},
-                                            {"explore", no_argument, NULL, 'x'},
-                                            {NULL, 0, NULL, 0}};
-    unsigned long long first = 1, last = 1000;
+    static const struct option options[] = {
+        {"seeds", required_argument, NULL, 's'},  {"seconds", required_argument, NULL, 't'},
+        {"events", required_argument, NULL, 'e'}, {"set", required_argument, NULL, 'o'},
+        {"replay", no_argument, NULL, 'r'},       {"list", no_argument, NULL, 'l'},
+        {"verbose", no_argument, NULL, 'v'},      {"complete", no_argument, NULL, 'c'},
+        {"explore", no_argument, NULL, 'x'},      {NULL, 0, NULL, 0}};
+    unsigned long long first = 1, last = 1000, seconds = UINT64_MAX;
     bool replays = false, lists = false, complete = false;
     for (int option; (option = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         switch (option) {
@@ -164,6 +161,7 @@ int main(int argc, char **argv)
                 last = first;
             }
             break;
+        case 't': seconds = strtoull(optarg, NULL, 10); break;
         case 'e': plan.events = (unsigned)strtoul(optarg, NULL, 10); break;
         case 'o': plan.options = optarg; break;
         case 'x': plan.situations = &situations; break;
@@ -177,7 +175,7 @@ int main(int argc, char **argv)
     if (plan.events == 0 || (replays && optind == argc)) {
         (void)fprintf(
             stderr,
-            "usage: sim [--seeds A-B] [--events N] [--set OPTIONS] [--explore] [--list] [--complete] [--verbose] [FILE…], "
+            "usage: sim [--seeds A-B] [--seconds S] [--events N] [--set OPTIONS] [--explore] [--list] [--complete] [--verbose] [FILE…], "
             "or sim [--verbose] --replay FILE…\n");
         return USAGE;
     }
@@ -188,5 +186,5 @@ int main(int argc, char **argv)
     for (int i = optind; i < argc; i++) {
         failed |= for_each_file(argv[i], replays ? replay : keep_file);
     }
-    return replays ? failed : failed != 0 ? USAGE : search(first, last, lists, complete);
+    return replays ? failed : failed != 0 ? USAGE : search(first, last, seconds, lists, complete);
 }

@@ -55,9 +55,11 @@ void rules_check_forward(struct world *world, const struct run *run)
 {
     const struct server *server = &world->servers[run->server],
                         *upstream = &world->servers[run->command.upstream];
-    /* A promotion that was given up may have come to its end since; and after another one the source may have been rewound. */
+    /* A promotion that was given up may have come to its end since; and after another one the source may have been rewound.
+     * From one that was created anew PostgreSQL takes nothing. */
     if (!run->orphan && world->truth.recovery.step < STEP_PROMOTED && is_informed(world, run->controller) &&
-        server->in_recovery && upstream->in_recovery && has_diverged(upstream, server)) {
+        server->in_recovery && upstream->in_recovery &&
+        server->disk.identifier == upstream->disk.identifier && has_diverged(upstream, server)) {
         check_failed(world, "R5: pg%u is to fetch the rest from pg%u, which has diverged from it",
                      run->server + 1, run->command.upstream + 1);
     }

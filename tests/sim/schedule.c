@@ -154,7 +154,7 @@ static struct schedule *choose_earlier(const struct plan *plan, uint64_t *random
     const struct schedule *earlier = NULL;
     if (plan->situations != NULL && random_below(random, 8) != 0) {
         earlier = situations_choose(plan->situations, random);
-    } else if (plan->n_given > 0) {
+    } else if (plan->n_given > 0 && (plan->situations == NULL || random_below(random, 4) != 0)) {
         earlier = plan->given[random_below(random, plan->n_given)];
     }
     return earlier == NULL ? NULL : schedule_copy(earlier);

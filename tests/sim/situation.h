@@ -11,8 +11,7 @@ struct schedule;
 
 enum { SITUATIONS_MAX = 1 << 19 }; /* Further ones are not noticed. */
 
-/* All zeros: none was seen yet. Owns its schedules, for as long as the process lives. */
-struct situations {
+struct situation_set {
     unsigned n;
     struct situation {
         uint64_t traits;
@@ -21,6 +20,12 @@ struct situations {
         struct schedule *way;
     } list[SITUATIONS_MAX];
     uint32_t places[2 * SITUATIONS_MAX]; /* A hash table: 1 + the place in @list; 0: free. */
+};
+
+/* All zeros: none was seen yet. Owns its schedules, for as long as the process lives. */
+struct situations {
+    struct situation_set near_misses; /* Few, and chosen far more often: one more step may lose a commit. */
+    struct situation_set others;
 };
 
 /* The moves of @schedule have led to @world. */
