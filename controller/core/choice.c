@@ -65,9 +65,11 @@ static bool was_left_behind(const struct record *record, const struct rule *rule
         bool is_its_own = timeline->node == rule->primary && timeline->epoch > record->committed_epoch;
         first = is_its_own && (first == 0 || timeline->number < first) ? timeline->number : first;
     }
-    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14). */
+    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14). That primary itself was
+     * there, and has other files by now. */
     const struct node *it = &record->nodes[other];
-    return it->frozen.timeline != 0 && it->frozen.timeline < first && it->chosen_epoch <= rule->epoch;
+    return other != rule->primary && it->frozen.timeline != 0 && it->frozen.timeline < first &&
+           it->chosen_epoch <= rule->epoch;
 }
 
 /* Where its parent compares with nothing, only who got onto @timeline itself is known to hold that. */
