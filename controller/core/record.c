@@ -24,6 +24,18 @@ uint32_t record_find(const struct record *record, const char *name)
     return NO_NODE;
 }
 
+uint32_t record_last_promoted(const struct record *record)
+{
+    uint32_t last = NO_NODE, epoch = record->committed_epoch;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (record->nodes[i].promoted_epoch > epoch) {
+            last = i;
+            epoch = record->nodes[i].promoted_epoch;
+        }
+    }
+    return last;
+}
+
 bool record_is_its_own(const struct record *record, uint32_t node, uint32_t timeline)
 {
     const struct timeline *last = NULL;
@@ -147,6 +159,18 @@ uint64_t record_shared_lsn(const struct record *record, struct position position
     return shared < position.lsn ? shared : position.lsn;
 }
 
+/* Was @node the last one to be promoted, and is on an earlier @timeline than that led to? No hook has cloned it then. */
+static bool is_before_its_promotion(const struct record *record, uint32_t node, uint32_t timeline)
+{
+    const struct node *it = &record->nodes[node];
+    bool is_before = false;
+    for (const struct timeline *its = record->timelines; its < record->timelines + record->n_timelines;
+         its++) {
+        is_before |= its->node == node && its->epoch >= it->frozen_epoch && its->number > timeline;
+    }
+    return is_before && node == record_last_promoted(record);
+}
+
 bool record_was_restored(const struct record *record, uint32_t node, struct position now)
 {
     const struct node *it = &record->nodes[node];
@@ -159,7 +183,9 @@ bool record_was_restored(const struct record *record, uint32_t node, struct posi
     bool is_beside = it->promoted_epoch == 0 &&
                      !record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
                      is_missing && record_compare(record, it->floor, now) == 2;
-    return it->floor.timeline != 0 && (is_before || is_beside) && !MUTANT("r4-restored-unnoticed");
+    return it->floor.timeline != 0 &&
+           (is_before || is_beside || is_before_its_promotion(record, node, now.timeline)) &&
+           !MUTANT("r4-restored-unnoticed");
 }
 
 bool record_needs_slots(const struct record *record)

@@ -329,6 +329,9 @@ static inline uint32_t record_acting_primary(const struct record *record)
                                                                                 : record->primary;
 }
 
+/* Who was last to be promoted, or to go on (R6), since a primary was settled; NO_NODE: nobody. */
+uint32_t record_last_promoted(const struct record *record);
+
 /* Was a promotion to that number recorded in @epoch or later? Then it meant another timeline before (R10). */
 bool record_was_given_since(const struct record *record, uint32_t timeline, uint32_t epoch);
 

@@ -380,12 +380,8 @@ static bool may_be_cut_off(const struct core *core)
 static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32_t timeline)
 {
     const struct record *record = &core->record;
-    bool has_rival = false;
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        has_rival |= record->nodes[i].promoted_epoch > record->committed_epoch;
-    }
     return node == record->primary && record->nodes[node].promoted_epoch == 0 &&
-           timeline != record->timeline && (!is_going_back(core) || has_rival);
+           timeline != record->timeline && (!is_going_back(core) || record_last_promoted(record) != NO_NODE);
 }
 
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and

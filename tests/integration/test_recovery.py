@@ -326,6 +326,40 @@ def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(clus
     cluster.judge()
 
 
+def test_r4_candidate_that_is_restored_does_not_stand_for_what_it_wrote(cluster):
+    """Its backup has all of the old timeline, as one from an archive may. What it has acknowledged since is on a standby that is down."""
+    old, (successor, standby) = cluster.primary, cluster.standbys
+    backup = successor.data.with_name("backup")
+    nodes = cluster.group.specification(*cluster.servers)["nodes"]
+    nodes[cluster.servers.index(successor)]["promote"] = "prefer"
+    cluster.group.apply(*cluster.servers, **SETTINGS, nodes=nodes)
+    for controller in cluster.group:
+        controller.kill()
+    old.stop()  # Both standbys have all that it wrote.
+    successor.stop()
+    shutil.copytree(successor.data, backup)
+    successor.start()
+    for controller in cluster.group:
+        controller.start(failpoint="prove.done:stop")  # Nobody settles the successor.
+    cluster.wait_write(successor)
+    for controller in cluster.group:
+        controller.host.kill()
+    successor.kill()
+    standby.kill()
+    shutil.rmtree(successor.data)
+    backup.rename(successor.data)
+    give(successor.data, *successor.data.rglob("*"))
+    successor.start()
+    for controller in cluster.group:
+        controller.start()
+    wait_for(lambda: cluster.node(successor.name)["duty"] == "reclone" or not successor.value("SELECT pg_is_in_recovery()"),
+             "it is quarantined, or promoted", every=POLL)
+    standby.start()
+    cluster.wait_whole()
+    cluster.group.apply(*cluster.servers, **SETTINGS)
+    cluster.judge()
+
+
 def test_r9_diverged_old_primary_acknowledges_nothing(cluster):
     old = cluster.primary
     cluster.lab.isolate(old.host)

@@ -464,6 +464,18 @@ static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_le
     assert_int_equal(w->last[COMMAND_TRANSFER].controller, 3);
 }
 
+/* pg3 may have acknowledged commits of pg2, and is out of reach. pg2 is back as a standby: restarted, or restored from a backup and
+ * the archive of timeline 1. */
+static void test_r4_a_candidate_that_is_back_before_its_promotion_was_restored(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2; timeline++) {
+        struct world *w = new_failover_after_a_promotion(true);
+        is_standby(w, PG2, timeline, 0x100 * timeline);
+        assert_int_equal(chosen(w), timeline == 2 ? PG2 : NO_NODE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -497,6 +509,7 @@ int main(void)
         cmocka_unit_test(test_r5_a_timeline_from_an_earlier_term_of_office_counts_for_no_candidate),
         cmocka_unit_test(test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
+        cmocka_unit_test(test_r4_a_candidate_that_is_back_before_its_promotion_was_restored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
