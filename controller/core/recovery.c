@@ -154,17 +154,25 @@ static bool is_off_alone(const struct record *record, uint32_t node, struct posi
 }
 
 /* Has it got onto a lost candidate's timeline since its last freeze, by fetching WAL, while another one that it may have fetched
- * from was still being promoted? Both make the same number, and its stamp may be good for the first (R10). */
+ * from was still being promoted? Both make the same number, and its stamp may be good for the first (R10). Or onto one that
+ * nobody recorded, which a lost candidate may have begun as well as people? */
 static bool may_have_strayed(const struct record *record, uint32_t node, struct position now)
 {
     const struct node *it = &record->nodes[node];
+    bool was_frozen = it->frozen_epoch > record->committed_epoch;
+    if (was_frozen && it->frozen.timeline == now.timeline) {
+        return false;
+    }
+    if (!record_knows(record, now.timeline)) {
+        return it->promoted_epoch == 0 && record_last_promoted(record) != NO_NODE;
+    }
     bool has_source = false;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *source = &record->nodes[i];
         has_source |= i != node && source->promoted_epoch != 0 &&
                       source->frozen_epoch > source->promoted_epoch && source->frozen.timeline < now.timeline;
     }
-    return has_source && it->frozen_epoch > record->committed_epoch && it->frozen.timeline != now.timeline &&
+    return has_source && was_frozen &&
            record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
            !record_was_given_since(record, now.timeline, it->frozen_epoch);
 }

@@ -476,6 +476,24 @@ static void test_r4_a_candidate_that_is_back_before_its_promotion_was_restored(v
     }
 }
 
+/* Nothing is on record of what pg3 held. Timeline 2 may be that of pg2, or one that people began on pg1. */
+static void test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion(void **state)
+{
+    (void)state;
+    for (int is_promoted = 0; is_promoted <= 1; is_promoted++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG2, 1, 0x100);
+        choose(PG2);
+        if (is_promoted) {
+            COMMIT(.kind = ENTRY_PROMOTING);
+        }
+        again();
+        is_standby(w, PG3, 2, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG3].duty, is_promoted ? DUTY_RECLONE : DUTY_NONE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -510,6 +528,7 @@ int main(void)
         cmocka_unit_test(test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
         cmocka_unit_test(test_r4_a_candidate_that_is_back_before_its_promotion_was_restored),
+        cmocka_unit_test(test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
