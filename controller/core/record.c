@@ -63,7 +63,10 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline)
     for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
         nearest = it->number <= timeline && it->number >= nearest.number ? *it : nearest;
     }
-    return nearest.rule_number > record->least_rule_number ? nearest.rule_number : record->least_rule_number;
+    /* Lost candidates of earlier recoveries may have had any number beyond the settled one, on record or not. */
+    uint64_t least = timeline > record->timeline ? record->committed_rule_number : 0;
+    least = record->least_rule_number > least ? record->least_rule_number : least;
+    return nearest.rule_number > least ? nearest.rule_number : least;
 }
 
 bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number, uint32_t timeline)
@@ -764,6 +767,7 @@ static void settle(struct record *record, const struct entry *entry)
     }
     record->primary = record->recovery.candidate;
     record->committed_epoch = record->recovery.epoch;
+    record->committed_rule_number = record->recovery.rule_number;
     record->timeline = record->recovery.timeline;
     record->nodes[record->primary].promoted_epoch = 0;
     enter(record, STEP_COMMITTED, entry);

@@ -205,7 +205,8 @@ struct record {
     unsigned n_timelines;
     struct timeline timelines[TIMELINES_MAX]; /* Oldest first. */
     uint64_t least_rule_number;               /* A stamp with a lower one counts on no timeline (R10). */
-    struct recovery recovery;                 /* The one in progress, or the last. */
+    uint64_t committed_rule_number; /* The settled primary's first: likewise, beyond its timeline. */
+    struct recovery recovery;       /* The one in progress, or the last. */
     int64_t
         short_since_ms; /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
     bool paused;
@@ -346,8 +347,8 @@ bool record_is_its_own(const struct record *record, uint32_t node, uint32_t time
 bool record_knows(const struct record *record, uint32_t timeline);
 
 /* Number of the first rule after the last recorded promotion to that number: who got there with it has that one in its
- * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number; 0: any stamp
- * will do. */
+ * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number, nor
+ * beyond the settled timeline than committed_rule_number; 0: any stamp will do. */
 uint64_t record_first_rule(const struct record *record, uint32_t timeline);
 
 /* Does a stamp with @rule_number show that its server is on the @timeline that is meant here, and not on another one of that

@@ -205,6 +205,7 @@ static const struct field record_fields[] = {
     FIELD_STRUCTS(struct record, unrevoked, n_unrevoked, rule_schema),
     FIELD_STRUCTS(struct record, timelines, n_timelines, timeline_schema),
     FIELD_U64(struct record, least_rule_number),
+    FIELD_U64(struct record, committed_rule_number),
     FIELD_STRUCT(struct record, recovery, recovery_schema),
     FIELD_I64(struct record, short_since_ms),
     FIELD_BOOL(struct record, paused),

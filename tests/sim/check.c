@@ -181,10 +181,12 @@ static bool would_pass(const struct record *record, const struct server *primary
         return false;
     }
     unsigned end;
+    /* Only `follow` looks for that. Once the primary is settled, the next freeze has to tell, too. */
+    bool is_unknown =
+        record_is_unsettled(record) && command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
     bool would_follow = (files->standby_file || !is_copy) && postgres_leads_on(primary, files, &end) &&
                         postgres_whole(files, files->len) <= end &&
-                        !command_is_on_another_timeline(record, files, files->file.stamp_rule) &&
-                        !command_is_on_unknown_timeline(record, files, files->file.stamp_rule);
+                        !command_is_on_another_timeline(record, files, files->file.stamp_rule) && !is_unknown;
     return would_follow ||
            (files_stay_diverged(files, primary) && !command_is_refused_by_hook(record, files));
 }

@@ -604,6 +604,25 @@ static void test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain(void **
     assert_true(record_trusts_stamp(&record, NO_NODE, 0, 1));
 }
 
+/* pg2 may have begun timeline 2, and people may begin another one on pg1. */
+static void test_r10_beyond_the_settled_timeline_no_stamp_from_before_counts(void **state)
+{
+    (void)state;
+    begin_failover();
+    freeze_all(1, 0x100);
+    choose(PG2);
+    const uint64_t lost = record.rule_number;
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    promote(PG1, 0, 1, 0);
+    const uint64_t settled = record.rule_number;
+    prove();
+    begin_failover();
+    assert_true(record_trusts_stamp(&record, PG2, lost, 1));
+    assert_false(record_trusts_stamp(&record, PG2, lost, 2));
+    assert_true(record_trusts_stamp(&record, PG2, settled, 2));
+}
+
 static void test_r10_hooks_are_told_of_every_stamp_that_does_not_count(void **state)
 {
     (void)state;
@@ -710,7 +729,7 @@ static void test_r15_no_stamp_from_before_the_last_recovery_counts_where_people_
     EXPECT_PASSED_OVER(.kind = ENTRY_TIMELINE, .position = {2, 0});
     promote(PG1, 0, 1, 0x100);
     prove();
-    assert_int_equal(record_first_rule(&record, 2), 0);
+    assert_int_equal(record_first_rule(&record, 1), 0);
     COMMIT(.kind = ENTRY_TIMELINE, .position = {3, 0});
     assert_int_equal(record.timeline, 3);
     for (uint32_t timeline = 2; timeline <= 4; timeline++) {
@@ -848,6 +867,7 @@ int main(void)
         TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
         TEST(test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain),
         TEST(test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain),
+        TEST(test_r10_beyond_the_settled_timeline_no_stamp_from_before_counts),
         TEST(test_r10_hooks_are_told_of_every_stamp_that_does_not_count),
         TEST(test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_no_stamp_of_theirs_counts),
