@@ -604,6 +604,26 @@ static void test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain(void **
     assert_true(record_trusts_stamp(&record, NO_NODE, 0, 1));
 }
 
+static void test_r4_only_the_last_promotion_is_held_against_a_server(void **state)
+{
+    (void)state;
+    const struct position before = {1, 0x100};
+    begin_failover();
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    assert_true(record_was_restored(&record, PG2, before));
+    again();
+    choose(PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    assert_false(record_was_restored(&record, PG2, before)); /* A hook may have cloned it. */
+    assert_false(record_was_restored(&record, PG3, before));
+    again();
+    freeze(PG2, 1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    assert_false(record_was_restored(&record, PG2, before));
+}
+
 /* pg2 may have begun timeline 2, and people may begin another one on pg1. */
 static void test_r10_beyond_the_settled_timeline_no_stamp_from_before_counts(void **state)
 {
@@ -867,6 +887,7 @@ int main(void)
         TEST(test_r10_who_was_cloned_from_such_a_candidate_is_not_cloned_again_when_it_goes_on),
         TEST(test_r10_a_clone_counts_for_nothing_once_the_server_was_chosen_in_vain),
         TEST(test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain),
+        TEST(test_r4_only_the_last_promotion_is_held_against_a_server),
         TEST(test_r10_beyond_the_settled_timeline_no_stamp_from_before_counts),
         TEST(test_r10_hooks_are_told_of_every_stamp_that_does_not_count),
         TEST(test_r10_a_standby_that_was_frozen_and_chosen_in_vain_keeps_its_stamp),
