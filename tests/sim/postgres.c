@@ -278,14 +278,16 @@ bool postgres_waits_for_another(const struct server *upstream, const struct serv
 }
 
 /* What an old copy of a primary sends rarely fits. Where it does, nobody would notice. But people may have made it the
- * primary, and then others are copies of it. Likewise where they have pointed a copy of a standby at that one, and then put a
- * backup from a lost timeline in its place. */
+ * primary, and from its promotion on others are copies of it. Nor would anybody notice where they have pointed a copy of a
+ * standby at that one, and then put a backup from a lost timeline in its place. */
 static bool leads_astray(const struct world *world, const struct server *server)
 {
     const struct files *source = &world->servers[server->upstream].disk;
-    bool is_copied = record_acting_primary(&world->truth) == server->upstream &&
-                     server->replayed <= source->len &&
-                     memcmp(server->disk.wal, source->wal, server->replayed * sizeof source->wal[0]) == 0;
+    bool is_copied =
+        record_acting_primary(&world->truth) == server->upstream &&
+        (world->truth.recovery.step != STEP_CHOSEN || world->truth.primary == server->upstream) &&
+        server->replayed <= source->len &&
+        memcmp(server->disk.wal, source->wal, server->replayed * sizeof source->wal[0]) == 0;
     bool is_swapped = strcmp(server->name.text, "walreceiver") == 0 && !server->disk.unchecked &&
                       source->standby_file && source->file.stamp_rule < server->disk.file.stamp_rule &&
                       command_is_on_another_timeline(&world->truth, source, source->file.stamp_rule);
