@@ -487,16 +487,20 @@ def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
 
 @pytest.fixture(name="quartet")
 def fixture_quartet():
-    cluster = Cluster(count=4)
+    cluster = Cluster(count=4, durability={"degrade_after": "60s"})  # Or a new primary is settled without any standby.
     yield cluster
     cluster.close()
 
 
 def test_r7_two_new_primaries_in_a_row_die_before_they_are_settled(quartet):
-    hosts = [server.host for server in quartet.standbys]
+    """The old one is shut down, so that every standby has all of its WAL. After a crash the first candidate may be alone with the last
+    commit, and then no second one is chosen (R5): the old primary goes on."""
+    hosts = [server.host for server in quartet.servers]
+    quartet.group.cli("pause", CLUSTER, "--reason", "cables")
+    quartet.primary.stop()
     for host in hosts:  # So that none can follow another, and settle it.
         quartet.lab.cut(host, [other for other in hosts if other is not host])
-    quartet.primary.kill()
+    quartet.group.cli("resume", CLUSTER)
     unsettled = []
 
     def next_unsettled():
