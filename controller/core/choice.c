@@ -9,18 +9,18 @@
 
 /* Who is a standby now acknowledges nothing. But a settled primary may have been made into one from a copy of
  * another node, and then what it acknowledged is with others only. */
-static bool holds_its_own(const struct core *core, uint32_t node, bool is_serving)
+static bool holds_its_own(const struct record *record, uint32_t node, bool is_serving)
 {
-    return is_serving || node != core->record.primary;
+    return is_serving || node != record->primary;
 }
 
 /* Can nobody acknowledge a commit under @rule any more, and is what was acknowledged on one of @frozen? */
-static bool is_blocked(const struct core *core, const struct rule *rule, nodeset frozen)
+static bool is_blocked(const struct record *record, const struct rule *rule, nodeset frozen)
 {
     /* With `acks: 0` as the policy there is nothing to block: loss is accepted within max_lag (R13). */
-    return (rule->acks == 0 && (core->record.settings.acks == 0 || MUTANT("r13-degraded-fails-over"))) ||
+    return (rule->acks == 0 && (record->settings.acks == 0 || MUTANT("r13-degraded-fails-over"))) ||
            rule_is_blocked(rule, frozen) ||
-           ((frozen & NODE_BIT(rule->primary)) != 0 && holds_its_own(core, rule->primary, false));
+           ((frozen & NODE_BIT(rule->primary)) != 0 && holds_its_own(record, rule->primary, false));
 }
 
 unsigned choice_count_unblocked(const struct core *core)
@@ -28,22 +28,22 @@ unsigned choice_count_unblocked(const struct core *core)
     unsigned count = 0;
     for (unsigned i = 0; i < core->record.n_rules; i++) {
         const struct rule *rule = &core->record.rules[i];
-        count += !is_blocked(core, rule, record_frozen_since(&core->record, rule->epoch));
+        count += !is_blocked(&core->record, rule, record_frozen_since(&core->record, rule->epoch));
     }
     return count;
 }
 
 /* Does the record mean the same by the number of the timeline that @node shows, out of recovery? Quarantined, it may be
- * on another one (R10), unless that number was last given to itself. */
+ * on another one (R10), unless that number was last given to itself; and so may a candidate. */
 static bool is_on_record(const struct record *record, uint32_t node, const struct observation *serving)
 {
-    return record->nodes[node].duty != DUTY_RECLONE ||
-           record_is_its_own(record, node, serving->position.timeline);
+    const uint32_t timeline = serving->position.timeline;
+    return record->nodes[node].duty == DUTY_RECLONE ? record_is_its_own(record, node, timeline)
+                                                    : !record_is_off_alone(record, node, timeline);
 }
 
-/* Is @heard in the history of @node? */
-static bool contains_heard(const struct record *record, uint32_t node, struct position heard,
-                           const struct observation *serving)
+bool choice_contains(const struct record *record, uint32_t node, struct position heard,
+                     const struct observation *serving)
 {
     const struct node *it = &record->nodes[node];
     /* Out of recovery, it goes on from where it was frozen, on a timeline that perhaps nobody recorded. */
@@ -102,13 +102,13 @@ static bool is_vouched_for(const struct record *record, const struct rule *rule,
         bool is_on_it = later->node == node && serving != NULL &&
                         serving->position.timeline == later->number &&
                         record_is_its_own(record, node, later->number);
-        if (is_on_it || contains_heard(record, node, beginning_of(record, later), serving)) {
+        if (is_on_it || choice_contains(record, node, beginning_of(record, later), serving)) {
             return true;
         }
         freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;
     }
     return was_left_behind(record, rule, other) ||
-           (freeze_counts && contains_heard(record, node, record->nodes[other].frozen, serving));
+           (freeze_counts && choice_contains(record, node, record->nodes[other].frozen, serving));
 }
 
 bool choice_keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving)
@@ -123,20 +123,19 @@ bool choice_keeps_the_price(const struct record *record, uint32_t node, const st
 /* Every commit that was acknowledged under a rule is on so many of its members that those which were frozen
  * and are in the history of @node cannot all have missed it (R5). So the most advanced one need not be there
  * when others suffice. */
-bool choice_holds_acknowledged(const struct core *core, uint32_t node, const struct observation *serving)
+bool choice_holds_acknowledged(const struct record *record, uint32_t node, const struct observation *serving)
 {
-    const struct record *record = &core->record;
     for (unsigned r = 0; !record->recovery.accept_loss && !MUTANT("r5-best-alive") && r < record->n_rules;
          r++) {
         const struct rule *rule = &record->rules[r];
         nodeset frozen = record_frozen_since(record, rule->epoch), inside = 0;
-        for (uint32_t i = 0; i < core->n_slots; i++) {
+        for (uint32_t i = 0; i < NODES_MAX; i++) {
             bool counts =
                 i == node || ((frozen & NODE_BIT(i)) != 0 && is_vouched_for(record, rule, i, node, serving));
             inside |= counts ? NODE_BIT(i) : 0;
         }
-        bool is_its_own = rule->primary == node && holds_its_own(core, node, serving != NULL);
-        if (!is_its_own && !is_blocked(core, rule, inside)) {
+        bool is_its_own = rule->primary == node && holds_its_own(record, node, serving != NULL);
+        if (!is_its_own && !is_blocked(record, rule, inside)) {
             return false;
         }
     }
@@ -228,7 +227,7 @@ uint32_t choice_find_best(const struct core *core, nodeset ready)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         /* What is on a quarantined one may come from another promotion (R10): nobody fetches it. */
         if ((ready & NODE_BIT(i)) != 0 && record->nodes[i].duty != DUTY_RECLONE &&
-            choice_holds_acknowledged(core, i, NULL) && (best == NO_NODE || holds_more(record, i, best))) {
+            choice_holds_acknowledged(record, i, NULL) && (best == NO_NODE || holds_more(record, i, best))) {
             best = i;
         }
     }
@@ -248,7 +247,7 @@ uint32_t choice_find_candidate(const struct core *core, nodeset ready, uint32_t 
     for (uint32_t i = 0; i < core->n_slots; i++) {
         int beyond = record_compare(record, record->nodes[i].frozen, record->nodes[best].frozen);
         if ((ready & NODE_BIT(i)) != 0 && view_may_lead(core, i) && !choice_is_unfit(core, i) &&
-            (beyond <= 0 || choice_holds_acknowledged(core, i, NULL)) &&
+            (beyond <= 0 || choice_holds_acknowledged(record, i, NULL)) &&
             (candidate == NO_NODE || is_preferred(core, i, candidate, best))) {
             candidate = i;
         }

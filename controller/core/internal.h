@@ -156,11 +156,15 @@ uint32_t suspicion_better_standby(const struct core *core);
 /* Under how many rules in force could others than the frozen ones still acknowledge commits (R3)? */
 unsigned choice_count_unblocked(const struct core *core);
 
+/* Is @heard, a position on record, in the history of @node? */
+bool choice_contains(const struct record *record, uint32_t node, struct position heard,
+                     const struct observation *serving);
+
 /* Would no more be lost with @node than was accepted (R13, R14)? Whoever held that much then may be out of sight by now. */
 bool choice_keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving);
 
 /* Does @node hold every commit that was acknowledged (R5), but for those whose loss was accepted? */
-bool choice_holds_acknowledged(const struct core *core, uint32_t node, const struct observation *serving);
+bool choice_holds_acknowledged(const struct record *record, uint32_t node, const struct observation *serving);
 
 /* Does it show less than a standby had from it? That may still be about to change: it was asked before the
  * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */

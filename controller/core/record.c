@@ -45,16 +45,38 @@ bool record_is_its_own(const struct record *record, uint32_t node, uint32_t time
     /* Frozen below it since, it has other files, and its next promotion may make the number once more. */
     const struct node *it = &record->nodes[node];
     return last != NULL && last->node == node &&
+           (last->epoch > record->committed_epoch || node == record->primary) &&
            (it->frozen_epoch <= last->epoch || it->frozen.timeline >= timeline);
 }
 
 bool record_knows(const struct record *record, uint32_t timeline)
 {
-    bool is_known = timeline <= record->timeline;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        is_known |= record->timelines[i].number == timeline;
-    }
-    return is_known;
+    bool has_promoted = record_is_unsettled(record) && record->recovery.timeline != 0;
+    uint32_t last = has_promoted ? record->recovery.timeline : record->timeline;
+    /* A candidate that lacked whole timelines may have got a lower number than the settled primary's. */
+    return (timeline <= record->timeline && timeline <= last) ||
+           record_contains(record, last, (struct position){timeline, 0});
+}
+
+bool record_was_given_anew(const struct record *record, uint32_t node, uint32_t timeline)
+{
+    uint32_t frozen_epoch = record->nodes[node].frozen_epoch;
+    return record_was_given_since(record, timeline,
+                                  frozen_epoch > record->committed_epoch ? frozen_epoch
+                                                                         : record->committed_epoch + 1) &&
+           !record_is_its_own(record, node, timeline);
+}
+
+bool record_is_off_alone(const struct record *record, uint32_t node, uint32_t timeline)
+{
+    const struct node *it = &record->nodes[node];
+    /* Nobody saw where a former primary stood that an operator has named in this recovery (R14). */
+    bool is_former = node != record->primary && it->promoted_epoch > record->committed_epoch;
+    uint32_t before = it->frozen_epoch > record->committed_epoch ? it->frozen.timeline
+                      : is_former                                ? 0
+                                                                 : record->timeline;
+    return it->promoted_epoch != 0 && (timeline == before ? record_was_given_anew(record, node, timeline)
+                                                          : !record_is_its_own(record, node, timeline));
 }
 
 uint64_t record_first_rule(const struct record *record, uint32_t timeline)
@@ -716,10 +738,9 @@ static void free_numbers(struct record *record)
  * nobody saw where it stood: restarted as a standby, it may have made the number of a lost candidate's timeline once more. */
 static bool is_parent_recorded(const struct record *record, uint32_t candidate, uint32_t parent)
 {
-    bool was_frozen = record->nodes[candidate].frozen_epoch > record->committed_epoch;
-    return parent <= record->timeline ||
-           (record_was_given_since(record, parent, record->committed_epoch + 1) &&
-            (was_frozen || record_is_its_own(record, candidate, parent)));
+    return (parent <= record->timeline ||
+            record_was_given_since(record, parent, record->committed_epoch + 1)) &&
+           !record_was_given_anew(record, candidate, parent);
 }
 
 static bool apply_promoted(struct record *record, const struct entry *entry)
@@ -727,14 +748,11 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     mix_newest(record);
     record->recovery.timeline = entry->position.timeline;
     record->recovery.switch_lsn = entry->position.lsn;
-    /* Who was out of recovery already (R6) keeps its timeline. The settled primary's is what all others are on.
-     * That of an earlier candidate may have been given to another promotion too, before or since, and then begins
-     * anew. */
+    /* Who was out of recovery already (R6) keeps its timeline. Where that number may have been given to another promotion too, before
+     * or since, it begins anew. */
     uint32_t candidate = record->recovery.candidate;
     bool was_standby = record->nodes[candidate].frozen_epoch == record->recovery.epoch;
-    bool is_its_own = (candidate == record->primary && entry->position.timeline == record->timeline) ||
-                      record_is_its_own(record, candidate, entry->position.timeline);
-    bool is_new = was_standby || !is_its_own;
+    bool is_new = was_standby || !record_is_its_own(record, candidate, entry->position.timeline);
     if (entry->flag) {
         quarantine_others(record, "somebody had changed the primary before it was promoted (R10)");
     } else if (is_new && !is_parent_recorded(record, candidate, entry->parent)) {

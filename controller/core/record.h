@@ -339,12 +339,21 @@ bool record_was_given_since(const struct record *record, uint32_t timeline, uint
 /* Does the history of @timeline contain @position? Rests on the switch points that were recorded. */
 bool record_contains(const struct record *record, uint32_t timeline, struct position position);
 
-/* Did the timeline of that number begin with a promotion of @node, the last time that one did (R10)? */
+/* Did the timeline of that number begin with a promotion of @node, the last time that one did (R10)? Of those from before
+ * this recovery only the settled primary's count: who knows what files the others have by now. */
 bool record_is_its_own(const struct record *record, uint32_t node, uint32_t timeline);
 
-/* Is it older than the settled primary, or was its promotion recorded? What a lost candidate began, and nobody
- * recorded, may have a number that another one's history has too (R10). */
+/* Is it in the history of the last promotion that was recorded, or older than both that and the settled primary's? Any other number is
+ * free, even if a lost candidate had it: a promotion that nobody recorded may have made it (R10). */
 bool record_knows(const struct record *record, uint32_t timeline);
+
+/* Has that number gone to another one since @node was frozen, or since the recovery began if it was not? Then it does not mean
+ * the timeline that @node knew by it (R10). */
+bool record_was_given_anew(const struct record *record, uint32_t node, uint32_t timeline);
+
+/* Is @node a candidate on a @timeline that the record does not mean by that number (R10)? A promotion that nobody recorded has taken
+ * it there, or it has stayed where it was while the number went to another one. */
+bool record_is_off_alone(const struct record *record, uint32_t node, uint32_t timeline);
 
 /* Number of the first rule after the last recorded promotion to that number: who got there with it has that one in its
  * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number, nor

@@ -142,42 +142,39 @@ static bool quarantine(struct core *core, struct commands *out, uint32_t node, c
     return true;
 }
 
-/* Was it promoted, and lost before that was recorded? Then its timeline is nobody else's, whatever its number, and what
- * it holds compares with nothing (R10). */
-static bool is_off_alone(const struct record *record, uint32_t node, struct position now)
+/* May @node have fetched WAL from a candidate that made the number of @timeline once more? One whose promotion began after the last
+ * freeze of @node, or had not come to its end at its own (R10). */
+static bool has_late_source(const struct record *record, uint32_t node, uint32_t timeline)
 {
-    const struct node *it = &record->nodes[node];
-    uint32_t before = it->frozen_epoch > record->committed_epoch ? it->frozen.timeline : record->timeline;
-    bool has_left = now.timeline != before && !record_is_its_own(record, node, now.timeline);
-    return it->promoted_epoch != 0 &&
-           (has_left || (it->frozen_epoch > it->promoted_epoch && it->frozen.timeline == 0));
+    bool has_source = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node *source = &record->nodes[i];
+        bool is_late = source->promoted_epoch >= record->nodes[node].frozen_epoch ||
+                       source->frozen_epoch > source->promoted_epoch;
+        has_source |=
+            i != node && source->promoted_epoch != 0 && is_late && source->frozen.timeline < timeline;
+    }
+    return has_source;
 }
 
-/* Has it got onto a lost candidate's timeline since its last freeze, by fetching WAL, while another one that it may have fetched
- * from was still being promoted? Both make the same number, and its stamp may be good for the first (R10). Or onto one that
- * nobody recorded, which a lost candidate may have begun as well as people? */
+/* Has it got onto a timeline whose number is free, so that a lost candidate may have begun it as well as people? Or onto a lost
+ * candidate's, for which its stamp is good, where a second one may have that number (R10)? */
 static bool may_have_strayed(const struct record *record, uint32_t node, struct position now)
 {
     const struct node *it = &record->nodes[node];
     bool was_frozen = it->frozen_epoch > record->committed_epoch;
-    if (was_frozen && it->frozen.timeline == now.timeline) {
-        return false;
-    }
+    bool was_there = was_frozen && it->frozen.timeline == now.timeline;
     if (!record_knows(record, now.timeline)) {
-        return it->promoted_epoch == 0 && record_last_promoted(record) != NO_NODE;
+        bool has_stayed = was_there && it->duty_epoch < it->frozen_epoch; /* A clone brings other files. */
+        return !has_stayed && it->promoted_epoch == 0 && record_last_promoted(record) != NO_NODE;
     }
-    bool has_source = false;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct node *source = &record->nodes[i];
-        has_source |= i != node && source->promoted_epoch != 0 &&
-                      source->frozen_epoch > source->promoted_epoch && source->frozen.timeline < now.timeline;
-    }
-    return has_source && was_frozen &&
+    return was_frozen && !was_there && has_late_source(record, node, now.timeline) &&
            record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
            !record_was_given_since(record, now.timeline, it->frozen_epoch);
 }
 
-/* It was frozen there. Returns false where that does not count (R4). */
+/* It was frozen there. Returns false where that does not count (R4). What it holds on a timeline that may be its alone compares with
+ * nothing, until it is cloned (R10). */
 static bool take_position(struct core *core, struct commands *out, uint32_t node, struct position position)
 {
     const struct node *it = &core->record.nodes[node];
@@ -186,8 +183,10 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
                quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
     }
     bool has_strayed = may_have_strayed(&core->record, node, position);
-    bool is_alone =
-        has_strayed || is_off_alone(&core->record, node, position) || record_is_forced(&core->record, node);
+    bool was_alone = it->duty == DUTY_RECLONE && it->frozen_epoch > core->record.committed_epoch &&
+                     it->frozen.timeline == 0;
+    bool is_alone = has_strayed || was_alone || record_is_off_alone(&core->record, node, position.timeline) ||
+                    record_is_forced(&core->record, node);
     if (is_alone && it->duty != DUTY_RECLONE) {
         return quarantine(core, out, node,
                           has_strayed ? "may have fetched WAL of a promotion that nobody recorded (R10)"
@@ -422,7 +421,8 @@ static bool go_back(struct core *core, struct commands *out)
         bool has_lost =
             (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&
             !recovery->accept_loss;
-        if (MUTANT("r6-whoever-is-back") || (choice_holds_acknowledged(core, i, seen) && !has_lost)) {
+        if (MUTANT("r6-whoever-is-back") ||
+            (choice_holds_acknowledged(&core->record, i, seen) && !has_lost)) {
             return choose(core, out, i);
         }
         /* It may write anew on the same timeline, which pg_rewind would not notice. */
@@ -458,7 +458,8 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
     bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
     const struct settings *settings = &core->record.settings;
     uint64_t lag_bytes = core->record.nodes[best].frozen.lsn - core->record.nodes[candidate].frozen.lsn;
-    bool will_do = !core->record.recovery.accept_loss && choice_holds_acknowledged(core, candidate, NULL) &&
+    bool will_do = !core->record.recovery.accept_loss &&
+                   choice_holds_acknowledged(&core->record, candidate, NULL) &&
                    (settings->acks > 0 || lag_bytes <= settings->max_lag_bytes);
     if (task->state == TASK_FAILED && (may_choose_best || will_do)) {
         return choose(core, out, may_choose_best ? best : candidate);

@@ -188,8 +188,9 @@ static bool is_promotion_unrecorded(const struct world *world)
 {
     bool is_unrecorded = false;
     for (unsigned i = 0; world->gone != 0 && i < world->options.servers; i++) {
-        is_unrecorded |=
-            !world_is_gone(world, i) && !record_knows(&world->truth, postgres_timeline(&world->servers[i]));
+        uint32_t timeline = postgres_timeline(&world->servers[i]);
+        is_unrecorded |= !world_is_gone(world, i) && timeline > world->truth.timeline &&
+                         !record_was_given_since(&world->truth, timeline, 0);
     }
     return is_unrecorded;
 }

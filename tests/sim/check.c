@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "controller/core/internal.h"
 #include "tests/sim/world.h"
 
 /* The invariants of docs/protocol.md. Those about an act are checked when it happens, the others after every
@@ -224,6 +225,77 @@ static void check_strangers(struct world *world)
     }
 }
 
+static void note_freeze(struct server *server, struct position position)
+{
+    const struct position now = postgres_position(server);
+    bool is_there = now.timeline == position.timeline && now.lsn == position.lsn && server->in_recovery &&
+                    server->disk.identifier == SYSTEM_IDENTIFIER;
+    server->frozen = is_there ? server->disk.wal[server->replayed - 1] : 0;
+}
+
+/* Do @files hold all that server @at did when it was frozen? No two pieces are the same, so the last one tells. */
+static bool holds_frozen(const struct world *world, const struct files *files, unsigned at)
+{
+    unsigned len = len_of(world->truth.nodes[at].frozen.lsn);
+    return len <= files->len && files->wal[len - 1] == world->servers[at].frozen;
+}
+
+/* Would a leader ask what it holds, were it up: as a standby that is frozen, or as a way back (R6)? */
+static bool may_be_chosen(const struct world *world, unsigned at)
+{
+    const struct record *record = &world->truth;
+    const struct node *node = &record->nodes[at];
+    const struct server *server = &world->servers[at];
+    if (server->disk.standby_file) {
+        return node->frozen_epoch == record->epoch && node->duty != DUTY_RECLONE && server->frozen != 0 &&
+               holds_frozen(world, &server->disk, at);
+    }
+    return server->disk.identifier == SYSTEM_IDENTIFIER &&
+           (node->promoted_epoch > record->committed_epoch ||
+            (at == record->primary && node->duty != DUTY_RECLONE &&
+             postgres_timeline(server) == record->timeline));
+}
+
+/* Where numbers say that server @at holds what another one did, it does (R10). Who was promoted last needs no comparison. Nor is a
+ * mistake one where the number was given again: who gets to that timeline holds what its candidate did, which was enough. */
+static void check_comparisons(struct world *world, unsigned at, const struct observation *serving)
+{
+    const struct record *record = &world->truth;
+    bool is_last = at == record_last_promoted(record) && record->nodes[at].duty == DUTY_NONE;
+    for (unsigned i = 0; !is_last && i < world->options.servers; i++) {
+        const struct node *other = &record->nodes[i];
+        if (i != at && other->frozen_epoch > record->committed_epoch && world->servers[i].frozen != 0 &&
+            !holds_frozen(world, &world->servers[at].disk, i) &&
+            !record_was_given_since(record, other->frozen.timeline, other->frozen_epoch) &&
+            choice_contains(record, at, other->frozen, serving)) {
+            check_failed(world, "R10: pg%u passes for holding what pg%u held when it was frozen", at + 1,
+                         i + 1);
+        }
+    }
+}
+
+/* I6, without waiting for the server to come back, for better ones to be lost, or for a commit that rests on a wrong comparison. */
+static void check_choices(struct world *world)
+{
+    static struct observation shown;
+    const struct record *record = &world->truth;
+    bool is_choosing = record_is_unsettled(record) && record->recovery.step < STEP_CHOSEN;
+    for (unsigned at = 0; is_choosing && at < world->options.servers; at++) {
+        if (!may_be_chosen(world, at)) {
+            continue;
+        }
+        const struct server *server = &world->servers[at];
+        const struct observation *serving = server->disk.standby_file ? NULL : &shown;
+        shown.position = postgres_position(server);
+        check_comparisons(world, at, serving);
+        if (!record->recovery.accept_loss && !check_holds(server, &world->ledger, world->ledger.n) &&
+            choice_holds_acknowledged(record, at, serving)) {
+            check_failed(world, "I6: pg%u could be chosen, and does not hold all acknowledged commits",
+                         at + 1);
+        }
+    }
+}
+
 /* R14: the ledger has lost something, and that lies within what the operator was told. What a candidate wrote has no stated
  * place; nor does anybody answer for files that people replace meanwhile. */
 static void check_price(struct world *world)
@@ -265,6 +337,10 @@ void check_entry(struct world *world, const struct entry *entry)
     check_copies(world);
     keep_suspects(world);
     check_strangers(world);
+    if (entry->kind == ENTRY_FROZEN) {
+        note_freeze(&world->servers[entry->node], entry->position);
+    }
+    check_choices(world);
     for (unsigned i = 0; (entry->kind == ENTRY_CHOSEN || is_paid) && i < world->options.servers; i++) {
         struct server *server = &world->servers[i];
         if (i != recovery->candidate) {

@@ -64,7 +64,7 @@ static bool is_overrated(const struct world *world, unsigned at)
     return is_asked && record_is_unsettled(record) && record->recovery.step < STEP_CHOSEN &&
            !record->recovery.accept_loss && server->disk.identifier == SYSTEM_IDENTIFIER &&
            !check_holds(server, &world->ledger, world->ledger.n) &&
-           choice_holds_acknowledged(leader, at, server->in_recovery ? NULL : &serving);
+           choice_holds_acknowledged(record, at, server->in_recovery ? NULL : &serving);
 }
 
 static uint64_t describe_server(const struct world *world, unsigned at)

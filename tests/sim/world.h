@@ -211,6 +211,7 @@ struct server {
     bool was_left_free;  /* It was replaced under acks: 0, which stops nobody from acknowledging. */
     uint32_t host_epoch; /* The last one that a hook on its host has served. */
     struct files clone;  /* Written beside it, while the server still runs. */
+    piece frozen;        /* The last one that it held where the record has it frozen; 0: not known. */
     bool is_quarantined;
     struct files suspect; /* What it had when it last got there: anybody may have backed that up. */
     struct files backup;  /* An old copy of its own. */
@@ -398,6 +399,11 @@ void trace_state(struct world *world);
 static inline uint64_t lsn_of(unsigned len)
 {
     return 0x3000000 + 0x100 * (uint64_t)len;
+}
+
+static inline unsigned len_of(uint64_t lsn)
+{
+    return (unsigned)((lsn - lsn_of(0)) / 0x100);
 }
 
 /* Functions that make a move return false, and change nothing, where it cannot happen now. */

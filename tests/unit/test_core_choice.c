@@ -494,6 +494,42 @@ static void test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_af
     }
 }
 
+/* pg2 made timeline 3 and pg3 timeline 2, and both are lost. pg4 is a clone of pg3, which may have been promoted once more. */
+static void test_r10_so_is_who_shows_a_number_that_was_free_again(void **state)
+{
+    (void)state;
+    for (uint32_t last_on = 1; last_on <= 3; last_on += 2) {
+        for (uint32_t shown_on = 2; shown_on <= 3; shown_on++) {
+            struct world *w = new_failover(4, 1);
+            freeze_all(1, 0x100);
+            promote(PG2, 1, 3, 0x100);
+            again();
+            freeze(PG3, 1, 0x100);
+            freeze(PG4, last_on, 0x100);
+            promote(PG3, 1, 2, 0x100);
+            COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_NONE);
+            again();
+            is_standby(w, PG4, shown_on, 0x200);
+            (void)chosen(w);
+            assert_int_equal(w->core.record.nodes[PG4].frozen.timeline, shown_on == 3 ? 0 : 2);
+        }
+    }
+}
+
+static void test_r10_what_compared_with_nothing_does_so_until_the_server_is_cloned(void **state)
+{
+    (void)state;
+    for (int is_cloned = 0; is_cloned <= 1; is_cloned++) {
+        struct world *w = new_failover(3, 1);
+        freeze(PG3, 0, 0x200);
+        COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = is_cloned ? DUTY_NONE : DUTY_RECLONE);
+        again();
+        is_standby(w, PG3, 1, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG3].frozen.timeline, is_cloned ? 1 : 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -529,6 +565,8 @@ int main(void)
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
         cmocka_unit_test(test_r4_a_candidate_that_is_back_before_its_promotion_was_restored),
         cmocka_unit_test(test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion),
+        cmocka_unit_test(test_r10_so_is_who_shows_a_number_that_was_free_again),
+        cmocka_unit_test(test_r10_what_compared_with_nothing_does_so_until_the_server_is_cloned),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

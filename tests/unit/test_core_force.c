@@ -196,6 +196,27 @@ static void test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_
     assert_int_equal(chosen(w), PG2);
 }
 
+/* The timeline 2 that is on record left the primary's at 0x200, the one that pg3 is on at 0x100. */
+static void test_r14_no_price_is_read_from_the_number_of_an_unrecorded_promotion(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze(PG2, 1, 0x200);
+    promote(PG2, 1, 2, 0x200);
+    force(PG3, 0);
+    freeze(PG3, 1, 0x100);
+    choose(PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    force(PG3, 0x200);
+    w->servers[PG1] = (struct server){.position = {1, 0x200}, .follows = NO_NODE};
+    is_serving(w, PG3, 2, 0x300);
+    stamp_format("group", &w->core.record, PG3, 3, w->core.record.recovery.rule_number, w->servers[PG3].stamp,
+                 STAMP_SIZE);
+    assert_int_equal(chosen(w), NO_NODE);
+    char loss[TEXT_SIZE];
+    assert_int_equal(core_loss_bound(&w->core, PG3, loss, sizeof loss), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -211,6 +232,7 @@ int main(void)
         cmocka_unit_test(test_r14_force_without_a_name_takes_no_server_that_people_have_promoted),
         cmocka_unit_test(test_r14_a_drained_standby_is_not_forced_before_it_is_frozen),
         cmocka_unit_test(test_r14_only_force_insists_on_a_former_candidate_and_takes_it_as_a_standby_too),
+        cmocka_unit_test(test_r14_no_price_is_read_from_the_number_of_an_unrecorded_promotion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -452,6 +452,61 @@ static void test_r10_the_old_primary_may_go_on_from_a_timeline_that_is_recorded_
     assert_int_equal(quarantined(), 0);
 }
 
+static void test_r10_an_old_primary_that_goes_on_takes_its_number_back(void **state)
+{
+    (void)state;
+    begin_failover();
+    promote(PG1, 1, 2, 0x100);
+    prove();
+    begin_failover();
+    freeze(PG2, 1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    promote(PG1, 1, 2, 0x100);
+    assert_true(record_is_its_own(&record, PG1, 2));
+    assert_false(record_is_its_own(&record, PG2, 2));
+}
+
+static void test_r10_the_settled_number_is_free_once_a_candidate_has_got_a_lower_one(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {3, 0});
+    begin_failover();
+    assert_true(record_knows(&record, 3));
+    freeze(PG2, 1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    assert_true(record_knows(&record, 2));
+    assert_false(record_knows(&record, 3));
+    prove();
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {3, 0});
+    assert_true(record_knows(&record, 3));
+}
+
+static void test_r10_no_number_belongs_to_a_candidate_of_an_earlier_recovery(void **state)
+{
+    (void)state;
+    promote(PG1, 0, 1, 0);
+    assert_true(record_is_its_own(&record, PG2, 2));
+    prove();
+    assert_false(record_is_its_own(&record, PG2, 2));
+    assert_true(record_is_its_own(&record, PG1, 1));
+}
+
+/* pg3 followed pg2, and was lost before its own promotion was recorded. Meanwhile pg4 has made another timeline 2. */
+static void test_r10_a_parent_whose_number_was_given_again_compares_with_nothing(void **state)
+{
+    (void)state;
+    freeze(PG3, 2, 0x200);
+    choose(PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    freeze(PG4, 1, 0x180);
+    promote(PG4, 1, 2, 0x180);
+    again();
+    promote(PG3, 2, 3, 0x200);
+    assert_false(record_contains(&record, 3, (struct position){1, 0x180}));
+}
+
 static void test_r10_who_is_in_the_history_of_the_next_candidate_just_follows(void **state)
 {
     (void)state;
@@ -656,6 +711,8 @@ static void test_r10_hooks_are_told_of_every_stamp_that_does_not_count(void **st
                  {3, 5, 2, " 1=5 3=5 4=7"},
                  {4, 9, 9, " 1=10 3=10 4=10"}};
     record.recovery.rule_number = 9;
+    record.recovery.step = STEP_PROMOTED;
+    record.recovery.timeline = 4;
     record.n_timelines = 2;
     record.timelines[0] = (struct timeline){.number = 3};
     record.timelines[1] = (struct timeline){.number = 4, .rule_number = 7};
@@ -876,6 +933,10 @@ int main(void)
         TEST_AFTER_LOSS(test_r10_who_was_out_of_reach_then_is_told_by_its_stamp),
         TEST_AFTER_LOSS(test_r10_the_old_primary_has_no_part_in_the_timeline_of_a_lost_candidate),
         TEST(test_r10_the_old_primary_may_go_on_from_a_timeline_that_is_recorded_as_its_own),
+        TEST(test_r10_an_old_primary_that_goes_on_takes_its_number_back),
+        TEST(test_r10_the_settled_number_is_free_once_a_candidate_has_got_a_lower_one),
+        TEST_AFTER_LOSS(test_r10_no_number_belongs_to_a_candidate_of_an_earlier_recovery),
+        TEST_AFTER_LOSS(test_r10_a_parent_whose_number_was_given_again_compares_with_nothing),
         TEST_AFTER_LOSS(test_r10_who_is_in_the_history_of_the_next_candidate_just_follows),
         TEST_AFTER_LOSS(test_r6_a_candidate_that_comes_back_keeps_its_timeline_and_its_standbys),
         TEST_AFTER_LOSS(test_r10_after_two_lost_candidates_nobody_knows_whom_a_standby_followed),
