@@ -24,10 +24,10 @@ BESIDE_INTEGRATION = ("conditions", "model", "fuzz")
 OTHER_VERSIONS = (13, 14, 16, 17, 18)
 # Under valgrind everything is twenty times slower: who races a clock loses, and some take too long. Failpoints are in no build
 # without sanitizers.
-MEMCHECK = ("position", "address", "units", "schema", "config", "record", "core", "core_choice", "core_followers", "core_force",
-            "core_recovery", "core_request", "core_suspicion", "core_switchover", "core_synchronous", "core_way_back", "executor",
-            "detector", "raftlog_logfile", "hooks_runner", "pg_session", "log", "rule", "daemon", "documentation", "certificates",
-            "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules", "conditions")
+MEMCHECK = ("position", "address", "units", "schema", "config", "record", "record_timelines", "core", "core_choice", "core_followers",
+            "core_force", "core_recovery", "core_request", "core_suspicion", "core_switchover", "core_synchronous", "core_way_back",
+            "executor", "detector", "raftlog_logfile", "hooks_runner", "pg_session", "log", "rule", "daemon", "documentation",
+            "certificates", "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules", "conditions")
 
 
 def suite(function):

@@ -330,6 +330,14 @@ static inline uint32_t record_acting_primary(const struct record *record)
                                                                                 : record->primary;
 }
 
+/* Do standbys have to stream through slots, so that none of them counts twice (R9)? */
+bool record_needs_slots(const struct record *record);
+
+/* Nodes frozen in an epoch later than @epoch, whose freeze counts against rules of @epoch. */
+nodeset record_frozen_since(const struct record *record, uint32_t epoch);
+
+/* --- timelines.c */
+
 /* Who was last to be promoted, or to go on (R6), since a primary was settled; NO_NODE: nobody. */
 uint32_t record_last_promoted(const struct record *record);
 
@@ -379,11 +387,5 @@ uint64_t record_shared_lsn(const struct record *record, struct position position
 /* Is @node, at @now, before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what
  * it held of the settled primary's (R4)? Its own promotion may have taken it somewhere that nobody recorded. */
 bool record_was_restored(const struct record *record, uint32_t node, struct position now);
-
-/* Do standbys have to stream through slots, so that none of them counts twice (R9)? */
-bool record_needs_slots(const struct record *record);
-
-/* Nodes frozen in an epoch later than @epoch, whose freeze counts against rules of @epoch. */
-nodeset record_frozen_since(const struct record *record, uint32_t epoch);
 
 #endif

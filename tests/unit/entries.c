@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -13,6 +14,24 @@ void commit(struct entry entry)
 {
     entry.version = record->version;
     assert_true(record_apply(record, &entry));
+}
+
+void expect_passed_over(struct entry entry)
+{
+    static struct record before;
+    (void)memcpy(&before, record, sizeof before);
+    entry.version = record->version;
+    assert_false(record_apply(record, &entry));
+    assert_memory_equal(&before, record, sizeof before);
+}
+
+nodeset quarantined(void)
+{
+    nodeset set = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        set |= record->nodes[i].duty == DUTY_RECLONE ? NODE_BIT(i) : 0;
+    }
+    return set;
 }
 
 void specify(nodeset nodes, uint32_t acks)

@@ -16,6 +16,13 @@ void entries_adopt(struct record *record, unsigned n_nodes, uint32_t acks);
 void commit(struct entry entry);
 #define COMMIT(...) commit((struct entry){__VA_ARGS__})
 
+/* It is refused, and leaves the record as it was. */
+void expect_passed_over(struct entry entry);
+#define EXPECT_PASSED_OVER(...) expect_passed_over((struct entry){__VA_ARGS__})
+
+/* Who has to be cloned. */
+nodeset quarantined(void);
+
 /* Bit 0 of @nodes stands for pg1. */
 void specify(nodeset nodes, uint32_t acks);
 /* With the next number, in the present epoch. */
