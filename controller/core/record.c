@@ -167,6 +167,12 @@ static bool apply_timeline(struct record *record, const struct entry *entry)
     }
     take_timeline(record, entry->position.timeline);
     record->least_rule_number = record->recovery.rule_number;
+    /* All whom a rule names have followed. Who shows an older timeline from now on was restored, not left behind (R4, R5). */
+    for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
+        for (unsigned i = 0; i < rule->n_names; i++) {
+            record->nodes[rule->names[i]].floor.timeline = record->timeline;
+        }
+    }
     return true;
 }
 

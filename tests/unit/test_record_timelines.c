@@ -521,6 +521,18 @@ static void test_r15_no_stamp_from_before_the_last_recovery_counts_where_people_
     }
 }
 
+/* Or it would pass for one that was left behind, and has acknowledged nothing (R5). */
+static void test_r4_who_had_followed_onto_an_adopted_timeline_and_is_before_it_was_restored(void **state)
+{
+    (void)state;
+    record.nodes[PG2].floor = (struct position){1, 0x100};
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {2, 0});
+    for (uint32_t i = PG2; i <= PG3; i++) {
+        assert_true(record_was_restored(&record, i, (struct position){1, 0x100}));
+        assert_false(record_was_restored(&record, i, (struct position){2, 0x180}));
+    }
+}
+
 static void test_r4_what_a_server_held_is_forgotten_where_it_needed_repair(void **state)
 {
     (void)state;
@@ -589,6 +601,7 @@ int main(void)
         TEST(test_r6_the_old_primary_goes_on_without_a_new_timeline),
         TEST(test_r10_a_timeline_that_nobody_recorded_goes_by_the_next_lower_number),
         TEST(test_r15_no_stamp_from_before_the_last_recovery_counts_where_people_began_a_timeline),
+        TEST(test_r4_who_had_followed_onto_an_adopted_timeline_and_is_before_it_was_restored),
         TEST_AFTER_LOSS(test_r4_what_a_server_held_is_forgotten_where_it_needed_repair),
         TEST(test_r4_so_it_is_where_it_waits_for_one_or_held_more_than_the_new_primary),
     };
