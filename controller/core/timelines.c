@@ -40,22 +40,27 @@ bool record_knows(const struct record *record, uint32_t timeline)
 bool record_was_given_anew(const struct record *record, uint32_t node, uint32_t timeline)
 {
     uint32_t frozen_epoch = record->nodes[node].frozen_epoch;
-    return record_was_given_since(record, timeline,
-                                  frozen_epoch > record->committed_epoch ? frozen_epoch
-                                                                         : record->committed_epoch + 1) &&
-           !record_is_its_own(record, node, timeline);
+    uint32_t since = frozen_epoch > record->committed_epoch ? frozen_epoch : record->committed_epoch + 1;
+    return record_was_given_since(record, timeline, since) && !record_is_its_own(record, node, timeline);
+}
+
+/* Where @node was frozen in this recovery, or else stood when that began. 0: it is a former primary that an operator has named since,
+ * and nobody saw where (R14). */
+static uint32_t find_last_timeline(const struct record *record, uint32_t node)
+{
+    const struct node *it = &record->nodes[node];
+    if (it->frozen_epoch > record->committed_epoch) {
+        return it->frozen.timeline;
+    }
+    return node != record->primary && it->promoted_epoch > record->committed_epoch ? 0 : record->timeline;
 }
 
 bool record_is_off_alone(const struct record *record, uint32_t node, uint32_t timeline)
 {
-    const struct node *it = &record->nodes[node];
-    /* Nobody saw where a former primary stood that an operator has named in this recovery (R14). */
-    bool is_former = node != record->primary && it->promoted_epoch > record->committed_epoch;
-    uint32_t before = it->frozen_epoch > record->committed_epoch ? it->frozen.timeline
-                      : is_former                                ? 0
-                                                                 : record->timeline;
-    return it->promoted_epoch != 0 && (timeline == before ? record_was_given_anew(record, node, timeline)
-                                                          : !record_is_its_own(record, node, timeline));
+    bool has_stayed =
+        timeline == find_last_timeline(record, node) && !record_was_given_anew(record, node, timeline);
+    return record->nodes[node].promoted_epoch != 0 && !has_stayed &&
+           !record_is_its_own(record, node, timeline);
 }
 
 uint64_t record_first_rule(const struct record *record, uint32_t timeline)

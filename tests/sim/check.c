@@ -225,6 +225,7 @@ static void check_strangers(struct world *world)
     }
 }
 
+/* The entry may come after the server has got other files. */
 static void note_freeze(struct server *server, struct position position)
 {
     const struct position now = postgres_position(server);
