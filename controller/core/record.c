@@ -384,6 +384,9 @@ static bool apply_frozen(struct record *record, const struct entry *entry)
     node->frozen = entry->position;
     /* An operator may have named one that holds less than it did. Until its promotion that is held against it (R4, R14). */
     node->floor = entry->position.timeline != 0 ? entry->position : node->floor;
+    for (struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
+        it->disowned |= it->node == entry->node && it->number > entry->position.timeline;
+    }
     /* For `history`: one line a node, the last of its freezes. */
     unsigned i = 0;
     while (i < recovery->n_frozen && strcmp(recovery->frozen[i].node, node->spec.name) != 0) {
@@ -592,9 +595,12 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     /* In a history of its own the parent's number may mean another timeline than it does here. */
     uint32_t parent = record->least_rule_number == record->recovery.rule_number ? 0 : entry->parent;
     if (is_new) {
-        add_timeline(record,
-                     &(struct timeline){entry->position.timeline, parent, entry->position.lsn,
-                                        record->recovery.rule_number, candidate, record->recovery.epoch});
+        add_timeline(record, &(struct timeline){.number = entry->position.timeline,
+                                                .parent = parent,
+                                                .switch_lsn = entry->position.lsn,
+                                                .rule_number = record->recovery.rule_number,
+                                                .node = candidate,
+                                                .epoch = record->recovery.epoch});
     }
     free_numbers(record);
     enter(record, STEP_PROMOTED, entry);

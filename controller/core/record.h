@@ -161,6 +161,8 @@ struct timeline {
                              (R10). */
     uint32_t node;        /* Who was promoted to it: a slot. */
     uint32_t epoch;       /* In which its promotion was recorded. */
+    bool
+        disowned; /* That node was frozen below it since: it has other files, and may make the number once more. */
 };
 
 struct hook_result {

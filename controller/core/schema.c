@@ -162,13 +162,10 @@ static const struct field recovery_fields[] = {
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
 
 static const struct field timeline_fields[] = {
-    FIELD_U32(struct timeline, number),
-    FIELD_U32(struct timeline, parent),
-    FIELD_LSN(struct timeline, switch_lsn),
-    FIELD_U64(struct timeline, rule_number),
-    FIELD_NODE(struct timeline, node),
-    FIELD_U32(struct timeline, epoch),
-    FIELD_END,
+    FIELD_U32(struct timeline, number),     FIELD_U32(struct timeline, parent),
+    FIELD_LSN(struct timeline, switch_lsn), FIELD_U64(struct timeline, rule_number),
+    FIELD_NODE(struct timeline, node),      FIELD_U32(struct timeline, epoch),
+    FIELD_BOOL(struct timeline, disowned),  FIELD_END,
 };
 const struct schema timeline_schema = SCHEMA("timeline", struct timeline, timeline_fields);
 

@@ -21,11 +21,8 @@ bool record_is_its_own(const struct record *record, uint32_t node, uint32_t time
     for (unsigned i = 0; i < record->n_timelines; i++) {
         last = record->timelines[i].number == timeline ? &record->timelines[i] : last;
     }
-    /* Frozen below it since, it has other files, and its next promotion may make the number once more. */
-    const struct node *it = &record->nodes[node];
-    return last != NULL && last->node == node &&
-           (last->epoch > record->committed_epoch || node == record->primary) &&
-           (it->frozen_epoch <= last->epoch || it->frozen.timeline >= timeline);
+    return last != NULL && last->node == node && !last->disowned &&
+           (last->epoch > record->committed_epoch || node == record->primary);
 }
 
 bool record_knows(const struct record *record, uint32_t timeline)

@@ -26,10 +26,10 @@ static int adopt_four(void **state)
  *                └─4 */
 static void branch(void)
 {
-    static const struct timeline timelines[] = {{2, 1, 0x100, 0, PG2, 2},
-                                                {4, 2, 0x200, 0, PG3, 3},
-                                                {3, 1, 0x300, 0, PG4, 4},
-                                                {5, 2, 0x400, 0, PG4, 5}};
+    static const struct timeline timelines[] = {{2, 1, 0x100, 0, PG2, 2, false},
+                                                {4, 2, 0x200, 0, PG3, 3, false},
+                                                {3, 1, 0x300, 0, PG4, 4, false},
+                                                {5, 2, 0x400, 0, PG4, 5, false}};
     (void)memcpy(record.timelines, timelines, sizeof timelines);
     record.n_timelines = sizeof timelines / sizeof timelines[0];
     record.timeline = 4;
@@ -91,6 +91,9 @@ static void test_r10_a_timeline_belongs_to_who_made_its_number_last(void **state
     assert_true(record_is_its_own(&record, PG2, 2));
     again();
     freeze(PG2, 1, 0x100); /* Cloned. */
+    assert_false(record_is_its_own(&record, PG2, 2));
+    choose(PG2);
+    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE); /* That freeze counts no more. */
     assert_false(record_is_its_own(&record, PG2, 2));
 }
 
