@@ -147,8 +147,7 @@ class Host:
         """Nothing runs on this host until resume(); its connections stay open, and answer nothing."""
         group = self._freezer()
         if group is None:
-            # Twice, because the first look may just miss a child of one that stopped.
-            wait_for(lambda: self._stop_all() and self._stop_all(), f"{self.name} paused by signals")
+            wait_for(self._stop_all, f"{self.name} paused by signals")
             return
         (group / "cgroup.freeze").write_text("1")
         wait_for(lambda: self._collect(group) and "frozen 1" in (group / "cgroup.events").read_text(),
@@ -188,7 +187,8 @@ class Host:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGSTOP)
                 self._stopped.append(pid)
-        return set(states.values()) <= set("TZD")
+        # One of them may have had a child between the list and its signal.
+        return set(states.values()) <= set("TZD") and set(self.pids()) <= set(states)
 
 
 class Lab:
