@@ -184,6 +184,20 @@ static void test_what_fails_is_tried_again_ever_more_rarely(void **state)
     assert_int_equal(w->ran[COMMAND_FENCE], 100);
 }
 
+static void test_what_was_seen_of_a_node_is_not_taken_for_the_next_one_in_its_slot(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct spec spec = the_spec();
+    spec.n_nodes--;
+    apply(w, spec);
+    apply(w, the_spec());
+    struct node_status status;
+    core_node_status(&w->core, record_find(&w->core.record, "pg3"), &status);
+    assert_null(status.latest);
+    assert_int_equal(status.verdict, VERDICT_UNKNOWN);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +211,7 @@ int main(void)
         cmocka_unit_test(test_row_120_adopts_the_primary_that_probes_show_too),
         cmocka_unit_test(test_row_105_a_new_leader_repeats_only_recent_news),
         cmocka_unit_test(test_what_fails_is_tried_again_ever_more_rarely),
+        cmocka_unit_test(test_what_was_seen_of_a_node_is_not_taken_for_the_next_one_in_its_slot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

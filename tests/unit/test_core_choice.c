@@ -134,6 +134,21 @@ static void test_row_330_a_failover_does_not_wait_for_a_goal_that_cannot_be_froz
     assert_int_equal(chosen_within(w, 400), PG2);
 }
 
+static void test_row_330_waits_for_a_goal_whose_freeze_is_still_under_way(void **state)
+{
+    (void)state;
+    for (uint32_t wanted = PG3; wanted <= PG4; wanted++) {
+        struct world *w = new_failover_with_a_straggler(2);
+        COMMIT(.kind = ENTRY_AGAIN, .node = wanted);
+        freeze(PG2, 1, 0x1000);
+        freeze(PG3, 1, 0x1000);
+        w->stuck = COMMAND_FREEZE;
+        take_over(w);
+        pass(w, 1000);
+        assert_int_equal(w->core.record.recovery.candidate, wanted == PG3 ? PG3 : NO_NODE);
+    }
+}
+
 static void test_r11_a_primary_that_answers_is_fenced_when_somebody_can_take_its_place(void **state)
 {
     (void)state;
@@ -279,6 +294,23 @@ static void test_r5_who_is_still_fetching_is_not_in_the_first_list(void **state)
     pass(w, 100);
     assert_int_equal(w->core.record.recovery.candidate, PG4);
     assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG3));
+}
+
+/* It may have got some of the rest, and is no longer where it was frozen. */
+static void test_r5_nor_is_who_has_failed_to_fetch(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    COMMIT(.kind = ENTRY_AGAIN, .node = PG2);
+    is_standby(w, PG2, 1, 0x100);
+    is_standby(w, PG3, 1, 0x200);
+    is_standby(w, PG4, 1, 0x100);
+    w->failing = COMMAND_FORWARD;
+    assert_int_equal(chosen(w), NO_NODE);
+    w->servers[PG2].alive = false;
+    pass(w, 100);
+    assert_int_equal(w->core.record.recovery.candidate, PG3);
+    assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG4));
 }
 
 /* pg2 was promoted, and is a standby by now, with files that compare with nothing. pg3 was to acknowledge its commits. */
@@ -447,6 +479,23 @@ static void test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_
     assert_int_equal(chosen(w), NO_NODE);
 }
 
+/* pg2 made timeline 3, and from other files timeline 2, where pg3 has acknowledged commits. Both are lost. */
+static void test_r5_nor_was_who_got_onto_its_later_timeline_with_a_lower_number(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    for (uint32_t timeline = 3; timeline >= 2; timeline--) {
+        freeze_all(1, 0x100);
+        promote(PG2, 1, timeline, 0x100);
+        COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_NONE);
+        again();
+    }
+    freeze(PG3, 2, 0x200);
+    is_standby(w, PG4, 2, 0x140);
+    assert_int_equal(chosen(w), NO_NODE);
+    expect_reason(w, "may be on pg2, pg3 only");
+}
+
 /* --- Who leads meanwhile (R12). */
 
 static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does(void **state)
@@ -530,6 +579,70 @@ static void test_r10_what_compared_with_nothing_does_so_until_the_server_is_clon
     }
 }
 
+/* People had put pg1 on timeline 2 before it was lost. pg2 was promoted from there, to a number that nobody recorded. */
+static void test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t shown_on;
+        bool is_cloned;
+        enum duty duty;
+    } cases[] = {{2, false, DUTY_NONE}, {3, false, DUTY_RECLONE}, {2, true, DUTY_RECLONE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(2, 0x100);
+        choose(PG2);
+        COMMIT(.kind = ENTRY_PROMOTING);
+        if (cases[i].is_cloned) {
+            COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
+        }
+        again();
+        is_standby(w, PG3, cases[i].shown_on, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG3].duty, cases[i].duty);
+        assert_int_equal(w->core.record.nodes[PG3].frozen.timeline, cases[i].duty == DUTY_NONE ? 2 : 0);
+    }
+}
+
+/* An operator has asked for a clone of pg3, whose freeze finds nothing wrong with its timeline. */
+static void test_r10_quarantine_alone_keeps_no_standby_from_being_a_witness(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
+    is_standby(w, PG2, 1, 0x200);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), PG2);
+    again();
+    assert_int_equal(chosen(w), PG2);
+}
+
+static void test_row_350_settles_nobody_on_another_timeline_than_its_promotion_made(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    is_serving(w, PG2, 3, 0x200);
+    is_standby(w, PG3, 1, 0x100);
+    take_over(w);
+    pass(w, 1000);
+    assert_string_equal(w->core.record.recovery.again,
+                        "pg2 was restarted as a standby, and promoted once more");
+    assert_int_not_equal(w->core.record.committed_epoch, 2);
+}
+
+static void test_row_350_a_failover_does_not_go_back_when_its_candidate_dies(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(1, 0x100);
+    choose(PG2);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen_within(w, 1000), PG3);
+    assert_false(w->core.record.recovery.rolled_back);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -567,6 +680,13 @@ int main(void)
         cmocka_unit_test(test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion),
         cmocka_unit_test(test_r10_so_is_who_shows_a_number_that_was_free_again),
         cmocka_unit_test(test_r10_what_compared_with_nothing_does_so_until_the_server_is_cloned),
+        cmocka_unit_test(test_r5_nor_was_who_got_onto_its_later_timeline_with_a_lower_number),
+        cmocka_unit_test(test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined),
+        cmocka_unit_test(test_r10_quarantine_alone_keeps_no_standby_from_being_a_witness),
+        cmocka_unit_test(test_row_350_settles_nobody_on_another_timeline_than_its_promotion_made),
+        cmocka_unit_test(test_row_350_a_failover_does_not_go_back_when_its_candidate_dies),
+        cmocka_unit_test(test_r5_nor_is_who_has_failed_to_fetch),
+        cmocka_unit_test(test_row_330_waits_for_a_goal_whose_freeze_is_still_under_way),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

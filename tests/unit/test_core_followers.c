@@ -664,6 +664,49 @@ static void test_row_660_a_standby_that_commits_do_not_wait_for_bars_no_failover
     assert_true(core_failover_ready(&w->core, why, sizeof why));
 }
 
+/* pg1 once wrote timeline 1. Now it writes on a timeline 2, whose number was pg2's, while pg3 is the primary. */
+static void test_r10_a_former_primary_is_rewound_only_from_a_timeline_of_its_own(void **state)
+{
+    (void)state;
+    for (uint32_t timeline = 1; timeline <= 2; timeline++) {
+        struct world *w = new_world();
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        ask(w, REQUEST_SWITCHOVER, "pg3", false);
+        pass(w, 5000);
+        w->stuck = COMMAND_REJOIN;
+        is_serving(w, PG1, timeline, 0x6000);
+        pass(w, 1000);
+        assert_int_equal(w->core.record.nodes[PG1].duty, timeline == 1 ? DUTY_REJOIN : DUTY_RECLONE);
+    }
+}
+
+/* A hook for an earlier duty has ended well, and that is recorded late. */
+static void test_r11_only_a_clone_from_the_time_of_a_quarantine_ends_it(void **state)
+{
+    (void)state;
+    static const struct {
+        enum hook_event event;
+        uint32_t epoch;
+        enum duty duty;
+    } cases[] = {
+        {HOOK_RECLONE, 2, DUTY_NONE}, {HOOK_REJOIN, 2, DUTY_RECLONE}, {HOOK_RECLONE, 1, DUTY_RECLONE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover(3, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        prove();
+        COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_RECLONE);
+        COMMIT(.kind = ENTRY_HOOKS, .n_hooks = 1,
+               .hooks = {{.event = cases[i].event, .epoch = cases[i].epoch, .node = "pg1", .done = true}});
+        is_serving(w, PG2, 2, 0x200);
+        w->stuck = COMMAND_REJOIN;
+        take_over(w);
+        pass(w, 1000);
+        assert_int_equal(w->core.record.nodes[PG1].duty, cases[i].duty);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -707,6 +750,8 @@ int main(void)
         cmocka_unit_test(test_r11_a_run_for_a_duty_that_is_over_does_not_answer_for_the_next),
         cmocka_unit_test(test_r11_nor_does_one_whose_end_is_not_recorded_yet),
         cmocka_unit_test(test_r11_a_clone_goes_on_when_it_is_asked_for_once_more),
+        cmocka_unit_test(test_r10_a_former_primary_is_rewound_only_from_a_timeline_of_its_own),
+        cmocka_unit_test(test_r11_only_a_clone_from_the_time_of_a_quarantine_ends_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -380,6 +380,28 @@ static void test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_wa
     }
 }
 
+/* pg2 was settled on timeline 2. pg3 shows more than that, with the stamp of pg2's epoch or one from before. */
+static void test_r4_nor_does_a_standby_that_was_left_behind_or_came_by_another_promotion(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        bool has_old_stamp, is_replaced;
+    } cases[] = {{2, false, true}, {2, true, false}, {1, false, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_world();
+        const struct record *record = &w->core.record;
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        w->stuck = COMMAND_FOLLOW;
+        w->servers[PG3].position = (struct position){cases[i].timeline, 0x9000};
+        stamp_format("group", record, PG3, record->epoch, cases[i].has_old_stamp ? 1 : record->rule_number,
+                     w->servers[PG3].stamp, STAMP_SIZE);
+        pass(w, 5000);
+        assert_int_equal(record->recovery.kind == RECOVERY_FAILOVER, cases[i].is_replaced);
+    }
+}
+
 /* No other standby streams, so the list that names pg3 stays in force. */
 static void test_status_counts_on_no_standby_that_has_to_be_cloned(void **state)
 {
@@ -418,6 +440,7 @@ int main(void)
         cmocka_unit_test(test_status_knows_of_a_standby_that_was_put_back_and_of_a_recovery),
         cmocka_unit_test(test_r4_only_a_sound_standby_on_its_timeline_shows_that_a_primary_was_put_back),
         cmocka_unit_test(test_status_counts_on_no_standby_that_has_to_be_cloned),
+        cmocka_unit_test(test_r4_nor_does_a_standby_that_was_left_behind_or_came_by_another_promotion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -79,6 +79,24 @@ static void test_row_380_lets_clients_go_only_to_the_new_primary(void **state)
     assert_int_equal(w->hooks[HOOK_RESUME], 0);
 }
 
+/* Two runs would race at the frontend, and the older one might win. */
+static void test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->slow = HOOK_SWITCH;
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    pass(w, 1000);
+    const uint64_t first = w->core.hooks[HOOK_SWITCH].id;
+    w->slow = HOOK_NONE;
+    w->servers[PG2].alive = false;
+    pass(w, 40000);
+    assert_int_equal(w->core.record.committed_epoch, 3);
+    assert_int_equal(w->hooks[HOOK_SWITCH], 0);
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = first, .code = ERR_OK});
+    assert_int_equal(w->hooks[HOOK_SWITCH], 1);
+}
+
 static void test_row_380_leads_no_client_back_to_a_primary_that_is_still_fenced(void **state)
 {
     (void)state;
@@ -147,6 +165,7 @@ int main(void)
         cmocka_unit_test(test_row_350_a_planned_move_goes_back_only_until_the_promotion),
         cmocka_unit_test(test_row_350_a_move_that_was_rolled_back_stays_so),
         cmocka_unit_test(test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure),
+        cmocka_unit_test(test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -351,6 +351,37 @@ static void test_row_520_gives_no_change_up_for_a_primary_that_has_just_failed(v
     assert_int_equal(w->core.record.rule_number, number + 1);
 }
 
+/* Whoever emptied it wants commits to go on, which the policy allows while standbys are away. */
+static void test_row_520_a_list_that_was_emptied_in_a_shortage_stays_so_where_that_may_be(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 15000);
+    w->servers[PG1].list[0] = '\0';
+    pass(w, 5000);
+    assert_string_equal(w->servers[PG1].list, "");
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 0);
+}
+
+/* Its mark would bar a failover. */
+static void test_row_510_an_answer_from_before_the_list_was_installed_shows_no_drift(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    const uint64_t number = w->core.record.rule_number;
+    w->stuck = COMMAND_INSTALL;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    pass(w, 500);
+    w->stuck = COMMAND_PROVE;
+    w->servers[PG1].took_ms = 300;
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_INSTALL].id, .code = ERR_OK});
+    pass(w, 300);
+    assert_int_equal(w->core.record.rule_number, number + 1);
+    pass(w, 300); /* A later one does. */
+    assert_true(w->core.record.rule_number > number + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -379,6 +410,8 @@ int main(void)
         cmocka_unit_test(test_row_510_a_list_that_was_emptied_is_put_right_at_once),
         cmocka_unit_test(test_row_520_does_not_degrade_a_primary_that_has_just_failed),
         cmocka_unit_test(test_row_520_gives_no_change_up_for_a_primary_that_has_just_failed),
+        cmocka_unit_test(test_row_520_a_list_that_was_emptied_in_a_shortage_stays_so_where_that_may_be),
+        cmocka_unit_test(test_row_510_an_answer_from_before_the_list_was_installed_shows_no_drift),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -358,6 +358,55 @@ static void test_r10_the_old_primary_does_not_go_on_by_a_number_that_was_given_a
     assert_int_equal(chosen(w), NO_NODE);
 }
 
+/* pg1 was rewound, and had got what pg3 has acknowledged for pg2. Then somebody started an old backup of it. */
+static void test_r6_a_freeze_says_nothing_of_a_server_that_left_recovery_without_a_promotion(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    COMMIT(.kind = ENTRY_DUTY, .node = PG1, .duty = DUTY_NONE);
+    freeze(PG1, 2, 0x200);
+    freeze(PG3, 2, 0x200);
+    is_serving(w, PG1, 1, 0x180);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
+/* pg2 is in quarantine since its promotion, so only its timeline can show that it still has the commits of pg1. */
+static void test_r6_a_candidate_in_quarantine_goes_on_only_on_the_timeline_that_it_made(void **state)
+{
+    (void)state;
+    static const struct {
+        uint32_t timeline;
+        bool had_other_files;
+        uint32_t chosen;
+    } cases[] = {{2, false, PG2}, {3, false, NO_NODE}, {2, true, NO_NODE}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_failover_after_a_promotion(true);
+        choose(PG2);
+        COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE);
+        if (cases[i].had_other_files) {
+            freeze(PG2, 0, 0x80);
+        }
+        is_serving(w, PG2, cases[i].timeline, 0x200);
+        assert_int_equal(chosen(w), cases[i].chosen);
+    }
+}
+
+/* It was fenced as the primary, and that lasts through its restart as a standby (R11). */
+static void test_row_380_lets_clients_in_on_an_old_primary_that_was_promoted_as_a_standby(void **state)
+{
+    (void)state;
+    for (uint32_t best = PG1; best <= PG2; best++) {
+        struct world *w = new_failover(3, 1);
+        for (uint32_t i = PG1; i <= PG3; i++) {
+            is_standby(w, i, 1, i == best ? 0x200 : 0x100);
+        }
+        take_over(w);
+        pass(w, 1000);
+        assert_int_equal(w->core.record.primary, best);
+        assert_int_equal(w->ran[COMMAND_LIFT], best == PG1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -385,6 +434,9 @@ int main(void)
         cmocka_unit_test(test_r6_a_candidate_of_an_earlier_recovery_goes_on_only_by_force),
         cmocka_unit_test(test_r6_no_planned_move_leads_back_to_a_timeline_by_hand_after_a_promotion),
         cmocka_unit_test(test_r10_the_old_primary_does_not_go_on_by_a_number_that_was_given_again),
+        cmocka_unit_test(test_r6_a_freeze_says_nothing_of_a_server_that_left_recovery_without_a_promotion),
+        cmocka_unit_test(test_r6_a_candidate_in_quarantine_goes_on_only_on_the_timeline_that_it_made),
+        cmocka_unit_test(test_row_380_lets_clients_in_on_an_old_primary_that_was_promoted_as_a_standby),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -280,6 +280,20 @@ static void test_r14_what_is_followed_up_of_one_primary_counts_as_one_rule(void 
     }
 }
 
+/* Without acknowledgements none of their rules is dropped as empty, and a record has room for only so many. */
+static void test_r2_candidates_that_are_chosen_in_vain_leave_one_rule_each(void **state)
+{
+    (void)state;
+    entries_adopt(&record, 3, 0);
+    begin_failover();
+    for (uint32_t i = 0; i < 2 * RULES_MAX; i++) {
+        freeze_all(1, 0x100);
+        choose(PG2 + i % 2);
+        again();
+        assert_in_range(record.n_rules, 2, 4);
+    }
+}
+
 static void test_r14_a_price_ends_with_its_epoch_and_max_lag_does_not(void **state)
 {
     (void)state;
@@ -375,6 +389,7 @@ int main(void)
         TEST(test_r14_a_price_ends_with_its_epoch_and_max_lag_does_not),
         TEST(test_the_ledger_has_one_line_for_each_hook_event_epoch_and_node),
         TEST(test_the_oldest_make_room_after_many_failovers),
+        TEST(test_r2_candidates_that_are_chosen_in_vain_leave_one_rule_each),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

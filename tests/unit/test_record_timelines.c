@@ -192,6 +192,32 @@ static void test_r10_the_settled_number_is_free_once_a_candidate_has_got_a_lower
     assert_true(record_knows(&record, 3));
 }
 
+static void test_r10_a_number_that_a_candidate_has_skipped_is_not_known(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {3, 0});
+    begin_failover();
+    freeze(PG2, 3, 0x100);
+    promote(PG2, 3, 5, 0x100);
+    for (uint32_t timeline = 1; timeline <= 6; timeline++) {
+        assert_int_equal(record_knows(&record, timeline), timeline <= 3 || timeline == 5);
+    }
+}
+
+/* pg3 followed pg2, and its own promotion came to no end. Then pg4 made another timeline 2. */
+static void test_r10_a_candidate_that_has_stayed_is_alone_once_that_number_is_given_again(void **state)
+{
+    (void)state;
+    freeze(PG3, 2, 0x200);
+    choose(PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    assert_false(record_is_off_alone(&record, PG3, 2));
+    freeze(PG4, 1, 0x100);
+    promote(PG4, 1, 2, 0x100);
+    assert_true(record_is_off_alone(&record, PG3, 2));
+}
+
 static void test_r10_no_number_belongs_to_a_candidate_of_an_earlier_recovery(void **state)
 {
     (void)state;
@@ -369,6 +395,20 @@ static void test_r10_nor_does_the_stamp_that_a_forced_server_got_in_vain(void **
     assert_true(record_trusts_stamp(&record, NO_NODE, 0, 1));
 }
 
+/* In quarantine it is frozen without a look at its timeline, where an operator names it. */
+static void test_r10_nor_where_that_server_was_frozen_by_force(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_DUTY, .node = PG4, .duty = DUTY_RECLONE);
+    begin_failover();
+    force(PG4, 0);
+    freeze(PG4, 0, 0x100);
+    choose(PG4);
+    const uint64_t its_stamp = record.rule_number;
+    again();
+    assert_false(record_trusts_stamp(&record, PG4, its_stamp, 1));
+}
+
 static void test_r4_only_the_last_promotion_is_held_against_a_server(void **state)
 {
     (void)state;
@@ -477,7 +517,8 @@ static void test_r10_nor_any_other_where_one_of_them_had_a_history_of_its_own(vo
     const uint64_t its_stamp = record.recovery.rule_number;
     again();
     freeze(PG4, 2, 0x200);
-    promote(PG4, 2, 3, 0x200);
+    choose(PG4);
+    COMMIT(.kind = ENTRY_PROMOTING); /* Its end may never be recorded. */
     assert_true(its_stamp < record_first_rule(&record, 1));
 }
 
@@ -607,6 +648,9 @@ int main(void)
         TEST(test_r4_who_had_followed_onto_an_adopted_timeline_and_is_before_it_was_restored),
         TEST_AFTER_LOSS(test_r4_what_a_server_held_is_forgotten_where_it_needed_repair),
         TEST(test_r4_so_it_is_where_it_waits_for_one_or_held_more_than_the_new_primary),
+        TEST(test_r10_nor_where_that_server_was_frozen_by_force),
+        TEST(test_r10_a_number_that_a_candidate_has_skipped_is_not_known),
+        TEST_AFTER_LOSS(test_r10_a_candidate_that_has_stayed_is_alone_once_that_number_is_given_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
