@@ -592,8 +592,9 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
         /* Who is on that number, and out of reach now, may have come by another one. */
         quarantine_others(record, "the primary's history has a promotion that nobody recorded (R10)");
     }
-    /* In a history of its own the parent's number may mean another timeline than it does here. */
-    uint32_t parent = record->least_rule_number == record->recovery.rule_number ? 0 : entry->parent;
+    /* In a history of its own the parent's number may mean another timeline than it does here. That may have been found in an
+     * earlier epoch of this recovery, and whoever was cloned since has the same history. */
+    uint32_t parent = record->least_rule_number > record->committed_rule_number ? 0 : entry->parent;
     if (is_new) {
         add_timeline(record, &(struct timeline){.number = entry->position.timeline,
                                                 .parent = parent,

@@ -161,8 +161,8 @@ struct timeline {
                              (R10). */
     uint32_t node;        /* Who was promoted to it: a slot. */
     uint32_t epoch;       /* In which its promotion was recorded. */
-    bool
-        disowned; /* That node was frozen below it since: it has other files, and may make the number once more. */
+    /* That node was frozen below it since: it has other files, and may make the number once more. */
+    bool disowned;
 };
 
 struct hook_result {
@@ -209,8 +209,8 @@ struct record {
     uint64_t least_rule_number;               /* A stamp with a lower one counts on no timeline (R10). */
     uint64_t committed_rule_number; /* The settled primary's first: likewise, beyond its timeline. */
     struct recovery recovery;       /* The one in progress, or the last. */
-    int64_t
-        short_since_ms; /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
+    /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
+    int64_t short_since_ms;
     bool paused;
     char pause_reason[TEXT_SIZE];
     uint64_t pause_for_ms; /* 0: until `resume`. Counted anew by each leader. */

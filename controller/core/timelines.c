@@ -72,9 +72,23 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline)
     return nearest.rule_number > least ? nearest.rule_number : least;
 }
 
+/* Up to this number some node's stamps are void; 0: nobody's are. */
+static uint64_t find_last_void(const struct record *record)
+{
+    uint64_t last = 0;
+    for (const struct node *it = record->nodes; it < record->nodes + NODES_MAX; it++) {
+        last = it->void_rule_number > last ? it->void_rule_number : last;
+    }
+    return last;
+}
+
 bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number, uint32_t timeline)
 {
-    uint64_t void_number = owner == NO_NODE ? 0 : record->nodes[owner].void_rule_number;
+    /* Who is in quarantine may be a copy of anybody: a fence, or a freeze by force, has put its name into that stamp. */
+    uint64_t void_number = owner == NO_NODE ? 0
+                           : record->nodes[owner].duty == DUTY_RECLONE
+                               ? find_last_void(record)
+                               : record->nodes[owner].void_rule_number;
     return rule_number >= record_first_rule(record, timeline) &&
            (void_number == 0 || rule_number > void_number);
 }
@@ -82,10 +96,8 @@ bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t r
 unsigned record_list_first_rules(const struct record *record, struct timeline *ret_timelines)
 {
     /* A copy has the stamp of another node, and a hook does not know whose stamps are void: rather one clone too many. */
-    uint64_t least = record->least_rule_number;
-    for (const struct node *it = record->nodes; it < record->nodes + NODES_MAX; it++) {
-        least = it->void_rule_number != 0 && it->void_rule_number >= least ? it->void_rule_number + 1 : least;
-    }
+    uint64_t least = record->least_rule_number, void_number = find_last_void(record);
+    least = void_number != 0 && void_number >= least ? void_number + 1 : least;
     unsigned n = 0;
     if (least != 0) { /* For those from before the first one on record. */
         ret_timelines[n++] = (struct timeline){.number = 1, .rule_number = least};

@@ -78,8 +78,8 @@ struct options {
     uint32_t fate;      /* And how: enum fate. */
     uint32_t sequel;    /* What comes once all is well again: enum sequel. */
     uint32_t anew;      /* At last the cluster is let go, specified again, and its primary moved. */
-    uint32_t
-        hands; /* People replace a server's files: 1 restore, 2 rebuild, 4 initdb, 8 also the primary's; 16: apply --force. */
+    /* People replace a server's files: 1 restore, 2 rebuild, 4 initdb, 8 also the primary's; 16: apply --force. */
+    uint32_t hands;
 };
 
 /* --- PostgreSQL. */

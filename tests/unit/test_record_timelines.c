@@ -243,6 +243,22 @@ static void test_r10_a_parent_whose_number_was_given_again_compares_with_nothing
     assert_false(record_contains(&record, 3, (struct position){1, 0x180}));
 }
 
+/* pg3 was settled on another timeline 2. Then pg2 is forced, which has gone on from its own, and is lost for a while. */
+static void test_r10_a_history_of_its_own_stays_one_when_the_promotion_takes_two_epochs(void **state)
+{
+    (void)state;
+    freeze(PG3, 1, 0x100);
+    promote(PG3, 1, 2, 0x100);
+    prove();
+    begin_failover();
+    force(PG2, 0);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    promote(PG2, 2, 3, 0x900);
+    assert_false(record_contains(&record, 3, (struct position){2, 0x200}));
+}
+
 static void test_r10_who_is_in_the_history_of_the_next_candidate_just_follows(void **state)
 {
     (void)state;
@@ -407,6 +423,21 @@ static void test_r10_nor_where_that_server_was_frozen_by_force(void **state)
     const uint64_t its_stamp = record.rule_number;
     again();
     assert_false(record_trusts_stamp(&record, PG4, its_stamp, 1));
+}
+
+/* pg3 may be a copy of pg4. A fence, or a freeze by force, puts its own name into that stamp. */
+static void test_r10_nor_a_stamp_as_old_under_the_name_of_any_server_in_quarantine(void **state)
+{
+    (void)state;
+    begin_failover();
+    force(PG4, 0);
+    choose(PG4);
+    const uint64_t its_stamp = record.rule_number;
+    again();
+    assert_true(record_trusts_stamp(&record, PG3, its_stamp, 1));
+    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
+    assert_false(record_trusts_stamp(&record, PG3, its_stamp, 1));
+    assert_true(record_trusts_stamp(&record, PG3, its_stamp + 1, 1));
 }
 
 static void test_r4_only_the_last_promotion_is_held_against_a_server(void **state)
@@ -651,6 +682,8 @@ int main(void)
         TEST(test_r10_nor_where_that_server_was_frozen_by_force),
         TEST(test_r10_a_number_that_a_candidate_has_skipped_is_not_known),
         TEST_AFTER_LOSS(test_r10_a_candidate_that_has_stayed_is_alone_once_that_number_is_given_again),
+        TEST(test_r10_nor_a_stamp_as_old_under_the_name_of_any_server_in_quarantine),
+        TEST_AFTER_LOSS(test_r10_a_history_of_its_own_stays_one_when_the_promotion_takes_two_epochs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
