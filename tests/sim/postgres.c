@@ -124,7 +124,9 @@ static unsigned synced(const struct world *world, const struct server *server, c
 
 static unsigned priority_of(const struct list *list, struct label name)
 {
-    for (unsigned i = 0; i < list->n; i++) {
+    /* A release lists names without an epoch, as "pg2". "walreceiver" has none either, and is in no list. */
+    bool is_ours = name.epoch != 0 || strncmp(name.text, "pg", 2) == 0;
+    for (unsigned i = 0; is_ours && i < list->n; i++) {
         if (list->names[i].server == name.server && list->names[i].epoch == name.epoch) {
             return list->method == METHOD_FIRST ? i + 1 : 1;
         }
