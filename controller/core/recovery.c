@@ -142,17 +142,20 @@ static bool quarantine(struct core *core, struct commands *out, uint32_t node, c
     return true;
 }
 
-/* May @node have fetched WAL from a candidate that made the number of @timeline once more? One whose promotion began after the last
- * freeze of @node, or had not come to its end at its own (R10). */
+/* May @node have its WAL from a candidate that made the number of @timeline once more (R10)? From the last one, if that began after the
+ * number was given: a copy of it has a stamp that counts. Or from one whose promotion had not come to its end when it was frozen. */
 static bool has_late_source(const struct record *record, uint32_t node, uint32_t timeline)
 {
     bool has_source = false;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *source = &record->nodes[i];
-        bool is_late = source->promoted_epoch >= record->nodes[node].frozen_epoch ||
-                       source->frozen_epoch > source->promoted_epoch;
-        has_source |=
-            i != node && source->promoted_epoch != 0 && is_late && source->frozen.timeline < timeline;
+        bool began_later = i == record_last_promoted(record) &&
+                           !record_was_given_since(record, timeline, source->promoted_epoch) &&
+                           !record_is_its_own(record, i, timeline);
+        bool ends_later = source->frozen_epoch > source->promoted_epoch &&
+                          !record_was_given_since(record, timeline, record->nodes[node].frozen_epoch);
+        has_source |= i != node && source->promoted_epoch != 0 && (began_later || ends_later) &&
+                      source->frozen.timeline < timeline;
     }
     return has_source;
 }
@@ -162,15 +165,13 @@ static bool has_late_source(const struct record *record, uint32_t node, uint32_t
 static bool may_have_strayed(const struct record *record, uint32_t node, struct position now)
 {
     const struct node *it = &record->nodes[node];
-    bool was_frozen = it->frozen_epoch > record->committed_epoch;
-    bool was_there = was_frozen && it->frozen.timeline == now.timeline;
+    bool was_there = it->frozen_epoch > record->committed_epoch && it->frozen.timeline == now.timeline;
     if (!record_knows(record, now.timeline)) {
         bool has_stayed = was_there && it->duty_epoch < it->frozen_epoch; /* A clone brings other files. */
         return !has_stayed && it->promoted_epoch == 0 && record_last_promoted(record) != NO_NODE;
     }
-    return was_frozen && !was_there && has_late_source(record, node, now.timeline) &&
-           record_was_given_since(record, now.timeline, record->committed_epoch + 1) &&
-           !record_was_given_since(record, now.timeline, it->frozen_epoch);
+    return !was_there && has_late_source(record, node, now.timeline) &&
+           record_was_given_since(record, now.timeline, record->committed_epoch + 1);
 }
 
 /* It was frozen there. Returns false where that does not count (R4). What it holds on a timeline that may be its alone compares with

@@ -41,15 +41,15 @@ bool record_was_given_anew(const struct record *record, uint32_t node, uint32_t 
     return record_was_given_since(record, timeline, since) && !record_is_its_own(record, node, timeline);
 }
 
-/* Where @node was frozen in this recovery, or else stood when that began. 0: it is a former primary that an operator has named since,
- * and nobody saw where (R14). */
+/* Where @node was frozen in this recovery, or else stood when that began. 0: it was to go on since, and nobody saw where (R6, R14), or
+ * somebody has changed it after its freeze. */
 static uint32_t find_last_timeline(const struct record *record, uint32_t node)
 {
     const struct node *it = &record->nodes[node];
     if (it->frozen_epoch > record->committed_epoch) {
         return it->frozen.timeline;
     }
-    return node != record->primary && it->promoted_epoch > record->committed_epoch ? 0 : record->timeline;
+    return it->promoted_epoch > record->committed_epoch ? 0 : record->timeline;
 }
 
 bool record_is_off_alone(const struct record *record, uint32_t node, uint32_t timeline)

@@ -46,8 +46,8 @@ static void test_r10_a_promotion_that_nobody_recorded_compares_with_nothing(void
     }
 }
 
-/* pg2 made timeline 2, and was lost. Then pg3 was to be promoted, and was found a standby afterwards: that promotion may still
- * come to its end, with the same number. pg4 shows timeline 2 now. */
+/* pg2 made timeline 2, and was lost. Then pg3 was to be promoted, and nobody saw the end of that: it may have made the same
+ * number. pg4 shows timeline 2 now, and may have fetched from pg3, or be a copy of it. */
 static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(void **state)
 {
     (void)state;
@@ -56,8 +56,8 @@ static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(v
         uint32_t source_on, last_on,
             shown_on; /* Timelines: of the last freeze of pg3 and pg4, and now. 0: none since. */
         enum duty duty;
-    } cases[] = {{true, 1, 1, 2, DUTY_RECLONE}, {false, 1, 1, 2, DUTY_NONE}, {true, 0, 1, 2, DUTY_NONE},
-                 {true, 2, 1, 2, DUTY_NONE},    {true, 1, 2, 2, DUTY_NONE},  {true, 1, 0, 2, DUTY_NONE}};
+    } cases[] = {{true, 1, 1, 2, DUTY_RECLONE}, {false, 1, 1, 2, DUTY_NONE}, {true, 0, 1, 2, DUTY_RECLONE},
+                 {true, 2, 1, 2, DUTY_NONE},    {true, 1, 2, 2, DUTY_NONE},  {true, 1, 0, 2, DUTY_RECLONE}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world *w = new_failover(4, 1);
         freeze_all(1, 0x100);
@@ -80,6 +80,18 @@ static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(v
         (void)chosen(w);
         assert_int_equal(w->core.record.nodes[PG4].duty, cases[i].duty);
     }
+}
+
+/* pg2 made timeline 2, was lost, went on, and was lost again. Only then had pg3 followed it. */
+static void test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    freeze(PG3, 1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    is_standby(w, PG3, 2, 0x200);
+    assert_int_equal(chosen(w), PG3);
 }
 
 /* --- How long standbys are waited for (row 330). */
@@ -687,6 +699,7 @@ int main(void)
         cmocka_unit_test(test_row_350_a_failover_does_not_go_back_when_its_candidate_dies),
         cmocka_unit_test(test_r5_nor_is_who_has_failed_to_fetch),
         cmocka_unit_test(test_row_330_waits_for_a_goal_whose_freeze_is_still_under_way),
+        cmocka_unit_test(test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

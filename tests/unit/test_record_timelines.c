@@ -218,6 +218,22 @@ static void test_r10_a_candidate_that_has_stayed_is_alone_once_that_number_is_gi
     assert_true(record_is_off_alone(&record, PG3, 2));
 }
 
+/* pg1 had got other files, and somebody promoted those up to the number that it was settled with. */
+static void test_r10_the_old_primary_has_not_stayed_on_a_timeline_that_it_was_frozen_below(void **state)
+{
+    (void)state;
+    COMMIT(.kind = ENTRY_TIMELINE, .position = {2, 0});
+    begin_failover();
+    choose(PG1);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    assert_false(record_is_off_alone(&record, PG1, 2));
+    freeze(PG1, 1, 0x100);
+    choose(PG1);
+    COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .duty = DUTY_RECLONE);
+    assert_true(record_is_off_alone(&record, PG1, 2));
+}
+
 static void test_r10_no_number_belongs_to_a_candidate_of_an_earlier_recovery(void **state)
 {
     (void)state;
@@ -684,6 +700,7 @@ int main(void)
         TEST_AFTER_LOSS(test_r10_a_candidate_that_has_stayed_is_alone_once_that_number_is_given_again),
         TEST(test_r10_nor_a_stamp_as_old_under_the_name_of_any_server_in_quarantine),
         TEST_AFTER_LOSS(test_r10_a_history_of_its_own_stays_one_when_the_promotion_takes_two_epochs),
+        TEST(test_r10_the_old_primary_has_not_stayed_on_a_timeline_that_it_was_frozen_below),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
