@@ -65,11 +65,12 @@ static bool was_left_behind(const struct record *record, const struct rule *rule
         bool is_its_own = timeline->node == rule->primary && timeline->epoch > record->committed_epoch;
         first = is_its_own && (first == 0 || timeline->number < first) ? timeline->number : first;
     }
-    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14). That primary itself was
-     * there, and has other files by now. */
+    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14); the rule has a later epoch by now if its
+     * primary has gone on. That primary itself was there, and has other files by now. */
+    uint32_t since = record->recovery.loss[0] != '\0' ? record->committed_epoch : rule->epoch;
     const struct node *it = &record->nodes[other];
     return other != rule->primary && it->frozen.timeline != 0 && it->frozen.timeline < first &&
-           it->chosen_epoch <= rule->epoch;
+           it->chosen_epoch <= since;
 }
 
 /* Where its parent compares with nothing, only who got onto @timeline itself is known to hold that. */

@@ -407,6 +407,31 @@ static void test_row_380_lets_clients_in_on_an_old_primary_that_was_promoted_as_
     }
 }
 
+/* pg3 has acknowledged commits on top of more than pg2 had, and an operator kept of them what pg4 holds. Then pg3 went on, and was lost. */
+static void test_r14_who_was_forced_stands_for_what_was_kept_also_after_its_writer_has_gone_on(void **state)
+{
+    (void)state;
+    for (uint64_t kept = 0x100; kept <= 0x200; kept += 0x100) {
+        struct world *w = new_failover(4, 1);
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        freeze(PG3, 1, 0x200);
+        freeze(PG4, 1, kept);
+        promote(PG3, 1, 3, 0x200);
+        COMMIT(.kind = ENTRY_AGAIN, .node = PG4, .recovery = {.accept_loss = true, .loss = "some"});
+        freeze(PG4, 1, kept);
+        choose(PG4);
+        COMMIT(.kind = ENTRY_PROMOTING);
+        again();
+        promote(PG3, 1, 3, 0x200);
+        again();
+        freeze(PG4, 1, kept);
+        is_serving(w, PG2, 2, 0x300);
+        assert_int_equal(chosen(w), kept == 0x100 ? PG2 : NO_NODE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -437,6 +462,7 @@ int main(void)
         cmocka_unit_test(test_r6_a_freeze_says_nothing_of_a_server_that_left_recovery_without_a_promotion),
         cmocka_unit_test(test_r6_a_candidate_in_quarantine_goes_on_only_on_the_timeline_that_it_made),
         cmocka_unit_test(test_row_380_lets_clients_in_on_an_old_primary_that_was_promoted_as_a_standby),
+        cmocka_unit_test(test_r14_who_was_forced_stands_for_what_was_kept_also_after_its_writer_has_gone_on),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
