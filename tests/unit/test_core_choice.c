@@ -82,6 +82,29 @@ static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(v
     }
 }
 
+/* pg3 was found a standby after its promotion had begun. Then pg2 made timeline 2, and was lost. */
+static void test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one(void **state)
+{
+    (void)state;
+    for (int was_frozen = 0; was_frozen <= 1; was_frozen++) {
+        struct world *w = new_failover(4, 1);
+        freeze_all(1, 0x100);
+        choose(PG3);
+        COMMIT(.kind = ENTRY_PROMOTING);
+        again();
+        freeze_all(1, 0x100);
+        promote(PG2, 1, 2, 0x100);
+        again();
+        if (was_frozen) { /* So it has not followed pg2. */
+            freeze(PG4, 1, 0x100);
+        }
+        again();
+        is_standby(w, PG4, 2, 0x200);
+        (void)chosen(w);
+        assert_int_equal(w->core.record.nodes[PG4].duty, was_frozen ? DUTY_RECLONE : DUTY_NONE);
+    }
+}
+
 /* pg2 made timeline 2, was lost, went on, and was lost again. Only then had pg3 followed it. */
 static void test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more(void **state)
 {
@@ -508,6 +531,19 @@ static void test_r5_nor_was_who_got_onto_its_later_timeline_with_a_lower_number(
     expect_reason(w, "may be on pg2, pg3 only");
 }
 
+/* pg2 has other files by now. pg4 may have acknowledged its commits, and is out of reach. */
+static void test_r5_a_candidate_is_not_left_behind_by_its_own_timeline(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze_all(1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    freeze(PG2, 1, 0x900);
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+}
+
 /* --- Who leads meanwhile (R12). */
 
 static void test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does(void **state)
@@ -700,6 +736,8 @@ int main(void)
         cmocka_unit_test(test_r5_nor_is_who_has_failed_to_fetch),
         cmocka_unit_test(test_row_330_waits_for_a_goal_whose_freeze_is_still_under_way),
         cmocka_unit_test(test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more),
+        cmocka_unit_test(test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one),
+        cmocka_unit_test(test_r5_a_candidate_is_not_left_behind_by_its_own_timeline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
