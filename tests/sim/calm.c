@@ -114,14 +114,20 @@ void calm_tick(struct world *world, unsigned tick)
     }
 }
 
+/* Until the next probes. */
+static void pass_time(struct world *world)
+{
+    for (unsigned tick = 0; tick < LOOK_EVERY; tick++) {
+        (void)controllers_tick(world);
+        (void)(world->options.engines != 0 && engine_work(world)); /* Their heartbeats. */
+    }
+    look_around(world, true);
+}
+
 bool calm_go_on(struct world *world, unsigned turns)
 {
     if (!take_turns(world, 0)) {
-        for (unsigned tick = 0; tick < LOOK_EVERY; tick++) {
-            (void)controllers_tick(world);
-            (void)(world->options.engines != 0 && engine_work(world)); /* Their heartbeats. */
-        }
-        look_around(world, true);
+        pass_time(world);
     }
     for (unsigned turn = 1; turn < turns * turns && take_turns(world, 0); turn++) {
     }
@@ -135,6 +141,26 @@ bool calm_load(struct world *world, unsigned turns, unsigned lagging)
             (void)client_commit(world, s, 1);
         }
         (void)take_turns(world, lagging);
+    }
+    return true;
+}
+
+bool calm_reach(struct world *world, unsigned kind, unsigned patience)
+{
+    const struct raft *raft = &world->raft;
+    unsigned read = raft->committed, waits = 0;
+    for (unsigned turn = 0; turn < PASSES && world->violation[0] == '\0'; turn++) {
+        if (!take_turns(world, 0)) {
+            if (waits++ == patience * patience) {
+                break;
+            }
+            pass_time(world);
+        }
+        for (; read < raft->committed; read++) {
+            if (raft->log[read]->entry.kind == kind) {
+                return true;
+            }
+        }
     }
     return true;
 }

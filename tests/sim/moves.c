@@ -17,6 +17,7 @@ enum domain {
     WISH,
     VALUE,
     REQUEST,
+    ENTRY,
     COMMAND,
     TARGET,
     DOMAINS
@@ -156,6 +157,7 @@ static const struct move {
         bool (*among)(struct world *world, unsigned a, unsigned b, unsigned c);
     };
     enum { EITHER, MODEL, ENGINES } log; /* Who keeps it in the worlds that have this move. */
+    unsigned in_leaps; /* Its weight at that pace; 0: it is rare there, or part of a leap. */
 } moves[] = {
     {"tick", SYSTEM, 16, {NOTHING}, .happen = controllers_tick},
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
@@ -179,22 +181,23 @@ static const struct move {
     {"reread-upstream", SYSTEM, 16, {SERVER}, .to = postgres_reread_upstream},
     {"reread-flag", SYSTEM, 8, {SERVER}, .to = postgres_reread_flag},
     {"reread-list", SYSTEM, 30, {SERVER, SERVER}, .between = postgres_reread_list},
-    {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on},
-    {"load", STRIDE, 20, {NUMBER, VALUE}, .between = calm_load},
-    {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host},
-    {"strike", STRIDE, 10, {NUMBER}, .to = strike},
-    {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect, .log = MODEL},
+    {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on, .in_leaps = 15},
+    {"load", STRIDE, 20, {NUMBER, VALUE}, .between = calm_load, .in_leaps = 30},
+    {"reach", STRIDE, 0, {ENTRY, NUMBER}, .between = calm_reach, .in_leaps = 60},
+    {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host, .in_leaps = 80},
+    {"strike", STRIDE, 10, {NUMBER}, .to = strike, .in_leaps = 40},
+    {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect, .log = MODEL, .in_leaps = 4},
     {"commit-late", FAULT, 2, {NOTHING}, .happen = raft_commit_late, .log = MODEL},
     {"install-snapshot", FAULT, 1, {CONTROLLER}, .to = raft_install, .log = MODEL},
     {"hand-over", FAULT, 1, {CONTROLLER}, .to = engine_hand_over, .log = ENGINES},
     {"drop", FAULT, 4, {CONTROLLER, CONTROLLER}, .between = engine_drop, .log = ENGINES},
     {"tear", FAULT, 4, {CONTROLLER, NUMBER}, .between = engine_tear, .log = ENGINES},
-    {"crash", FAULT, 2, {SERVER}, .to = postgres_stop},
+    {"crash", FAULT, 2, {SERVER}, .to = postgres_stop, .in_leaps = 8},
     {"cut-power", FAULT, 1, {SERVER}, .to = postgres_cut_power},
     {"start", REPAIR, 4, {SERVER}, .to = start},
     {"freeze-host", FAULT, 1, {SERVER}, .to = fault_freeze_host},
     {"thaw-host", REPAIR, 3, {SERVER}, .to = fault_thaw_host},
-    {"spoil-disk", FAULT, 2, {SERVER, STORAGE}, .between = fault_spoil_disk},
+    {"spoil-disk", FAULT, 2, {SERVER, STORAGE}, .between = fault_spoil_disk, .in_leaps = 2},
     {"mend-disk", REPAIR, 4, {SERVER}, .to = fault_mend_disk},
     {"stop-postmaster", FAULT, 1, {SERVER}, .to = fault_stop_postmaster},
     {"continue-postmaster", REPAIR, 3, {SERVER}, .to = fault_continue_postmaster},
@@ -203,32 +206,32 @@ static const struct move {
     {"pose", FAULT, 1, {SERVER, SERVER}, .between = postgres_pose},
     {"pause-replay", FAULT, 1, {SERVER}, .to = fault_pause_replay},
     {"resume-replay", REPAIR, 1, {SERVER}, .to = fault_resume_replay},
-    {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless},
-    {"promote", FAULT, 4, {SERVER}, .to = promote_by_hand},
-    {"recover", OPERATOR, 1, {NOTHING}, .happen = recover_by_hand},
-    {"back-up", SYSTEM, 1, {SERVER}, .to = files_back_up},
-    {"restore", OPERATOR, 2, {SERVER}, .to = files_restore},
-    {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild},
+    {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless, .in_leaps = 20},
+    {"promote", FAULT, 4, {SERVER}, .to = promote_by_hand, .in_leaps = 10},
+    {"recover", OPERATOR, 1, {NOTHING}, .happen = recover_by_hand, .in_leaps = 2},
+    {"back-up", SYSTEM, 1, {SERVER}, .to = files_back_up, .in_leaps = 10},
+    {"restore", OPERATOR, 2, {SERVER}, .to = files_restore, .in_leaps = 10},
+    {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild, .in_leaps = 4},
     {"initdb", OPERATOR, 1, {SERVER}, .to = files_create},
     {"cut", FAULT, 2, {HOST, HOST}, .between = fault_cut},
-    {"isolate", FAULT, 1, {HOST}, .to = fault_isolate},
-    {"split", FAULT, 2, {SERVER, HOST}, .between = split},
+    {"isolate", FAULT, 1, {HOST}, .to = fault_isolate, .in_leaps = 4},
+    {"split", FAULT, 2, {SERVER, HOST}, .between = split, .in_leaps = 3},
     {"connect-host", REPAIR, 4, {HOST}, .to = fault_connect_host},
     {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop},
     {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start},
     {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause},
-    {"hold-controller", FAULT, 4, {CONTROLLER}, .to = controller_hold},
+    {"hold-controller", FAULT, 4, {CONTROLLER}, .to = controller_hold, .in_leaps = 4},
     {"resume-controller", REPAIR, 4, {CONTROLLER}, .to = controller_resume},
-    {"hold-promotion", FAULT, 1, {SERVER}, .to = fault_hold_promotion},
+    {"hold-promotion", FAULT, 1, {SERVER}, .to = fault_hold_promotion, .in_leaps = 2},
     {"release-promotion", REPAIR, 3, {SERVER}, .to = fault_release_promotion},
     {"break-hook", FAULT, 2, {HOOK}, .to = fault_break_hook},
     {"mend-hook", REPAIR, 8, {HOOK}, .to = fault_mend_hook},
-    {"ask", OPERATOR, 4, {REQUEST, SERVER}, .between = ask},
+    {"ask", OPERATOR, 4, {REQUEST, SERVER}, .between = ask, .in_leaps = 4},
     {"try", OPERATOR, 1, {SERVER}, .to = operator_try},
     {"specify", OPERATOR, 1, {WISH, VALUE}, .between = operator_specify},
     {"cancel", OPERATOR, 1, {SERVER}, .to = postgres_cancel},
     {"empty-list", OPERATOR, 1, {SERVER}, .to = empty_list},
-    {"force", OPERATOR, 2, {SERVER}, .to = force},
+    {"force", OPERATOR, 2, {SERVER}, .to = force, .in_leaps = 12},
 };
 enum { MOVES = sizeof moves / sizeof moves[0] };
 _Static_assert(sizeof moves / sizeof moves[0] <= MOVES_MAX, "struct marks has a place for each");
@@ -303,6 +306,8 @@ static void list_values(const struct options *options, struct odds *odds)
         REQUEST_FENCE,      REQUEST_UNFENCE,    REQUEST_RETRY_HOOK, REQUEST_FORGET};
     static const uint8_t hooks[] = {HOOK_SWITCH, HOOK_SWITCH, HOOK_FENCE,  HOOK_VETO,   HOOK_CHECK,
                                     HOOK_DEMOTE, HOOK_START,  HOOK_REJOIN, HOOK_RECLONE};
+    static const uint8_t entries[] = {ENTRY_FROZEN,    ENTRY_CHOSEN,   ENTRY_PROMOTING,
+                                      ENTRY_PROMOTING, ENTRY_PROMOTED, ENTRY_PROMOTED};
     const unsigned n[DOMAINS] = {[NOTHING] = 1,
                                  [SERVER] = options->servers,
                                  [CONTROLLER] = CONTROLLERS,
@@ -312,7 +317,8 @@ static void list_values(const struct options *options, struct odds *odds)
                                  [HOOK] = sizeof hooks,
                                  [WISH] = WISHES,
                                  [VALUE] = 1U << options->servers,
-                                 [REQUEST] = sizeof asked};
+                                 [REQUEST] = sizeof asked,
+                                 [ENTRY] = sizeof entries};
     for (unsigned domain = 0; domain < DOMAINS; domain++) {
         odds->domains[domain].n = (uint8_t)n[domain];
         for (unsigned i = 0; i < n[domain]; i++) {
@@ -321,26 +327,44 @@ static void list_values(const struct options *options, struct odds *odds)
     }
     (void)memcpy(odds->domains[HOOK].values, hooks, sizeof hooks);
     (void)memcpy(odds->domains[REQUEST].values, asked, sizeof asked);
+    (void)memcpy(odds->domains[ENTRY].values, entries, sizeof entries);
 }
 
-void odds_draw(uint64_t *random, const struct options *options, struct odds *ret_odds)
+static unsigned weigh(uint64_t *random, const struct move *move, enum pace pace)
+{
+    bool can_go_wrong = move->sort == FAULT || move->sort == OPERATOR;
+    bool is_left_out = can_go_wrong ? random_below(random, 3) < 1U + (pace == PACE_STRIDES)
+                                    : move->weight == 0 || (move->sort == STRIDE && pace == PACE_STEPS);
+    unsigned weight = is_left_out ? 0 : 1 + random_below(random, 2 * move->weight);
+    bool abounds = can_go_wrong && random_below(random, 8) == 0; /* Some defects need one twice. */
+    return abounds ? 8 * weight : weight;
+}
+
+static unsigned weigh_for_leaps(uint64_t *random, const struct move *move)
+{
+    bool is_accident = move->sort >= FAULT;
+    if (move->in_leaps == 0) {
+        return (move->sort == REPAIR) + (is_accident && random_below(random, 8) == 0 ? 2U : 0);
+    }
+    bool is_left_out = is_accident && random_below(random, 3) == 0;
+    return is_left_out ? 0 : 1 + move->in_leaps / 2 + random_below(random, move->in_leaps);
+}
+
+void odds_draw(uint64_t *random, const struct options *options, enum pace pace, struct odds *ret_odds)
 {
     list_values(options, ret_odds);
     ret_odds->n[0] = ret_odds->n[1] = 0;
-    ret_odds->fault_every = 10U << random_below(random, 5);
-    /* Move by move a schedule comes to every race, and to few recoveries. In strides it comes to many, and what goes wrong then
-     * is aimed at the server that they are about. */
-    ret_odds->strides = random_below(random, 2) == 0;
-    ret_odds->fault_every = ret_odds->strides ? 2 + ret_odds->fault_every / 10 : ret_odds->fault_every;
+    ret_odds->pace = pace;
+    const unsigned calm = random_below(random, 5);
+    ret_odds->fault_every = pace == PACE_STEPS     ? 10U << calm
+                            : pace == PACE_STRIDES ? 2 + (1U << calm)
+                                                   : 2 + calm;
     for (uint8_t i = 0; i < MOVES; i++) {
-        bool can_go_wrong = moves[i].sort == FAULT || moves[i].sort == OPERATOR;
-        bool is_left_out = can_go_wrong ? random_below(random, 3) < 1U + ret_odds->strides
-                                        : moves[i].sort == STRIDE && !ret_odds->strides;
-        unsigned weight = is_left_out || !is_of_world(&moves[i], options)
-                              ? 0
-                              : 1 + random_below(random, 2 * moves[i].weight);
-        weight *= can_go_wrong && random_below(random, 8) == 0 ? 8 : 1; /* Some defects need one twice. */
-        unsigned urn = moves[i].sort >= FAULT;
+        const struct move *move = &moves[i];
+        unsigned weight = !is_of_world(move, options) ? 0
+                          : pace == PACE_LEAPS        ? weigh_for_leaps(random, move)
+                                                      : weigh(random, move, pace);
+        unsigned urn = move->sort >= FAULT;
         for (; weight > 0 && ret_odds->n[urn] < sizeof ret_odds->lots[0]; weight--) {
             ret_odds->lots[urn][ret_odds->n[urn]++] = i;
         }
@@ -369,17 +393,33 @@ static struct choice draw(const struct world *world, const struct odds *odds, un
         enum domain domain = move->domains[i];
         choice.values[i] = odds->domains[domain].values[choose(&chance, odds->domains[domain].n)];
     }
-    if (odds->strides && move->domains[0] == SERVER && move->sort == FAULT && world->truth.adopted &&
-        choose(&chance, 2) == 0) {
+    if (odds->pace != PACE_STEPS && move->domains[0] == SERVER && move->sort == FAULT &&
+        world->truth.adopted && choose(&chance, 2) == 0) {
         choice.values[0] = (uint8_t)record_acting_primary(&world->truth);
     }
     return choice;
 }
 
+/* Is there a primary or a candidate, which the leader reaches? Then a leap would just settle it, or come to nothing. */
+static bool is_going_well(const struct world *world)
+{
+    const struct record *record = &world->truth;
+    const unsigned at = record_acting_primary(record) % SERVERS_MAX;
+    return (!record_is_unsettled(record) || record->recovery.step >= STEP_CHOSEN) && world->servers[at].up &&
+           !world->servers[at].paused && network_open(world, world->raft.leader % CONTROLLERS, HOST_OF(at));
+}
+
 struct choice move_draw(const struct world *world, const struct odds *odds, bool after_entry,
                         uint64_t *random)
 {
-    return draw(world, odds, after_entry ? 1 + odds->fault_every / 8 : odds->fault_every, random);
+    /* Most leaps end with an entry, so that is nothing special there. */
+    bool is_tempting = after_entry && odds->pace != PACE_LEAPS;
+    const unsigned fault_every = is_tempting ? 1 + odds->fault_every / 8 : odds->fault_every;
+    struct choice choice = draw(world, odds, fault_every, random);
+    for (unsigned i = 0; i < 3 && moves[choice.move].domains[0] == ENTRY && is_going_well(world); i++) {
+        choice = draw(world, odds, fault_every, random);
+    }
+    return choice;
 }
 
 struct choice move_draw_accident(const struct world *world, const struct odds *odds, uint64_t *random)
@@ -405,6 +445,8 @@ static void format_value(const struct choice *choice, unsigned i, char *ret_text
         (void)snprintf(ret_text, size, "%s", value < HOOK_EVENT_NR ? hook_event_names[value] : "?");
     } else if (domain == WISH) {
         (void)snprintf(ret_text, size, "%s", value < WISHES ? wish_names[value] : "?");
+    } else if (domain == ENTRY) {
+        (void)snprintf(ret_text, size, "%s", value < ENTRY_KIND_NR ? entry_names[value] : "?");
     } else if (domain == REQUEST) {
         (void)snprintf(ret_text, size, "%s", value < REQUEST_KIND_NR ? request_names[value] : "?");
     } else if (domain == TARGET && value == NOBODY) {

@@ -14,19 +14,25 @@ struct choice {
 /* Returns false, and changes nothing, where it cannot happen now. Afterwards the invariants are checked. */
 bool move_make(struct world *world, const struct choice *choice);
 
+enum pace {
+    PACE_STEPS, /* Statement by statement: to every race, and to few recoveries. */
+    PACE_STRIDES, /* Some moves are many steps of a system that works. Faults are aimed at the primary or the candidate. */
+    PACE_LEAPS, /* From one entry of a recovery to another, with an accident at most of them: to long chains of lost candidates. */
+};
+
 /* How often each move is tried, and with which values. Swarm: every seed leaves out some of what can go wrong,
  * and weighs the rest anew. */
 struct odds {
     unsigned n[2];         /* Lots: for the moves of a system that works, and for all others. */
     uint8_t lots[2][1280]; /* Each move has as many as it weighs. */
     unsigned fault_every; /* One in so many moves is of the second sort; more after an entry was committed. */
-    bool strides;         /* Some moves are many steps of a system that works. */
+    enum pace pace;
     struct {
         uint8_t n;
         uint8_t values[32];
-    } domains[12];
+    } domains[13];
 };
-void odds_draw(uint64_t *random, const struct options *options, struct odds *ret_odds);
+void odds_draw(uint64_t *random, const struct options *options, enum pace pace, struct odds *ret_odds);
 
 /* A candidate for the next move. */
 struct choice move_draw(const struct world *world, const struct odds *odds, bool after_entry,

@@ -92,6 +92,13 @@ static void draw_options(uint64_t *random, struct options *options)
     options->sequel = random_below(random, SEQUEL_NR);
 }
 
+/* The rarest situations lie behind long chains, so a search for those leaps more often. */
+static enum pace draw_pace(uint64_t *random, const struct plan *plan)
+{
+    bool leaps = random_below(random, plan->situations != NULL ? 2 : 16) == 0;
+    return leaps ? PACE_LEAPS : random_below(random, 2) == 0 ? PACE_STRIDES : PACE_STEPS;
+}
+
 /* A world has only so much WAL, and so many timelines, entries and lists. A third of them is kept for the end: without any no cluster gets well. */
 static bool has_room(const struct world *world)
 {
@@ -190,7 +197,7 @@ void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan, 
     if (earlier != NULL) {
         take_options(options, earlier);
     }
-    odds_draw(&draft.random, options, &draft.odds);
+    odds_draw(&draft.random, options, draw_pace(&draft.random, plan), &draft.odds);
     ret_schedule->n = 0;
     begin(world, options);
     if (earlier != NULL) {

@@ -34,7 +34,7 @@ enum {
     LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
-    MOVES_MAX = 72,
+    MOVES_MAX = 80,
 };
 
 #define SYSTEM_IDENTIFIER 7300000000000000001ULL
@@ -644,6 +644,8 @@ void calm_tick(struct world *world, unsigned tick);
 bool calm_go_on(struct world *world, unsigned turns);
 /* For twice @turns steps, before each of which clients commit wherever they can. @lagging: a bit for each server that gets no WAL. */
 bool calm_load(struct world *world, unsigned turns, unsigned lagging);
+/* Until an entry of that @kind is committed. It gives up when time has passed @patience² times for want of anything to do. */
+bool calm_reach(struct world *world, unsigned kind, unsigned patience);
 void calm_settle(struct world *world);
 void calm_heal(struct world *world);
 /* Like calm_settle(), but nobody helps (L4). False: it did not get well. */
