@@ -167,8 +167,10 @@ static bool may_have_strayed(const struct record *record, uint32_t node, struct 
     const struct node *it = &record->nodes[node];
     bool was_there = it->frozen_epoch > record->committed_epoch && it->frozen.timeline == now.timeline;
     if (!record_knows(record, now.timeline)) {
-        bool has_stayed = was_there && it->duty_epoch < it->frozen_epoch; /* A clone brings other files. */
-        return !has_stayed && it->promoted_epoch == 0 && record_last_promoted(record) != NO_NODE;
+        /* A repair brings other files, and does so before its end is on record. */
+        bool has_stayed = was_there && it->duty_epoch < it->frozen_epoch;
+        bool is_explained = it->duty == DUTY_NONE && (has_stayed || it->promoted_epoch != 0);
+        return !is_explained && record_last_promoted(record) != NO_NODE;
     }
     return !was_there && has_late_source(record, node, now.timeline) &&
            record_was_given_since(record, now.timeline, record->committed_epoch + 1);

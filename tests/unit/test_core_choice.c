@@ -652,6 +652,24 @@ static void test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined(vo
     }
 }
 
+/* pg2 was promoted from timeline 2, and pg3 after it, from timeline 1: the number 2 is free. A clone of pg2 has come to its end, of which
+ * nothing is on record yet, and people had made its source a standby of a server that is on another timeline 2. */
+static void test_r10_who_awaits_a_repair_has_not_stayed_where_it_was(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    freeze(PG2, 2, 0x100);
+    promote(PG2, 2, 3, 0x100);
+    again();
+    freeze(PG3, 1, 0x100);
+    promote(PG3, 1, 4, 0x100);
+    again();
+    is_standby(w, PG2, 2, 0x200);
+    (void)chosen(w);
+    assert_int_equal(w->core.record.nodes[PG2].frozen_epoch, w->core.record.epoch);
+    assert_int_equal(w->core.record.nodes[PG2].frozen.timeline, 0);
+}
+
 /* An operator has asked for a clone of pg3, whose freeze finds nothing wrong with its timeline. */
 static void test_r10_quarantine_alone_keeps_no_standby_from_being_a_witness(void **state)
 {
@@ -738,6 +756,7 @@ int main(void)
         cmocka_unit_test(test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more),
         cmocka_unit_test(test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one),
         cmocka_unit_test(test_r5_a_candidate_is_not_left_behind_by_its_own_timeline),
+        cmocka_unit_test(test_r10_who_awaits_a_repair_has_not_stayed_where_it_was),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
