@@ -652,6 +652,21 @@ static void test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined(vo
     }
 }
 
+/* Likewise pg2 itself, whose promotion never began. */
+static void test_r10_nor_is_a_candidate_that_has_stayed_there(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(3, 1);
+    freeze_all(2, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    is_standby(w, PG2, 2, 0x100);
+    (void)chosen(w);
+    assert_int_equal(w->core.record.nodes[PG2].frozen_epoch, w->core.record.epoch);
+    assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
+}
+
 /* pg2 was promoted from timeline 2, and pg3 after it, from timeline 1: the number 2 is free. A clone of pg2 has come to its end, of which
  * nothing is on record yet, and people had made its source a standby of a server that is on another timeline 2. */
 static void test_r10_who_awaits_a_repair_has_not_stayed_where_it_was(void **state)
@@ -756,6 +771,7 @@ int main(void)
         cmocka_unit_test(test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more),
         cmocka_unit_test(test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one),
         cmocka_unit_test(test_r5_a_candidate_is_not_left_behind_by_its_own_timeline),
+        cmocka_unit_test(test_r10_nor_is_a_candidate_that_has_stayed_there),
         cmocka_unit_test(test_r10_who_awaits_a_repair_has_not_stayed_where_it_was),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
