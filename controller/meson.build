@@ -1,4 +1,5 @@
 subdir('config')
+subdir('check')
 subdir('executor')
 subdir('api')
 

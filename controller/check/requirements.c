@@ -1,4 +1,4 @@
-#include "controller/executor/requirements.h"
+#include "controller/check/requirements.h"
 
 #include <stddef.h>
 

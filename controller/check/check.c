@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "controller/executor/action.h"
-#include "controller/executor/requirements.h"
+#include "controller/check/requirements.h"
 
 /* Could this cluster be taken care of? All nodes are asked at the same time for what requirements.h lists, and then
  * compared with each other. An adoption looks in the same way, and refuses where there is an error (R15). */
