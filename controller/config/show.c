@@ -18,6 +18,12 @@ static const void *at(const void *object, size_t offset)
 
 static char *format_single(const struct key *key, const void *object, char *ret_text)
 {
+    /* A number without a default is 0 when it was not given. */
+    if (key->type.kind == VALUE_NUMBER && key->fallback != NULL && *key->fallback == '\0' &&
+        *(const uint32_t *)at(object, key->offset) == 0) {
+        *ret_text = '\0';
+        return ret_text;
+    }
     return value_format(&key->type, at(object, key->offset), ret_text, VALUE_TEXT_SIZE);
 }
 

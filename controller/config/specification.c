@@ -67,6 +67,8 @@ static const struct key node_keys[] = {
     KEY("name", struct node_spec, name, NAME, NULL),
     KEY("host", struct node_spec, host, HOST, NULL),
     KEY("port", struct node_spec, port, NUMBER, "5432", .least = 1, .most = 65535),
+    KEY("replication_host", struct node_spec, replication_host, HOST, ""),
+    KEY("replication_port", struct node_spec, replication_port, NUMBER, "", .least = 1, .most = 65535),
     KEY("priority", struct node_spec, priority, NUMBER, "0", .most = 1000000),
     KEY("promote", struct node_spec, promote, WORD, "neutral", .words = promote_names),
     KEY("sync", struct node_spec, sync, BOOL, "true"),

@@ -38,7 +38,20 @@ struct node_spec {
     char bin_dir[PATH_SIZE_MAX];
     char service[64];
     char ssh[HOST_SIZE];
+    /* Where standbys connect to this node. Empty and 0 when not given: use the two functions below. */
+    char replication_host[HOST_SIZE];
+    uint32_t replication_port;
 };
+
+static inline const char *node_replication_host(const struct node_spec *node)
+{
+    return node->replication_host[0] != '\0' ? node->replication_host : node->host;
+}
+
+static inline uint32_t node_replication_port(const struct node_spec *node)
+{
+    return node->replication_port != 0 ? node->replication_port : node->port;
+}
 
 struct frontend_spec {
     char name[NAME_SIZE];
