@@ -91,24 +91,106 @@ static unsigned count_used(const struct field *field, const void *object)
     return count;
 }
 
+/* How many elements of @field are written: 0 or 1 for a single member. */
+static unsigned count_written(const struct field *field, const void *object)
+{
+    if (field->count_max > 0) {
+        unsigned count = count_used(field, object);
+        return count < field->count_max ? count : field->count_max;
+    }
+    const char *value = at(object, field->offset);
+    return field->type == FIELD_TYPE_TEXT ? *value != '\0' : !all_zero(value, field->size);
+}
+
+struct need {
+    unsigned format;
+    const char *name;
+};
+
+static void raise_need(struct need *need, unsigned format, const char *name)
+{
+    if (format > need->format) {
+        *need = (struct need){format, name};
+    }
+}
+
+static void add_needs(struct need *need, const struct schema *schema, const void *object)
+{
+    for (const struct field *f = schema->fields; f->type != FIELD_TYPE_END; f++) {
+        unsigned count = count_written(f, object);
+        for (unsigned i = 0; i < count; i++) {
+            const void *value = at(object, f->offset + i * f->size);
+            raise_need(need, f->since, f->name);
+            if (f->type == FIELD_TYPE_STRUCT) {
+                add_needs(need, f->schema, value);
+            } else if (f->type == FIELD_TYPE_ENUM && f->values_since != NULL) {
+                unsigned number;
+                (void)memcpy(&number, value, sizeof number);
+                raise_need(need, number < FIELD_VALUES_MAX ? f->values_since[number] : 0, f->names[number]);
+            }
+        }
+    }
+}
+
+unsigned fields_format(const struct schema *schema, const void *object, const char **ret_name)
+{
+    struct need need = {.format = 1};
+    add_needs(&need, schema, object);
+    if (ret_name != NULL) {
+        *ret_name = need.name;
+    }
+    return need.format;
+}
+
+static const char *find_unknown_in(const struct field *field, const json_t *json)
+{
+    if (field->type == FIELD_TYPE_STRUCT) {
+        return fields_find_unknown(field->schema, json);
+    }
+    const char *word = field->type == FIELD_TYPE_ENUM ? json_string_value(json) : NULL;
+    for (unsigned i = 0; word != NULL && field->names[i] != NULL; i++) {
+        if (strcmp(field->names[i], word) == 0) {
+            return NULL;
+        }
+    }
+    return word;
+}
+
+const char *fields_find_unknown(const struct schema *schema, const json_t *json)
+{
+    const char *name;
+    json_t *member;
+    json_object_foreach((json_t *)(uintptr_t)json, name, member)
+    {
+        const struct field *f = schema->fields;
+        while (f->type != FIELD_TYPE_END && strcmp(f->name, name) != 0) {
+            f++;
+        }
+        const char *unknown = f->type == FIELD_TYPE_END ? name : find_unknown_in(f, member);
+        for (size_t i = 0; unknown == NULL && i < json_array_size(member); i++) {
+            unknown = find_unknown_in(f, json_array_get(member, i));
+        }
+        if (unknown != NULL) {
+            return unknown;
+        }
+    }
+    return NULL;
+}
+
 json_t *fields_encode(const struct schema *schema, const void *object)
 {
     json_t *json = json_object();
     for (const struct field *f = schema->fields; json != NULL && f->type != FIELD_TYPE_END; f++) {
         json_t *value;
+        unsigned count = count_written(f, object);
+        if (count == 0) {
+            continue;
+        }
         if (f->count_max == 0) {
-            if (f->type == FIELD_TYPE_TEXT ? *(const char *)at(object, f->offset) == '\0'
-                                           : all_zero(at(object, f->offset), f->size)) {
-                continue;
-            }
             value = encode_one(f, at(object, f->offset));
         } else {
-            unsigned count = count_used(f, object);
-            if (count == 0) {
-                continue;
-            }
             value = json_array();
-            for (unsigned i = 0; i < count && i < f->count_max; i++) {
+            for (unsigned i = 0; i < count; i++) {
                 if (json_array_append_new(value, encode_one(f, at(object, f->offset + i * f->size))) != 0) {
                     json_decref(value);
                     value = NULL;

@@ -2,12 +2,17 @@
  *
  * What the controllers write to their logs, snapshots and each other, what the command line and the API show,
  * and what the replayer reads back, are the same structs; the table says once how each member is called and
- * bounded. Objects are versioned by their names: a member that is missing decodes as zero, one that is not
- * known is passed over, so that two releases can share a group. A member that is zero is not written.
+ * bounded. A member that is zero is not written, and one that is missing decodes as zero.
  *
  *     static const struct field position_fields[] = {
  *         FIELD_U32(struct position, timeline), FIELD_LSN(struct position, lsn), FIELD_END};
  *     const struct schema position_schema = SCHEMA("position", struct position, position_fields);
+ *
+ * A member or enum value that was added after format 1 is marked with the format that introduced it
+ * (docs/upgrading.md). An object needs that format only while the member is not zero, or has that value:
+ *
+ *     FIELD_TEXT(struct node_spec, replication_host, .since = 2),
+ *     FIELD_ENUM(struct entry, kind, entry_names, FIELD_VALUES_SINCE([ENTRY_EXAMPLE] = 2)),
  */
 #ifndef BASE_FIELDS_H
 #define BASE_FIELDS_H
@@ -47,7 +52,12 @@ struct field {
     bool may_be_none;         /* UINT32_MAX is allowed beside those. */
     const char *const *names; /* FIELD_TYPE_ENUM: terminated by NULL */
     const struct schema *schema;
+    unsigned since;              /* The format that introduced the member; 0: format 1. */
+    const uint8_t *values_since; /* FIELD_TYPE_ENUM: the same for each value; NULL: all are of format 1. */
 };
+
+#define FIELD_VALUES_MAX        64
+#define FIELD_VALUES_SINCE(...) .values_since = ((const uint8_t[FIELD_VALUES_MAX]){__VA_ARGS__})
 
 struct schema {
     const char *name;
@@ -61,14 +71,16 @@ struct schema {
         .name = #member, .type = FIELD_TYPE_##kind, .offset = offsetof(owner, member),                       \
         .size = FIELD_SIZE(owner, member), __VA_ARGS__                                                       \
     }
-#define FIELD_BOOL(owner, member)              FIELD_ONE(owner, member, BOOL, )
-#define FIELD_U32(owner, member)               FIELD_ONE(owner, member, U32, )
-#define FIELD_U64(owner, member)               FIELD_ONE(owner, member, U64, )
-#define FIELD_I64(owner, member)               FIELD_ONE(owner, member, I64, )
-#define FIELD_LSN(owner, member)               FIELD_ONE(owner, member, LSN, )
-#define FIELD_TEXT(owner, member)              FIELD_ONE(owner, member, TEXT, )
-#define FIELD_ENUM(owner, member, enum_names)  FIELD_ONE(owner, member, ENUM, .names = (enum_names))
-#define FIELD_STRUCT(owner, member, of_schema) FIELD_ONE(owner, member, STRUCT, .schema = &(of_schema))
+#define FIELD_BOOL(owner, member, ...) FIELD_ONE(owner, member, BOOL, __VA_ARGS__)
+#define FIELD_U32(owner, member, ...)  FIELD_ONE(owner, member, U32, __VA_ARGS__)
+#define FIELD_U64(owner, member, ...)  FIELD_ONE(owner, member, U64, __VA_ARGS__)
+#define FIELD_I64(owner, member, ...)  FIELD_ONE(owner, member, I64, __VA_ARGS__)
+#define FIELD_LSN(owner, member, ...)  FIELD_ONE(owner, member, LSN, __VA_ARGS__)
+#define FIELD_TEXT(owner, member, ...) FIELD_ONE(owner, member, TEXT, __VA_ARGS__)
+#define FIELD_ENUM(owner, member, enum_names, ...)                                                           \
+    FIELD_ONE(owner, member, ENUM, .names = (enum_names), __VA_ARGS__)
+#define FIELD_STRUCT(owner, member, of_schema, ...)                                                          \
+    FIELD_ONE(owner, member, STRUCT, .schema = &(of_schema), __VA_ARGS__)
 
 /* `unsigned count; element member[N];` */
 #define FIELD_ARRAY(owner, member, count, kind, ...)                                                         \
@@ -77,8 +89,8 @@ struct schema {
         .size = FIELD_SIZE(owner, member[0]), .count_offset = offsetof(owner, count),                        \
         .count_max = FIELD_SIZE(owner, member) / FIELD_SIZE(owner, member[0]), __VA_ARGS__                   \
     }
-#define FIELD_STRUCTS(owner, member, count, of_schema)                                                       \
-    FIELD_ARRAY(owner, member, count, STRUCT, .schema = &(of_schema))
+#define FIELD_STRUCTS(owner, member, count, of_schema, ...)                                                  \
+    FIELD_ARRAY(owner, member, count, STRUCT, .schema = &(of_schema), __VA_ARGS__)
 
 /* `element member[N];` where the place means something: slots of a record. */
 #define FIELD_SLOTS(owner, member, kind, ...)                                                                \
@@ -108,7 +120,15 @@ json_t *fields_encode_text(const char *text, size_t size);
  * expected, and @ret_object holds nothing of use. */
 int fields_decode(const struct schema *schema, const json_t *json, void *ret_object, struct error *err);
 
-/* The same as text. The caller frees the result of fields_to_text() with free(). */
+/* The lowest format that can hold @object. Above 1, @ret_name (optional) is the member or enum value that needs
+ * it. */
+unsigned fields_format(const struct schema *schema, const void *object, const char **ret_name);
+
+/* The first member or enum value in @json that @schema does not have, or NULL. fields_decode() ignores unknown
+ * members, which suits reports from other controllers but not the Raft log. The result points into @json. */
+const char *fields_find_unknown(const struct schema *schema, const json_t *json);
+
+/* Encoding and decoding as text. The caller frees the result of fields_to_text() with free(). */
 char *fields_to_text(const struct schema *schema, const void *object);
 int fields_from_text(const struct schema *schema, const char *text, size_t length, void *ret_object,
                      struct error *err);

@@ -129,6 +129,12 @@ int raftlog_transfer(struct raftlog *raftlog, struct raftlog_change *req, uint32
 /* How many there are; fills at most @max. Members that still copy the record are among them. */
 unsigned raftlog_members(struct raftlog *raftlog, struct raftlog_member *ret_members, unsigned max);
 
+/* What a controller announces about its software. */
+struct raftlog_release {
+    char version[32]; /* "0.2.0" */
+    uint32_t format;  /* The highest format that it can read (docs/upgrading.md); 0: not known. */
+};
+
 struct raftlog_status {
     uint32_t self_id, leader_id; /* 0: no leader known */
     bool is_leader;              /* As role() tells it. */
@@ -140,11 +146,14 @@ struct raftlog_status {
         uint64_t match_index;          /* What it has on disk; known at the leader only, else 0. */
         uint64_t last_contact_ms;      /* Since its engine said anything; UINT64_MAX: never. */
         int64_t certificate_expiry_ms; /* Wall clock; 0: not connected. */
+        struct raftlog_release release; /* As last heard, also while it is down; all zero: never heard. */
     } peers[RAFTLOG_MEMBERS_MAX];      /* The others, not ourselves. */
     uint64_t sync_max_us;              /* The longest write to disk in the last minute or two. */
     uint64_t free_bytes;               /* In the directory's file system. */
     int64_t certificate_expiry_ms;     /* Wall clock. */
     char group[33];                    /* The group's id, from the certificate. */
+    struct raftlog_release release;    /* Of this controller. */
+    uint32_t group_format;             /* The format that the Raft log may use. */
 };
 
 void raftlog_status(struct raftlog *raftlog, struct raftlog_status *ret_status);
