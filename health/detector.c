@@ -5,6 +5,14 @@
 #include <stdio.h>
 #include <string.h>
 
+enum {
+    /* Most shutdowns end in this time after crash_restart_grace, and leave the standbys with all WAL. */
+    SHUTDOWN_GRACE_MS = 2000,
+    /* Under bulk I/O a write may wait this many times storage_hung_after. One fsync can wait for everything
+     * that the checkpoint has queued, and SQL shows no progress meanwhile. */
+    LOADED_STORAGE_FACTOR = 12,
+};
+
 void detector_start(struct detector *detector, uint64_t now_ms)
 {
     *detector = (struct detector){.since_ms = now_ms};
@@ -45,6 +53,20 @@ void detector_connected(struct detector *detector, bool connected)
     detector->waiting_ms[QUESTION_READ] = 0;
 }
 
+void detector_storage(struct detector *detector, bool is_standby, uint64_t flush_lsn, bool is_loaded,
+                      uint64_t now_ms)
+{
+    if (detector->flush_lsn != 0 && flush_lsn > detector->flush_lsn) {
+        detector->flushed_ms = now_ms;
+    }
+    if (is_loaded || detector->is_loaded) {
+        detector->loaded_ms = now_ms;
+    }
+    detector->is_standby = is_standby;
+    detector->flush_lsn = flush_lsn;
+    detector->is_loaded = is_loaded;
+}
+
 /* A login that came to nothing in its time is no answer: the next one goes on waiting. */
 static bool is_silence(enum question question, const struct error *err, bool heard)
 {
@@ -63,6 +85,7 @@ void detector_answered(struct detector *detector, enum question question, const 
     if (is_login) {
         detector->given_up = silence;
         detector->refused = err != NULL && err->code == ERR_NOT_LISTENING;
+        detector->was_serving = err == NULL || (detector->was_serving && (starting || alive));
     }
     if (!silence) {
         detector->waiting_ms[question] = 0;
@@ -89,6 +112,26 @@ static bool waits(const struct detector *detector, enum question question, uint6
     return since_ms != 0 && now_ms - since_ms >= least_ms;
 }
 
+/* Starting up and shutting down share one SQLSTATE. Where the message is translated, a server that refuses
+ * logins without having stopped listening is taken to be shutting down. */
+static bool is_shutting_down(const struct detector *detector)
+{
+    const struct error *login = &detector->complaints[QUESTION_LOGIN];
+    bool is_english = strstr(login->message, "the database system is") != NULL;
+    return strcmp(login->sqlstate, "57P03") == 0 &&
+           (is_english ? strstr(login->message, "shutting down") != NULL : detector->was_serving);
+}
+
+/* A write waits, and no WAL has been flushed for storage_hung_after. Bulk I/O extends that time, up to a limit. */
+static bool storage_hangs(const struct detector *detector, const struct settings *settings, uint64_t now_ms)
+{
+    uint64_t patience_ms = settings->storage_hung_after_ms, asked_ms = detector->waiting_ms[QUESTION_WRITE];
+    uint64_t stalled_ms = now_ms - (detector->flushed_ms > asked_ms ? detector->flushed_ms : asked_ms);
+    bool is_excused =
+        detector->is_loaded || (detector->loaded_ms != 0 && now_ms - detector->loaded_ms < patience_ms);
+    return asked_ms != 0 && stalled_ms >= patience_ms * (is_excused ? LOADED_STORAGE_FACTOR : 1);
+}
+
 enum verdict detector_judge(const struct detector *detector, const struct settings *settings, uint64_t now_ms,
                             char *ret_why, size_t size)
 {
@@ -104,8 +147,13 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     }
     if (detector->starting_ms != 0) {
         (void)snprintf(ret_why, size, "%s", complaints[QUESTION_LOGIN].message);
-        return now_ms - detector->starting_ms >= settings->crash_restart_grace_ms ? VERDICT_DOWN
-                                                                                  : VERDICT_SUSPECT;
+        uint64_t refusing_ms = now_ms - detector->starting_ms;
+        /* Its walsenders outlive all other sessions, so what the standbys hear must not keep it in place. */
+        if (!detector->is_standby && is_shutting_down(detector) &&
+            refusing_ms >= settings->crash_restart_grace_ms + SHUTDOWN_GRACE_MS) {
+            return VERDICT_HUNG;
+        }
+        return refusing_ms >= settings->crash_restart_grace_ms ? VERDICT_DOWN : VERDICT_SUSPECT;
     }
     /* Over both connections, and each of them had some time: the login is asked for when
      * the reads have gone silent. */
@@ -121,10 +169,10 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     }
     /* With some file systems reads hang, too. Then it says no more than that somebody wants to log in. */
     if ((reads || silent_ms < settings->down_after_ms) && !MUTANT("r12-reads-suffice") &&
-        waits(detector, QUESTION_WRITE, now_ms, settings->storage_hung_after_ms)) {
+        storage_hangs(detector, settings, now_ms)) {
         (void)snprintf(ret_why, size, "storage hangs: %s",
-                       reads ? "reads are answered, a write is not"
-                             : "it is there, but neither reads nor writes");
+                       reads ? "the server answers queries but cannot flush WAL"
+                             : "the server accepts connections but neither reads nor writes");
         return VERDICT_HUNG;
     }
     if (reads && !MUTANT("r12-old-session-suffices") &&
@@ -139,6 +187,11 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     if (detector->given_up || detector->refused) {
         (void)snprintf(ret_why, size, "%s", complaints[QUESTION_LOGIN].message);
         return VERDICT_SUSPECT;
+    }
+    if (waits(detector, QUESTION_WRITE, now_ms, settings->storage_hung_after_ms)) {
+        (void)snprintf(ret_why, size, "storage is slow: a write has waited for %" PRIu64 " s",
+                       (now_ms - detector->waiting_ms[QUESTION_WRITE]) / 1000);
+        return VERDICT_UP;
     }
     for (int i = 0; i < QUESTION_NR; i++) {
         if (complaints[i].message[0] != '\0') {

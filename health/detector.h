@@ -8,7 +8,9 @@
  *   one backend crashed        ended      starting up             suspect; down after crash_restart_grace
  *   all stopped, or cut off    silent     silent                  down after down_after
  *   postmaster stopped         answered   silent                  hung after postmaster_hung_after
+ *   primary shuts down         ended      shutting down           down; hung 2 s after crash_restart_grace
  *   storage hangs              answered   answered      silent    hung after storage_hung_after
+ *   storage is slow            answered   answered      silent    up while it progresses: detector_storage()
  *   no slot left, bad password,
  *   locked catalog, disk full  answered   an error, or half a login          up, with a message */
 #ifndef HEALTH_DETECTOR_H
@@ -28,6 +30,12 @@ struct detector {
     bool connected;                       /* There is a kept connection. */
     bool refused;                         /* Nobody listened at the last login. */
     bool given_up;                        /* The last login was not answered in its time. */
+    bool is_standby;                      /* At its last answer. */
+    bool was_serving;    /* It accepted a login, and its postmaster has listened ever since. */
+    uint64_t flush_lsn;  /* Of a primary, at its last answer. */
+    uint64_t flushed_ms; /* When that position last advanced. */
+    uint64_t loaded_ms;  /* When a forced checkpoint, a base backup or a rewind was last seen to load it. */
+    bool is_loaded;      /* The same, at its last answer. */
 };
 
 void detector_start(struct detector *detector, uint64_t now_ms);
@@ -43,6 +51,11 @@ void detector_answered(struct detector *detector, enum question question, const 
 
 /* Nobody asks it any more, and what came last says nothing now. */
 void detector_withdraw(struct detector *detector, enum question question);
+
+/* What a read said about the server's role and storage. @is_loaded: a forced checkpoint, a base backup or
+ * pg_rewind is running, which can stall WAL writes on healthy storage. */
+void detector_storage(struct detector *detector, bool is_standby, uint64_t flush_lsn, bool is_loaded,
+                      uint64_t now_ms);
 
 /* The kept connection is there, or gone. */
 void detector_connected(struct detector *detector, bool connected);

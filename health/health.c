@@ -29,6 +29,8 @@ enum {
     FIRST_TICK_MS = 10, /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
     ALERT_MS = 5000,    /* After each change of a verdict in the cluster. */
     LOGIN_EVERY_MS = 30000,
+    /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
+    PRIMARY_LOGIN_EVERY_MS = 4000,
     WRITE_EVERY_MS = 2000,
 };
 
@@ -217,6 +219,8 @@ static void on_read(struct pg_query *query, const struct error *err)
     }
     detector_answered(&node->detector, QUESTION_READ, err, true, loop_ms(node));
     if (err == NULL) {
+        detector_storage(&node->detector, node->observation.in_recovery, link->memory.flush_lsn,
+                         link->memory.is_loaded, loop_ms(node));
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = loop_ms(node) - link->asked_ms;
     } else {
@@ -397,9 +401,13 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
     /* A login that hangs is not repeated soon: each would hold a slot of the server
      * for as long as its lock lasts. */
     bool rejected = node->detector.complaints[QUESTION_LOGIN].code == ERR_REJECTED;
+    uint64_t calm_pace = cluster->health->login_every_ms;
+    if (!node->observation.in_recovery && calm_pace > PRIMARY_LOGIN_EVERY_MS) {
+        calm_pace = PRIMARY_LOGIN_EVERY_MS;
+    }
     uint64_t login_pace = worried                       ? pace
                           : rejected || is_misled(node) ? cluster->settings.probe_interval_ms
-                                                        : cluster->health->login_every_ms;
+                                                        : calm_pace;
     if (node->fresh == NULL && now - node->login_ms >= login_pace) {
         log_in(node);
     }

@@ -28,7 +28,11 @@ static const char question[] =
     " current_setting('synchronous_standby_names'),"
     " pg_conf_load_time()::text,"
     " file.*,"
-    " sender.* "
+    " sender.*,"
+    " CASE WHEN NOT standby THEN pg_current_wal_flush_lsn() END,"
+    " CASE WHEN NOT standby THEN EXISTS (SELECT FROM pg_stat_get_activity(NULL)"
+    "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR application_name = 'pg_rewind')"
+    "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     /* R2: any session or role may override a setting of its own; the file's last line is what was written. */
@@ -74,6 +78,8 @@ enum column {
     SENDER_PRIORITY,
     SENDER_FLUSH_LSN,
     SENDER_REPLAY_LSN,
+    FLUSH_LSN,
+    IS_LOADED,
     COLUMN_NR
 };
 
@@ -173,6 +179,8 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     ret->receiver_has_slot = truth(result, 0, RECEIVER_HAS_SLOT);
     ret->replay_paused = truth(result, 0, REPLAY_PAUSED);
     read_settings(memory, result, ret);
+    memory->flush_lsn = lsn(result, 0, FLUSH_LSN);
+    memory->is_loaded = truth(result, 0, IS_LOADED);
     ret->n_senders = 0;
     for (int row = 0; row < PQntuples(result) && row < SENDERS_MAX && !PQgetisnull(result, row, SENDER_PID);
          row++) {

@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "controller/core/core.h"
 
-enum { PROBE_SQL_SIZE = 3072 };
+enum { PROBE_SQL_SIZE = 4096 };
 
 /* What is remembered from one answer of a connection to the next. Zeroed with the connection. */
 struct probe_memory {
@@ -20,6 +20,8 @@ struct probe_memory {
                         again. */
     char file_names[LIST_SIZE]; /* synchronous_standby_names there. */
     bool disagreed;             /* With what is in force, last time. */
+    uint64_t flush_lsn;         /* Of a primary. */
+    bool is_loaded;             /* A forced checkpoint, a base backup or pg_rewind is running on a primary. */
 };
 
 /* @timeout_ms: the server gives up by itself then. */

@@ -66,6 +66,27 @@ static const struct {
      WELL "write? 10500 read? 10750 login? 12000 login:half login? 13000 login:half login? 14000 login:half "
           "login? 14999 =suspect 15000 =hung",
      "neither reads nor writes"},
+    {"slow storage that flushes WAL now and then is not hung",
+     WELL "flushed write? 14000 read? read+ flushed 18000 read? read+ flushed 22900 read? read+ =up",
+     "storage is slow"},
+    {"slow storage that stops flushing is hung",
+     WELL "flushed write? 14000 read? read+ flushed 18900 read? read+ =up 19000 =hung", "cannot flush WAL"},
+    {"a forced checkpoint excuses a stalled write, up to a limit",
+     WELL "loaded write? 15000 read? read+ loaded =up 69900 read? read+ loaded =up 70000 =hung",
+     "storage hangs"},
+    {"storage has its usual time after a forced checkpoint",
+     WELL "loaded write? 20000 read? read+ unloaded =up 24900 read? read+ =up 25000 =hung", "storage hangs"},
+    {"a shutdown that does not end",
+     WELL "lost login? login:stopping =suspect 12000 login? login:stopping =down 13999 =down 14000 =hung",
+     "shutting down"},
+    {"a shutdown that began before the controller started", "1000 login? login:stopping 5000 =hung",
+     "shutting down"},
+    {"a shutdown in another language", WELL "lost login? login:57P03 14000 =hung", "57P03"},
+    {"a slow start in another language",
+     WELL "lost login? login:refused 10500 login? login:57P03 60000 =down", "57P03"},
+    {"a long crash recovery is no shutdown", WELL "lost login? login:starting 60000 =down", "starting up"},
+    {"a standby that shuts down is only down", WELL "standby lost login? login:stopping 60000 =down",
+     "shutting down"},
     {"a write hangs because nothing is answered", WELL "write? 10500 read? 10750 login? 15000 =down",
      "no answer"},
     {"disk full", WELL "10500 write? 10501 write:53100 =up", "53100"},
@@ -101,6 +122,11 @@ static void answer(struct detector *detector, enum question question, const char
             heard = failures[i].heard;
         }
     }
+    if (strcmp(how, ":stopping") == 0 || strcmp(how, ":starting") == 0) {
+        (void)snprintf(err.sqlstate, sizeof err.sqlstate, "57P03");
+        (void)snprintf(err.message, sizeof err.message, "the database system is %s",
+                       strcmp(how, ":stopping") == 0 ? "shutting down" : "starting up");
+    }
     assert_true(how[0] == '+' || err.code != ERR_REJECTED || err.sqlstate[0] != '\0');
     detector_answered(detector, question, how[0] == '+' ? NULL : &err, heard, now_ms);
 }
@@ -110,6 +136,11 @@ static void live(struct detector *detector, const char *word, uint64_t now_ms)
     static const char *const questions[QUESTION_NR] = {"read", "login", "write"};
     if (strcmp(word, "connected") == 0 || strcmp(word, "lost") == 0) {
         detector_connected(detector, word[0] == 'c');
+        return;
+    }
+    bool is_standby = strcmp(word, "standby") == 0, has_flushed = strcmp(word, "flushed") == 0;
+    if (is_standby || has_flushed || strstr(word, "loaded") != NULL) {
+        detector_storage(detector, is_standby, detector->flush_lsn + has_flushed, word[0] == 'l', now_ms);
         return;
     }
     if (strcmp(word, "stall") == 0) {
