@@ -4,9 +4,13 @@
     writer = Writer(client, pooler.dsn())
 
 hook() is the entry for pgregent.yaml that keeps them on the primary.
+
+Set PGREGENT_FRONTENDS to a Debian release to use its PgBouncer and HAProxy; `tools/frontends RELEASE` unpacks them.
 """
 import contextlib
+import os
 import pathlib
+import shutil
 
 import psycopg2
 
@@ -17,7 +21,7 @@ SCRIPTS = pathlib.Path(__file__).resolve().parents[2] / "hooks/scripts"
 
 POOLER = """
 [databases]
-%include databases.ini
+%include {databases}
 [pgbouncer]
 listen_addr = *
 listen_port = {port}
@@ -46,6 +50,12 @@ listen read
 """
 
 
+def program(name):
+    """The installed program, or that of the release named by PGREGENT_FRONTENDS."""
+    release = os.environ.get("PGREGENT_FRONTENDS")
+    return postgres.CACHE / f"frontends-{release}/usr/sbin" / name if release else name
+
+
 class Frontend:
     """A program on @host that passes clients on to PostgreSQL. It ends with its host; stop() and start() are for faults."""
 
@@ -62,43 +72,73 @@ class Frontend:
     def dsn(self, user="app", dbname="app", **options):
         return postgres.dsn(self.host.address, self.port, user, dbname, **options)
 
-    def _hook(self, name, events, **settings):
-        """Run by the leader, who reaches this host as it would over ssh."""
+    def _hook(self, name, events, local=False, **settings):
+        """Unless @local, run by the leader, which reaches this host as it would over ssh."""
+        ssh = {} if local else {"HOOK_SSH": self.host.lab.ssh, f"{name.upper()}_SSH": self.host.address}
         return {"name": name, "command": str(SCRIPTS / name), "events": events,
-                "env": {"HOOK_SSH": self.host.lab.ssh, f"{name.upper()}_SSH": self.host.address,
-                        **{f"{name.upper()}_{key}": str(value) for key, value in settings.items()}}}
+                "env": {**ssh, **{f"{name.upper()}_{key}": str(value) for key, value in settings.items()}}}
 
 
 class PgBouncer(Frontend):
-    """Transaction pooling; the database `app` is on the primary."""
+    """Transaction pooling; the database `app` is on the primary. With @standbys, `app_ro` is a read pool on them.
+
+    @owner is the user that the hook runs as, who gets the databases file and its directory. With @server_ca, a
+    certificate file, PgBouncer requires TLS to the servers and verifies them. @settings go into [pgbouncer].
+    """
 
     port = 6432
 
-    def __init__(self, host, primary):
+    def __init__(self, host, primary, *standbys, owner=None, server_ca=None, **settings):
         super().__init__(host)
-        self.databases = host.directory / "databases.ini"
-        self.databases.write_text(f"app = host={primary.address} port={postgres.PORT} dbname=app\n")
-        (host.directory / "pgbouncer.ini").write_text(POOLER.format(port=self.port, directory=host.directory))
+        self.has_read_pool = bool(standbys)
+        self.databases = host.directory / ("pgregent/databases.ini" if owner else "databases.ini")
+        self.databases.parent.mkdir(exist_ok=True)
+        entries = {"app": [primary], "app_ro": standbys}
+        self.databases.write_text("".join(
+            f"{name} = host={','.join(server.address for server in servers)} port={postgres.PORT} dbname=app\n"
+            for name, servers in entries.items() if servers))
+        if owner:
+            shutil.chown(self.databases.parent, owner, owner)
+            shutil.chown(self.databases, owner, owner)
+        if server_ca:
+            settings = {"server_tls_sslmode": "verify-ca", "server_tls_ca_file": server_ca, **settings}
+        self.config = host.directory / "pgbouncer.ini"
+        self.config.write_text(POOLER.format(port=self.port, directory=host.directory, databases=self.databases) +
+                               "".join(f"{name} = {value}\n" for name, value in settings.items()))
         users = host.directory / "users.txt"
         users.write_text("".join(f'"{role}" "{postgres.password(role)}"\n' for role in postgres.ROLES))
         postgres.give(host.directory, users)
         self.start()
 
     def start(self):
-        self.process = self.host.start(["pgbouncer", "pgbouncer.ini"], log="pgbouncer", user=postgres.USER)
+        self.process = self.host.start([program("pgbouncer"), self.config], log="pgbouncer", user=postgres.USER)
         wait_for(lambda: self.console("SHOW VERSION"), "PgBouncer answers")
 
-    def console(self, command):
+    def add_process(self, name):
+        """Start another process on the same port, which needs so_reuseport. Returns its socket directory."""
+        directory = self.host.directory / name
+        directory.mkdir()
+        postgres.give(directory)
+        config = directory / "pgbouncer.ini"
+        config.write_text(f"%include {self.config}\n[pgbouncer]\nunix_socket_dir = {directory}\n")
+        self.host.start([program("pgbouncer"), config], log=name, user=postgres.USER)
+        wait_for(lambda: self.console("SHOW VERSION", directory), f"PgBouncer {name} answers")
+        return directory
+
+    def console(self, command, directory=None):
         """The rows of an administrator's command."""
-        connection = psycopg2.connect(host=self.host.directory, port=self.port, dbname="pgbouncer", user="pgregent",
-                                      password=postgres.password("pgregent"))
+        connection = psycopg2.connect(host=directory or self.host.directory, port=self.port, dbname="pgbouncer",
+                                      user="pgregent", password=postgres.password("pgregent"))
         connection.autocommit = True
         with contextlib.closing(connection), connection.cursor() as cursor:
             cursor.execute(command)
             return cursor.fetchall() if cursor.description else None
 
-    def hook(self):
-        return self._hook("pgbouncer", ["check", "pause", "switch", "resume", "replicas"], INI=self.databases,
+    def hook(self, local=False):
+        """With @local, the entry for a controller on this host; otherwise the leader comes over ssh."""
+        readers = {"READONLY": "app_ro"} if self.has_read_pool else {}
+        return self._hook("pgbouncer", ["check", "pause", "switch", "resume", "replicas"], local,
+                          INI=self.databases, **readers,
                           ADMIN=f"host={self.host.directory} port={self.port} dbname=pgbouncer user=pgregent "
                                 f"password={postgres.password('pgregent')}")
 
@@ -119,7 +159,7 @@ class HAProxy(Frontend):
         self.start()
 
     def start(self):
-        self.process = self.host.start(["haproxy", "-db", "-f", self.config], log="haproxy")
+        self.process = self.host.start([program("haproxy"), "-db", "-f", self.config], log="haproxy")
         wait_for(self._answers, "HAProxy answers")
 
     def _answers(self):
