@@ -1,0 +1,22 @@
+/* Repeats the prerequisite checks for every adopted cluster, and answers whether it can fail over. */
+#ifndef CHECK_MONITOR_H
+#define CHECK_MONITOR_H
+
+#include "controller/check/readiness.h"
+
+struct core;
+struct daemon;
+struct monitor;
+
+struct monitor *monitor_new(struct daemon *daemon);
+
+/* Starts the checks that are due. Call it on every tick. */
+void monitor_tick(struct monitor *monitor);
+
+/* Call it after the executor has closed, when no check is running. */
+void monitor_free(struct monitor *monitor);
+
+void monitor_readiness(const struct monitor *monitor, const struct core *core,
+                       struct readiness *ret_readiness);
+
+#endif
