@@ -133,6 +133,12 @@ static void note_observation(struct core *core, const struct event *event)
 
 static void note_members(struct core *core, const struct event *event)
 {
+    bool is_new_format = event->format != core->format;
+    core->format = event->format;
+    if (is_new_format && event->n_controllers == core->n_controllers &&
+        memcmp(core->controllers, event->controllers, event->n_controllers * sizeof *core->controllers) == 0) {
+        return; /* A member was upgraded: what the members have reported still holds. */
+    }
     core->n_controllers = event->n_controllers;
     (void)memcpy(core->controllers, event->controllers, sizeof core->controllers);
     /* Columns may mean others now; the next observations are due within a probe interval. */

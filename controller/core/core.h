@@ -137,6 +137,7 @@ struct request {
     enum hook_event event;
     uint32_t committed_epoch; /* For a failover: of the primary to be replaced; 0: whichever there is. */
     uint64_t kept_lsn;        /* For a forced one: the price that was agreed to, as in a recovery; 0: any. */
+    char skip_hooks[TEXT_SIZE]; /* For a switchover, as in a recovery. */
     struct spec spec;
 };
 
@@ -145,7 +146,7 @@ struct request {
     X(TICK, "tick")             /* time_ms; at least every TICK_MS */                                        \
     X(APPLIED, "applied")       /* entry: committed, on every controller. */                                 \
     X(ROLE, "role")             /* leads, term; controller: this one */                                      \
-    X(MEMBERS, "members")       /* controllers[]: the Raft group as it is now */                             \
+    X(MEMBERS, "members")       /* controllers[], format: the Raft group as it is now */                     \
     X(CONFIGURED, "configured") /* fence_required, hook_time_ms: of this controller's own configuration */   \
     X(OBSERVED, "observed")     /* controller, late_ms, observation */                                       \
     X(DONE, "done") /* id, code, result: the command with this id ended. Unknown outcomes are failures. */   \
@@ -190,6 +191,7 @@ struct event {
     uint64_t late_ms;                     /* An observation was under way from there for so long at most. */
     unsigned n_controllers;
     uint32_t controllers[CONTROLLERS_MAX];
+    uint32_t format;           /* The lowest format version that all of them support; 0 counts as 1. */
     const struct entry *entry; /* Borrowed for the call, like the rest. */
     const struct observation *observation;
     const struct result *result;
@@ -241,6 +243,7 @@ struct core {
     uint32_t self; /* Raft id; known while it leads. */
     unsigned n_controllers;
     uint32_t controllers[CONTROLLERS_MAX];
+    uint32_t format;        /* As in EVENT_MEMBERS: no entry may use a field of a later format. */
     uint64_t role_since_ms; /* For so long it has had its role, among these controllers. */
     /* When each of them sent its newest observation, at the earliest. A leader sends none, so it had no command under way then. */
     uint64_t reported_ms[CONTROLLERS_MAX];

@@ -746,6 +746,8 @@ static bool apply(struct record *record, const struct entry *entry)
     case ENTRY_PAUSE:
         record->paused = true;
         record->pause_for_ms = entry->duration_ms;
+        record->pause_time_ms = entry->time_ms;
+        (void)snprintf(record->pause_operator, OPERATOR_SIZE, "%s", entry->operator_name);
         (void)snprintf(record->pause_reason, TEXT_SIZE, "%s", entry->text);
         return true;
     case ENTRY_RESUME: record->paused = false; return true;

@@ -151,6 +151,7 @@ struct recovery {
     char old_primary_name[NAME_SIZE];
     char candidate_name[NAME_SIZE];
     uint64_t deadline_ms; /* Of a switchover, as the operator asked for; 0: as specified. */
+    char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
 };
 
 struct timeline {
@@ -214,6 +215,8 @@ struct record {
     bool paused;
     char pause_reason[TEXT_SIZE];
     uint64_t pause_for_ms; /* 0: until `resume`. Counted anew by each leader. */
+    char pause_operator[OPERATOR_SIZE];
+    int64_t pause_time_ms; /* Wall clock: when the pause was set. 0: unknown, the snapshot is of format 1. */
     bool released;  /* Lists and names are those of plain PostgreSQL, for good. The stamps are to go. */
     bool forgotten; /* No longer ours: whoever keeps this record drops it. */
     /* Last, for they are large, and never cleared: what lies behind each count says nothing. */

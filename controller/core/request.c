@@ -220,6 +220,11 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     if (!core->record.adopted && request->kind != REQUEST_APPLY && request->kind != REQUEST_FORGET) {
         return refuse(out, request, "the cluster is not adopted yet: see `pgregent explain`");
     }
+    if (request->skip_hooks[0] != '\0' && core->format < 2) {
+        return refuse(out, request,
+                      "--skip-hook needs every controller to run this release: see `pgregent controller list` "
+                      "and upgrade the others");
+    }
     if (core->record.paused && is_move) {
         return refuse(out, request, "the cluster is paused: run `pgregent resume` first");
     }
@@ -411,6 +416,7 @@ static void describe_move(struct core *core, const struct request *request, stru
     recovery->wanted = record_find(&core->record, request->node);
     recovery->accept_loss = !planned && request->flag;
     recovery->deadline_ms = request->duration_ms;
+    (void)snprintf(recovery->skip_hooks, TEXT_SIZE, "%s", planned ? request->skip_hooks : "");
     view_testify(core, recovery);
     (void)snprintf(recovery->operator_name, OPERATOR_SIZE, "%s", request->operator_name);
     (void)snprintf(recovery->cause, TEXT_SIZE, "%s by %s", planned ? "switchover" : "failover",

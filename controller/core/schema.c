@@ -29,6 +29,8 @@ static const struct field node_spec_fields[] = {
     FIELD_TEXT(struct node_spec, bin_dir),
     FIELD_TEXT(struct node_spec, service),
     FIELD_TEXT(struct node_spec, ssh),
+    FIELD_TEXT(struct node_spec, replication_host, .since = 2),
+    FIELD_U32(struct node_spec, replication_port, .since = 2),
     FIELD_END,
 };
 const struct schema node_spec_schema = SCHEMA("node_spec", struct node_spec, node_spec_fields);
@@ -157,6 +159,7 @@ static const struct field recovery_fields[] = {
     FIELD_TEXT(struct recovery, old_primary_name),
     FIELD_TEXT(struct recovery, candidate_name),
     FIELD_U64(struct recovery, deadline_ms),
+    FIELD_TEXT(struct recovery, skip_hooks, .since = 2),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
@@ -208,6 +211,8 @@ static const struct field record_fields[] = {
     FIELD_BOOL(struct record, paused),
     FIELD_TEXT(struct record, pause_reason),
     FIELD_U64(struct record, pause_for_ms),
+    FIELD_TEXT(struct record, pause_operator, .since = 2),
+    FIELD_I64(struct record, pause_time_ms, .since = 2),
     FIELD_BOOL(struct record, released),
     FIELD_BOOL(struct record, forgotten),
     FIELD_STRUCTS(struct record, history, n_history, recovery_schema),
@@ -293,6 +298,7 @@ static const struct field request_fields[] = {
     FIELD_ENUM(struct request, event, hook_event_names),
     FIELD_U32(struct request, committed_epoch),
     FIELD_LSN(struct request, kept_lsn),
+    FIELD_TEXT(struct request, skip_hooks, .since = 2),
     FIELD_STRUCT(struct request, spec, spec_schema),
     FIELD_END,
 };
