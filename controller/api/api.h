@@ -12,6 +12,7 @@
 #include <uv.h>
 
 #include "base/error.h"
+#include "controller/check/readiness.h"
 #include "controller/core/core.h"
 #include "controller/executor/executor.h"
 #include "raftlog/raftlog.h"
@@ -46,6 +47,8 @@ struct api_source {
                         unsigned max); /* All, this one included. */
     /* Is a hook of this name, as the ledger has it, configured for @event of @cluster? */
     bool (*has_hook)(void *data, const char *cluster, const char *name, enum hook_event event);
+    /* Could the cluster fail over now? NULL: only the core is asked. */
+    void (*readiness)(void *data, const struct core *core, struct readiness *ret_readiness);
     /* Decided by the core; only at the leader. The request's id is the source's to choose. */
     void (*request)(void *data, const struct request *request, api_reply_cb done, void *ctx);
     void (*check)(void *data, const struct spec *spec, executor_check_cb done, void *ctx);

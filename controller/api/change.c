@@ -28,7 +28,7 @@ static void on_request_done(void *ctx, int code, const char *text)
                            : json_null();
     answer_json(
         exchange, 200,
-        json_pack("{s:o, s:o}", "message", fields_encode_text(text, TEXT_SIZE), "recovery", recovery));
+        json_pack("{s:o, s:o}", "message", fields_encode_text(text, strlen(text) + 1), "recovery", recovery));
 }
 
 /* false: answered that there is no such hook or event. */
@@ -323,7 +323,7 @@ static void on_member_changed(void *ctx, int code, const char *text)
         answer_error(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, NULL, "%s", text);
         return;
     }
-    answer_json(exchange, 200, json_pack("{s:o}", "message", fields_encode_text(text, TEXT_SIZE)));
+    answer_json(exchange, 200, json_pack("{s:o}", "message", fields_encode_text(text, strlen(text) + 1)));
 }
 
 static bool take_address(struct exchange *exchange, const char *name, char *ret_address, size_t size)

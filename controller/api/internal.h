@@ -100,6 +100,9 @@ const char *node_role(const struct core *core, uint32_t slot, const struct node_
 /* How far it is behind the primary, as both last answered. false: one of them never did. */
 bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes);
 
+/* The one answer to "can it fail over now?" for status, explain and metrics. */
+void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret);
+
 /* The specification as it was last accepted, though a recovery may delay its effect. */
 void specification_in_force(const struct record *record, struct spec *ret_spec);
 

@@ -48,13 +48,15 @@ static unsigned count_failed_hooks(const struct record *record)
     return n;
 }
 
-static bool is_ready(const struct core *core)
+static bool is_ready(const struct api_source *source, const struct core *core)
 {
-    char why[TEXT_SIZE];
-    return core_failover_ready(core, why, sizeof why);
+    struct readiness readiness;
+    cluster_readiness(source, core, &readiness);
+    return readiness.is_ready;
 }
 
-static void write_clusters(FILE *out, const struct core *const *cores, unsigned n)
+static void write_clusters(FILE *out, const struct api_source *source, const struct core *const *cores,
+                           unsigned n)
 {
 #define METRIC(name, help, value)                                                                            \
     write_help(out, name, help);                                                                             \
@@ -66,7 +68,7 @@ static void write_clusters(FILE *out, const struct core *const *cores, unsigned 
     }
 
     METRIC("pgregent_failover_ready",
-           "1: if the primary fails now, it can be replaced without losing a commit.", is_ready(core))
+           "1: if the primary fails now, it can be replaced without losing a commit.", is_ready(source, core))
     METRIC("pgregent_epoch", "Number of the present epoch.", record->epoch)
     METRIC("pgregent_recovering", "1: a failover or switchover is under way.", record_is_recovering(record))
     METRIC("pgregent_last_recovery", "Number of the last failover or switchover.", record->recovery.id)
@@ -133,7 +135,7 @@ void metrics_show(struct exchange *exchange)
     }
     source->raft(source->data, &raft);
     write_controller(out, &raft);
-    write_clusters(out, cores, n);
+    write_clusters(out, source, cores, n);
     write_nodes(out, cores, n);
     (void)fclose(out);
     answer_text(exchange, 200, text);

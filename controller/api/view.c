@@ -261,11 +261,19 @@ static json_t *show_warnings(const struct api_source *source, const struct core 
     return warnings;
 }
 
-static json_t *show_ready(const struct core *core, bool *ret_ready)
+void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
 {
-    char why[TEXT_SIZE] = "";
-    *ret_ready = core_failover_ready(core, why, sizeof why);
-    return json_pack("{s:b, s:o}", "ready", *ret_ready, "reason", SHOW_TEXT(why));
+    (void)memset(ret, 0, sizeof *ret);
+    if (source->readiness != NULL) {
+        source->readiness(source->data, core, ret);
+    } else {
+        ret->is_ready = core_failover_ready(core, ret->reason, sizeof ret->reason);
+    }
+}
+
+static json_t *show_ready(const struct readiness *readiness)
+{
+    return json_pack("{s:b, s:o}", "ready", readiness->is_ready, "reason", SHOW_TEXT(readiness->reason));
 }
 
 json_t *member_name(const struct api_source *source, uint32_t id)
@@ -297,21 +305,25 @@ static json_t *show_cluster(struct api *api, const struct core *core)
     const struct record *record = &core->record;
     uint32_t primary = record_acting_primary(record);
     struct raftlog_status raft;
-    bool is_ready;
+    struct readiness readiness;
     source->raft(source->data, &raft);
-    json_t *ready = show_ready(core, &is_ready);
+    cluster_readiness(source, core, &readiness);
+    json_t *ready = show_ready(&readiness), *warnings = show_warnings(source, core, &raft);
+    for (unsigned i = 0; i < readiness.n_warnings; i++) {
+        (void)json_array_append_new(warnings, SHOW_TEXT(readiness.warnings[i]));
+    }
     json_t *recovery = record->recovery.id == 0
                            ? json_null()
                            : json_pack("{s:I, s:s, s:s}", "id", (json_int_t)record->recovery.id, "kind",
                                        recovery_kind_names[record->recovery.kind], "step",
                                        step_names[record->recovery.step]);
-    return json_pack(
-        "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "cluster", core->cluster,
-        "epoch", (int)record->epoch, "committed_epoch", (int)record->committed_epoch, "phase",
-        phase_of(core, is_ready), "primary", primary == NO_NODE ? NULL : record->nodes[primary].spec.name,
-        "leader", member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule",
-        show_rule(record), "failover_ready", ready, "nodes", show_nodes(core), "hooks",
-        show_last_hooks(record), "recovery", recovery, "warnings", show_warnings(source, core, &raft));
+    return json_pack("{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "cluster",
+                     core->cluster, "epoch", (int)record->epoch, "committed_epoch",
+                     (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
+                     primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
+                     member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule",
+                     show_rule(record), "failover_ready", ready, "nodes", show_nodes(core), "hooks",
+                     show_last_hooks(record), "recovery", recovery, "warnings", warnings);
 }
 
 char *api_describe(struct api *api, const struct core *core)
@@ -392,12 +404,13 @@ void view_explanation(struct exchange *exchange)
     if (core == NULL) {
         return;
     }
-    bool is_ready;
-    json_t *ready = show_ready(core, &is_ready), *price = show_price(core, NO_NODE);
+    struct readiness readiness;
+    cluster_readiness(&exchange->api->source, core, &readiness);
+    json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
     answer_json(exchange, 200,
                 json_pack("{s:s, s:s, s:o, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
-                          phase_of(core, is_ready), "reason", SHOW_TEXT(core->reason), "failover_ready",
-                          ready, "forced_failover_loses", json_object_get(price, "loses"),
+                          phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason),
+                          "failover_ready", ready, "forced_failover_loses", json_object_get(price, "loses"),
                           "forced_failover_keeps", json_object_get(price, "keeps"), "forced_failover_to",
                           show_prices(core), "evidence", show_evidence(exchange->api, core)));
     json_decref(price);
