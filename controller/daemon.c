@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "controller/check/monitor.h"
 #include "controller/clusters.h"
 #include "controller/core/schema.h"
 #include "controller/everywhere.h"
@@ -237,6 +238,7 @@ static void on_tick(uv_timer_t *timer)
     }
     peers_tell_clock(daemon->peers);
     transfer(daemon);
+    monitor_tick(daemon->monitor);
 }
 
 /* --- From operators. */
@@ -343,6 +345,7 @@ static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struc
         return error_set(err, rv, "%s", error_text(rv));
     }
     daemon->peers = peers_new(daemon);
+    daemon->monitor = monitor_new(daemon);
     daemon->everywhere = everywhere_new(daemon);
     if (daemon->peers == NULL || daemon->everywhere == NULL) {
         return error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
@@ -384,6 +387,8 @@ static void on_api_closed(void *data)
 static void on_log_closed(void *data)
 {
     struct daemon *daemon = data;
+    monitor_free(daemon->monitor);
+    daemon->monitor = NULL;
     clusters_drop_all(daemon);
     health_close(daemon->health, NULL);
     everywhere_free(daemon->everywhere);

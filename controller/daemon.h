@@ -20,6 +20,7 @@
 enum { CLUSTERS_MAX = 32 };
 
 struct everywhere;
+struct monitor;
 struct peers;
 struct preflight;
 
@@ -33,6 +34,7 @@ struct daemon {
     struct api *api;
     struct peers *peers;
     struct everywhere *everywhere;
+    struct monitor *monitor;
     bool is_leader;
     uint64_t term;
     uint32_t self_id, leader_id; /* In the Raft group. */
