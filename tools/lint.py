@@ -1,0 +1,87 @@
+#!/usr/bin/python3
+"""Runs the linters on every file that was added after the first release. Older files are exempt, also when they move.
+
+    ./dev lint [FILE…]
+"""
+import concurrent.futures
+import os
+import pathlib
+import subprocess
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parent.parent
+FIRST_RELEASE = "48df57e"
+DATA = ("tests/fuzz/corpus/", "tests/sim/schedules/", "tests/sim/conditions/")
+
+
+def git(*words: str) -> list[str]:
+    return subprocess.run(["git", *words], cwd=ROOT, text=True, stdout=subprocess.PIPE, check=True).stdout.splitlines()
+
+
+def exempt_files() -> set[str]:
+    """The files of the first release, under their present names."""
+    names = set(git("ls-tree", "-r", "--name-only", FIRST_RELEASE))
+    renames = ("--find-renames", "--diff-filter=R", "--name-status")
+    for line in git("log", "--reverse", "--format=", *renames, f"{FIRST_RELEASE}..") + git("diff", *renames, "HEAD"):
+        _, old, new = line.split("\t")
+        if old in names:
+            names.add(new)
+    return names
+
+
+def new_files() -> list[str]:
+    present = set(git("ls-files", "--cached", "--others", "--exclude-standard")) - exempt_files()
+    return sorted(name for name in present if (ROOT / name).is_file() and not name.startswith(DATA))
+
+
+def language(name: str) -> str:
+    with open(ROOT / name, "rb") as file:
+        first_line = file.readline(100).rstrip()
+    if name.endswith(".py") or first_line.startswith(b"#!/usr/bin/python"):
+        return "python"
+    if name.endswith((".sh", ".bash")) or (first_line.startswith(b"#!") and first_line.endswith(b"sh")):
+        return "shell"
+    return "c" if name.endswith((".c", ".h")) else ""
+
+
+def is_test(name: str) -> bool:
+    path = pathlib.PurePath(name)
+    return path.parts[0] == "tests" or path.name.startswith("test_") or path.name == "conftest.py"
+
+
+def commands(names: list[str]) -> list[list[str]]:
+    c, shell, python = ([name for name in names if language(name) == wanted] for wanted in ("c", "shell", "python"))
+    units = [name for name in c if name.endswith(".c")]
+    linters = [
+        (["clang-format", "--dry-run", "--Werror"], c),
+        (["shellcheck", "--external-sources", "--source-path=SCRIPTDIR"], shell),
+        ([sys.executable, "-m", "flake8"], python),
+        ([sys.executable, "-m", "mypy"], [name for name in python if not is_test(name)]),
+        (["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--inline-suppr",
+          "--suppress=missingInclude", "--std=c11", "-I", "."], units),
+        *((["clang-tidy", "--quiet", "-p", "build"], [unit]) for unit in units),
+    ]
+    return [linter + files for linter, files in linters if files]
+
+
+def run(command: list[str]) -> bool:
+    done = subprocess.run(command, cwd=ROOT, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    if done.returncode:
+        print(f"== {' '.join(command[:5])}\n{done.stdout}", flush=True)
+    return done.returncode == 0
+
+
+def main() -> int:
+    try:
+        names = sys.argv[1:] or new_files()
+    except subprocess.CalledProcessError:
+        print(f"lint: needs a git clone whose history includes commit {FIRST_RELEASE}", file=sys.stderr)
+        return 2
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        results = list(pool.map(run, commands(names)))
+    print(f"lint: {len(names)} files, {len(results)} runs of a linter, {results.count(False)} with findings")
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
