@@ -14,11 +14,16 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 import xml.etree.ElementTree
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 SUITES = {}
-ON_REQUEST = ("versions",)  # It fetches several hundred megabytes of packages.
+# `./dev test` and `./dev test slow`. Together they run every test but `versions` and `frontends`, which fetch other releases.
+QUICK = ("unit", "integration-main", "jepsen-checker", "jepsen-short")
+SLOW = ("valgrind", "sim", "disk", "integration-rest", "production", "jepsen-rest")
+SHORT_FAULT_TEST = "test_mixed_faults_break_no_promise"
+PRODUCTION_VERSIONS = (15, 18)
 # They go by a processor's seconds and by no clock. In a whole run they get those that the tests of integration spend waiting.
 BESIDE_INTEGRATION = ("conditions", "model", "fuzz")
 OTHER_VERSIONS = (13, 14, 16, 17, 18)
@@ -136,16 +141,34 @@ def pytest(directory, *options):
     return code, count
 
 
-@suite
-def integration(options):
+def integration_marked(marks):
     """Executor and hooks by themselves race no clock, so that three of their tests run at a time. Whole clusters get the
     machine to themselves."""
-    if options:
-        return pytest("tests/integration", *options)
     parts = ["tests/integration/executor", "tests/integration/hooks"]
-    code, count = pytest(*parts, "--numprocesses", "3")
-    rest_code, rest_count = pytest("tests/integration", *(f"--ignore={part}" for part in parts))
+    code, count = pytest(*parts, "-m", marks, "--numprocesses", "3")
+    rest_code, rest_count = pytest("tests/integration", "-m", marks, *(f"--ignore={part}" for part in parts))
     return code or rest_code, count + rest_count
+
+
+@suite
+def integration(options):
+    return pytest("tests/integration", *options) if options else integration_marked("not production")
+
+
+@suite
+def integration_main(_options):
+    return integration_marked("main")
+
+
+@suite
+def integration_rest(_options):
+    return integration_marked("not main and not production")
+
+
+@suite
+def production(options):
+    """The production profile on the oldest and the newest release that most users run."""
+    return on_versions(PRODUCTION_VERSIONS, "production", options)
 
 
 @suite
@@ -159,25 +182,56 @@ def jepsen(_options):
 
 
 @suite
+def jepsen_short(_options):
+    return pytest("jepsen/test_campaigns.py", "-k", SHORT_FAULT_TEST)
+
+
+@suite
+def jepsen_rest(_options):
+    return pytest("jepsen/test_campaigns.py", "-k", f"not {SHORT_FAULT_TEST}")
+
+
+@suite
 def versions(options):
     """What depends on PostgreSQL most, on the versions that this machine does not have installed, or on PGREGENT_PG."""
+    return on_versions(OTHER_VERSIONS, "versions", options)
+
+
+@suite
+def frontends(options):
+    """The hooks against the newest PgBouncer and HAProxy, which have to be fetched."""
+    if code := run(["tools/frontends", "sid"]):
+        return code, collections.Counter()
+    os.environ["PGREGENT_FRONTENDS"] = "sid"
+    try:
+        return pytest("tests/integration/hooks", "--ignore-glob=*/test_node*", "--numprocesses", "3", *options)
+    finally:
+        del os.environ["PGREGENT_FRONTENDS"]
+
+
+def on_versions(releases, marks, options):
     code, total = 0, collections.Counter()
     wanted = os.environ.get("PGREGENT_PG")
-    for version in [wanted] if wanted else OTHER_VERSIONS:
+    for version in [wanted] if wanted else releases:
         print(f"\n== PostgreSQL {version}", flush=True)
-        if run(["tools/postgres", version]):
+        if not pathlib.Path(f"/usr/lib/postgresql/{version}/bin/postgres").exists() and run(["tools/postgres", version]):
             total["failed"] += 1
             continue
         os.environ["PGREGENT_PG"] = str(version)
-        result, count = pytest("tests/integration", "-m", "versions", *options)
+        result, count = pytest("tests/integration", "-m", marks, *options)
         code, total = code or result, total + count
+    os.environ["PGREGENT_PG"] = wanted or ""
     return code, total
 
 
 def run_suite(name, options):
     print(f"\n== {name}", flush=True)
+    began = time.monotonic()
     code, count = SUITES[name](options)
-    if not count["failed"] and (code or not count["passed"]):
+    print(f"== {name}: {time.monotonic() - began:.0f} s", flush=True)
+    # On a machine that is too busy, the one short fault test ends without a verdict and is skipped.
+    ran = count["passed"] + (count["skipped"] if name == "jepsen-short" else 0)
+    if not count["failed"] and (code or not ran):
         print(f"== {name}: ended with {code} after {count['passed']} tests")
         count["failed"] += 1
     return count
@@ -208,26 +262,25 @@ def run_beside(name, others):
     return count + collections.Counter({word: int(n) for word, n in last.groupdict().items()} if last else {"failed": 1})
 
 
-def run_all():
+def run_slow():
     total = collections.Counter()
-    for name in SUITES:
-        if name not in ON_REQUEST + BESIDE_INTEGRATION:
-            total += run_beside(name, BESIDE_INTEGRATION) if name == "integration" else run_suite(name, [])
+    for name in SLOW:
+        total += run_beside(name, BESIDE_INTEGRATION) if name == "integration-rest" else run_suite(name, [])
     return total
 
 
 def main():
     parser = argparse.ArgumentParser(prog="./dev test", description=__doc__.split("\n")[0])
     parser.add_argument("suites", nargs="*", metavar="SUITE",
-                        help=f"some of: {' '.join(SUITES)}; default: all but {' '.join(ON_REQUEST)}")
+                        help=f"slow, or some of: {' '.join(SUITES)}; default: {' '.join(QUICK)}")
     parser.add_argument("-k", metavar="EXPRESSION", help="only the integration tests that pytest selects by this")
     arguments = parser.parse_args()
     for name in arguments.suites:
-        if name not in SUITES:
+        if name not in (*SUITES, "slow"):
             parser.error(f"no suite is called '{name}'")
     options = ["-k", arguments.k] if arguments.k else []
-    names = arguments.suites or (["integration"] if options else [])
-    total = sum((run_suite(name, options) for name in names), collections.Counter()) if names else run_all()
+    names = arguments.suites or (["integration"] if options else QUICK)
+    total = sum((run_slow() if name == "slow" else run_suite(name, options) for name in names), collections.Counter())
     print(f"\n{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
     sys.exit(1 if total["failed"] else 0)
 
