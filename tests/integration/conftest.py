@@ -50,6 +50,6 @@ def pytest_runtest_makereport():
     report = (yield).get_result()
     if report.failed:
         for lab in hosts.Lab.open:
-            for log in sorted(lab.directory.glob("*/*.log")):
+            for log in sorted([*lab.directory.glob("*/*.log"), *lab.directory.glob("*/data/log/*.log")]):
                 text = log.read_bytes()[-TAIL_BYTES:].decode(errors="replace")
                 report.sections.append((f"{log.parent.name}: {log.name}", text))

@@ -8,7 +8,7 @@ import shlex
 import pytest
 import yaml
 
-from lab import postgres
+from lab import postgres, sshd
 from lab.controllers import BUILD, ROOT, Controller
 from lab.frontends import SCRIPTS
 from lab.hosts import wait_for
@@ -90,7 +90,7 @@ class Site:
         self.write("userlist.txt", '"pgregent" "SECRET"\n"app" "SECRET"\n')
         self.host.start(["pgbouncer", "pgbouncer.ini"], log="pooler", user=postgres.USER)
 
-    def start_controller(self, lab, tls):
+    def start_controller(self, ssh, tls):
         config = yaml.safe_load(self.here((ROOT / "packaging/pgregent.yaml").read_text()))
         name = config["name"] = f"c{self.number}"
         for port in ("peer", "api"):
@@ -99,7 +99,7 @@ class Site:
         config["tls"] = {"ca": f"{tls}/ca.crt", "cert": f"{tls}/{name}.crt", "key": f"{tls}/{name}.key"}
         for hook in config["hooks"]:
             hook["command"] = str(SCRIPTS / hook["command"].rpartition("/")[2])
-            hook.setdefault("env", {})["HOOK_SSH"] = lab.ssh
+            hook.setdefault("env", {})["HOOK_SSH"] = ssh.command
         self.write("pgpass", echoed("/etc/pgregent/pgpass"))
         controller = Controller(self.host, config)
         controller.bootstrap()
@@ -111,16 +111,19 @@ def specification(sites):
     """packaging/main.yaml, with the files of these hosts."""
     spec = yaml.safe_load((ROOT / "packaging/main.yaml").read_text())
     for node, site in zip(spec["nodes"], sites):
-        node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs())}
+        node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs()), "ssh": node["host_ops"]["ssh"]}
     spec["replication"] = {"passfile": str(sites[0].host.directory / ".pgpass")}
     return yaml.safe_dump(spec)
 
 
+@pytest.mark.main
 @pytest.mark.since(15)
 def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
     sites = [Site(lab, number) for number in (1, 2, 3)]
     db1 = sites[0]
+    ssh = sshd.Access(lab)
     for site in sites:
+        ssh.serve(site.host)
         site.write(".pgpass", echoed("/var/lib/postgresql/.pgpass"))
         site.start_primary() if site is db1 else site.start_standby()
         site.start_pooler()
@@ -139,7 +142,7 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
         return done.stdout
 
     pgregent(*words)
-    controllers = [site.start_controller(lab, tls) for site in sites]
+    controllers = [site.start_controller(ssh, tls) for site in sites]
     wait_for(lambda: " leader " in pgregent("controller", "list"), "a leader")
     assert not re.search("^(error|warning)", pgregent("check", "-f", "main.yaml"), re.MULTILINE)
     pgregent("apply", "-f", "main.yaml")
@@ -156,8 +159,13 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
     lab.isolate(db1.host)
     db1.host.kill()
     writer.wait_write()
+    lab.heal()
+    ssh.serve(db1.host)
+    controllers[0].start()
+    db1.start_pooler()
+    wait_for(lambda: db1.server.value("SELECT status = 'streaming' FROM pg_stat_wal_receiver"), "the old primary rejoins", every=0.1)
     verdict = check(writer.stop(), next(site.server for site in sites[1:] if not site.server.value("SELECT pg_is_in_recovery()")))
     assert verdict.sound, verdict
-    for controller in controllers[1:]:
+    for controller in controllers:
         controller.stop()
         assert not controller.crashes

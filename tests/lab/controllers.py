@@ -49,7 +49,9 @@ class Controller:
     """One daemon."""
 
     def __init__(self, host, config, keeps_journal=True):
-        self.host, self.name = host, host.name
+        self.host, self.name = host, config["name"]
+        self.program, self.user = BUILD / "controller/pgregentd", "root"
+        self.environment = {}
         self.config = config  # As in pgregent.yaml; read at each start.
         self.journal = host.directory / "journal" if keeps_journal else None
         self.process = None
@@ -71,7 +73,8 @@ class Controller:
 
     def bootstrap(self):
         """Once, before the first start."""
-        done = self.host.run([BUILD / "controller/pgregentd", "--config", self.configure(), "--bootstrap"])
+        done = self.host.run([self.program, "--config", self.configure(), "--bootstrap"], user=self.user, group=self.user,
+                             extra_groups=[])
         if done.returncode != 0:
             raise RuntimeError(f"{self.name}: pgregentd --bootstrap: {done.returncode}: {done.stderr}")
 
@@ -84,12 +87,11 @@ class Controller:
         """@failpoint as in PGREGENT_FAILPOINT."""
         self.look_back()
         path = self.configure()
-        environment = {**SANITIZERS, **({"PGREGENT_FAILPOINT": failpoint} if failpoint else {})}
+        environment = {**SANITIZERS, **self.environment, **({"PGREGENT_FAILPOINT": failpoint} if failpoint else {})}
         if self.journal:
             options = ["--journal", self.journal, *options]
         self.process = self.host.start(
-            [BUILD / "controller/pgregentd", "--config", path, *options], log="pgregentd", env=environment,
-            own_clock=True)
+            [self.program, "--config", path, *options], log="pgregentd", user=self.user, env=environment, own_clock=True)
 
     def look_back(self):
         """Note it where the last process ended otherwise than by our hand. That is also how a sanitizer speaks, and nobody may
@@ -135,29 +137,31 @@ class Controller:
 class Controllers:
     """c1, c2, … and an operator, who has a host too."""
 
-    def __init__(self, lab, count=3, hooks=(), keeps_journal=True, **config):
+    def __init__(self, lab, count=3, hooks=(), keeps_journal=True, hosts=None, **config):
         """@keeps_journal: for stop() to judge, or else the end of the lab; it costs half as much as all the rest. @config: further
-        keys of pgregent.yaml."""
-        hosts = [lab.host(f"c{number}", f"10.0.0.{10 + number}") for number in range(1, count + 1)]
+        keys of pgregent.yaml. @hosts: where they run, instead of on hosts of their own."""
+        hosts = hosts or [lab.host(f"c{number}", f"10.0.0.{10 + number}") for number in range(1, count + 1)]
         self.lab = lab
         self.operator = lab.host("operator", "10.0.0.10")
         self.tls = lab.directory / "tls"
         self.hosts = hosts
+        self.names = [f"c{number}" for number in range(1, len(hosts) + 1)]
         self.make_certificates()
-        members = [{"name": host.name, "peer": f"{host.address}:{PEER_PORT}", "api": f"{host.address}:{API_PORT}"}
-                   for host in hosts]
+        members = [{"name": name, "peer": f"{host.address}:{PEER_PORT}", "api": f"{host.address}:{API_PORT}"}
+                   for name, host in zip(self.names, hosts)]
         raft = {"raft": {"election_timeout": "2s"}} if has_sanitizers() else {}
         self.members = [Controller(host, {
-            "name": host.name, "data_dir": str(host.storage / "record"),
+            "name": member["name"], "data_dir": str(host.storage / "record"),
             "peer": {"listen": member["peer"]}, "api": {"listen": member["api"]}, "controllers": members,
-            "tls": {"ca": f"{self.tls}/ca.crt", "cert": f"{self.tls}/{host.name}.crt", "key": f"{self.tls}/{host.name}.key"},
+            "tls": {"ca": f"{self.tls}/ca.crt", "cert": f"{self.tls}/{member['name']}.crt",
+                    "key": f"{self.tls}/{member['name']}.key"},
             "postgres": {"passfile": str(postgres.passfile(lab))}, "hooks": list(hooks), **raft, **config,
         }, keeps_journal) for host, member in zip(hosts, members)]
 
     def make_certificates(self, *options):
         """Those that are missing; a new group's, when all are."""
         self.cli("tls", "init", self.tls, *options,
-                 "--controllers", ",".join(f"{host.name}={host.address}" for host in self.hosts))
+                 "--controllers", ",".join(f"{name}={host.address}" for name, host in zip(self.names, self.hosts)))
 
     def __iter__(self):
         return iter(self.members)

@@ -94,6 +94,8 @@ class Host:
     def start(self, command, log, user="root", env=None, own_clock=False):
         """A process in the background; its output goes to LOG.log in the host's directory. With @own_clock it goes by that of
         the host, others by this machine's."""
+        if user != "root":  # libpq refuses TLS if it cannot look into ~/.postgresql.
+            env = {"HOME": str(self.directory), **(env or {})}
         if own_clock and self.clock:
             command, user = self.clock.apply(command, user), "root"
         with open(self.directory / f"{log}.log", "ab") as output, self.network():
