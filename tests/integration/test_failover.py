@@ -13,6 +13,8 @@ from lab.cluster import POLL, Cluster
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
+pytestmark = pytest.mark.main
+
 
 # --- Servers and hosts
 
