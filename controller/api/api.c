@@ -9,7 +9,8 @@
 #include "controller/api/internal.h"
 
 static const char no_leader_hint[] =
-    "a majority of the controllers must be running: see `pgregent controller list`";
+    "A majority of the controllers must be running. Run \"pgregent controller list\" to see which are down.";
+static const char routes_hint[] = "/v1/openapi.json describes the routes and their arguments.";
 
 /* --- Life. Answers of the source may come after the listener is gone: the last one turns out the light. */
 
@@ -80,6 +81,7 @@ static void finish(struct exchange *exchange, int status, const char *body)
     exchange->done(exchange->ctx, status, body);
     api_release(exchange->api);
     json_decref(exchange->report);
+    json_decref(exchange->body);
     free(exchange->spec);
     free(exchange);
 }
@@ -128,36 +130,6 @@ void answer_error(struct exchange *exchange, int code, const char *node, const c
                           fields_encode_text(message, sizeof message), "node", node, "hint", hint));
 }
 
-/* --- Arguments: "name=value", a line each. */
-
-static const char *find_argument(const struct exchange *exchange, const char *name)
-{
-    size_t length = strlen(name);
-    const char *line = exchange->call.query;
-    while (strncmp(line, name, length) != 0 || line[length] != '=') {
-        line = strchr(line, '\n');
-        if (line == NULL) {
-            return NULL;
-        }
-        line++;
-    }
-    return line + length + 1;
-}
-
-const char *argument(const struct exchange *exchange, const char *name, char *ret_value, size_t size)
-{
-    const char *value = find_argument(exchange, name);
-    (void)snprintf(ret_value, size, "%.*s", value == NULL ? 0 : (int)strcspn(value, "\n"),
-                   value == NULL ? "" : value);
-    return ret_value;
-}
-
-bool argument_is_true(const struct exchange *exchange, const char *name)
-{
-    char value[8];
-    return strcmp(argument(exchange, name, value, sizeof value), "true") == 0;
-}
-
 bool exchange_is_too_early(struct exchange *exchange, const char *of_what)
 {
     const struct api_source *source = &exchange->api->source;
@@ -175,7 +147,7 @@ const struct core *exchange_cluster(struct exchange *exchange)
     const struct api_source *source = &exchange->api->source;
     const struct core *core = source->cluster(source->data, exchange->cluster);
     if (core == NULL && !exchange_is_too_early(exchange, exchange->cluster)) {
-        answer_error(exchange, ERR_NOT_FOUND, NULL, "`pgregent status` lists the clusters",
+        answer_error(exchange, ERR_NOT_FOUND, NULL, "Run \"pgregent status\" to list the clusters.",
                      "there is no cluster %s", exchange->cluster);
     }
     return core;
@@ -213,6 +185,17 @@ static bool method_matches(const struct route *route, const char *method)
             (strcmp(method, "HEAD") == 0 || strcmp(method, "OPTIONS") == 0));
 }
 
+const char *api_allowed_methods(const char *path)
+{
+    for (const struct route *route = routes; route->method != NULL; route++) {
+        char values[2][HOOK_NAME_SIZE];
+        if (path_matches(route->path, path, values)) {
+            return strcmp(route->method, "GET") == 0 ? "GET, HEAD, OPTIONS" : route->method;
+        }
+    }
+    return "";
+}
+
 static int find_route(struct exchange *exchange)
 {
     int status = 404;
@@ -231,31 +214,6 @@ static int find_route(struct exchange *exchange)
         status = 405;
     }
     return status;
-}
-
-static bool is_word_of(const char *words, const char *word, size_t length)
-{
-    for (const char *at = words; *at != '\0'; at += strspn(at, " ")) {
-        size_t n = strcspn(at, " ");
-        if (n == length && strncmp(at, word, n) == 0) {
-            return true;
-        }
-        at += n;
-    }
-    return false;
-}
-
-/* An argument that is misspelt must not be taken for one that was not given. */
-static bool arguments_are_known(const struct exchange *exchange)
-{
-    for (const char *line = exchange->call.query; *line != '\0';) {
-        if (!is_word_of(exchange->route->arguments, line, strcspn(line, "=\n"))) {
-            return false;
-        }
-        line += strcspn(line, "\n");
-        line += *line == '\n';
-    }
-    return true;
 }
 
 /* The first line that is not UTF-8, or has a zero byte: it could not be passed on to the leader. 0: none. */
@@ -287,7 +245,7 @@ static bool is_text(struct exchange *exchange)
     }
     if (line != 0) {
         (void)argument(exchange, "file", file, sizeof file);
-        answer_error(exchange, ERR_INVALID, NULL, "save the file as UTF-8", "%s:%u: is not UTF-8",
+        answer_error(exchange, ERR_INVALID, NULL, "Save the file as UTF-8.", "%s:%u: is not UTF-8",
                      *file == '\0' ? "body" : file, line);
         return false;
     }
@@ -298,12 +256,14 @@ static bool is_permitted(struct exchange *exchange)
 {
     enum access access = exchange->route->access;
     if (access != ACCESS_ANYONE && *exchange->call.role == '\0') {
-        answer_error(exchange, ERR_REJECTED, NULL, "`pgregent tls init` makes client certificates",
+        answer_error(exchange, ERR_REJECTED, NULL,
+                     "Pass --cert and --key. \"pgregent tls init\" creates client certificates.",
                      "this requires a client certificate of the group");
         return false;
     }
     if (access == ACCESS_OPERATOR && strcmp(exchange->call.role, "operator") != 0) {
-        answer_error(exchange, ERR_REJECTED, NULL, NULL,
+        answer_error(exchange, ERR_REJECTED, NULL,
+                     "Use a certificate with OU=operator, such as operator.crt.",
                      "this requires the role operator; %s has the role %s", exchange->call.caller,
                      exchange->call.role);
         return false;
@@ -319,7 +279,7 @@ static void on_forwarded(void *ctx, int status, const char *body)
     } else if (exchange->route->place == PLACE_PREFERS && exchange->api->server != NULL) {
         exchange->route->handle(exchange);
     } else {
-        answer_error(exchange, ERR_UNKNOWN, NULL, "look at `pgregent status` before trying again",
+        answer_error(exchange, ERR_UNKNOWN, NULL, "Run \"pgregent status\" before you try again.",
                      "the leader did not answer; it may have done what you asked for");
     }
 }
@@ -336,7 +296,8 @@ static void dispatch(struct exchange *exchange)
             return;
         }
         if (place == PLACE_LEADER) {
-            answer_error(exchange, ERR_NOT_LEADER, NULL, no_leader_hint, "there is no leader");
+            answer_error(exchange, ERR_NOT_LEADER, NULL, no_leader_hint,
+                         "there is no leader among the controllers; nothing was changed");
             return;
         }
     }
@@ -353,13 +314,17 @@ void api_handle(struct api *api, const struct api_call *call, api_answer_cb done
     *exchange = (struct exchange){.api = api, .call = *call, .done = done, .ctx = ctx};
     api->n_open++;
     int status = find_route(exchange);
-    if (status != 200) {
-        answer_error(exchange, status == 404 ? ERR_NOT_FOUND : ERR_INVALID, NULL, "see /v1/openapi.json",
-                     status == 404 ? "there is nothing at %s" : "%s does not take this method", call->path);
-    } else if (!arguments_are_known(exchange)) {
-        answer_error(exchange, ERR_INVALID, NULL, "see /v1/openapi.json", "unknown argument; %s takes %s",
-                     call->path, *exchange->route->arguments == '\0' ? "none" : exchange->route->arguments);
+    struct error err = {0};
+    if (status == 404) {
+        answer_error(exchange, ERR_NOT_FOUND, NULL, routes_hint, "there is nothing at %s", call->path);
+    } else if (status != 200) {
+        answer_error(exchange, ERR_INVALID, NULL, routes_hint, "%s does not take this method; use %s",
+                     call->path, api_allowed_methods(call->path));
     } else if (is_text(exchange) && is_permitted(exchange)) {
-        dispatch(exchange);
+        if (arguments_read(exchange, &err) == ERR_OK) {
+            dispatch(exchange);
+        } else {
+            answer_error(exchange, err.code, NULL, routes_hint, "%s", err.message);
+        }
     }
 }

@@ -21,7 +21,7 @@
 struct api_call {
     char method[8];
     char path[256];             /* "/v1/clusters/main/switchover" */
-    char query[512];            /* "to=pg2\nreason=new disks & fans": decoded, a line each */
+    char query[4096];           /* "to=pg2\nreason=new disks & fans": decoded, a line each */
     char role[16];              /* From the certificate's OU; empty: no certificate. */
     char caller[OPERATOR_SIZE]; /* Its CN. */
     const char *body;           /* Borrowed until the answer; not NULL. */

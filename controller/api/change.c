@@ -38,7 +38,7 @@ static bool take_event(struct exchange *exchange, enum hook_event *ret_event)
      * right again. */
     static const enum hook_event events[] = {HOOK_SWITCH, HOOK_RESUME, HOOK_REPLICAS, HOOK_NOTIFY};
     const struct api_source *source = &exchange->api->source;
-    char word[16];
+    char word[NAME_SIZE];
     (void)argument(exchange, "event", word, sizeof word);
     for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
         *ret_event = strcmp(hook_event_names[events[i]], word) == 0 ? events[i] : *ret_event;
@@ -46,39 +46,73 @@ static bool take_event(struct exchange *exchange, enum hook_event *ret_event)
     if (*ret_event == HOOK_NONE) {
         answer_error(
             exchange, ERR_INVALID, NULL,
-            "the others belong to a recovery, and check to `pgregent check`; hooks/README.md says more",
+            "The other events run only as part of a failover, switchover or repair. \"pgregent check\" runs the check hooks.",
             "event: expected one of switch, resume, replicas, notify, not \"%s\"", word);
         return false;
     }
     if (!source->has_hook(source->data, exchange->cluster, exchange->item, *ret_event)) {
-        answer_error(exchange, ERR_NOT_FOUND, NULL,
-                     "a hook that every controller runs is called NAME@CONTROLLER here",
+        answer_error(exchange, ERR_NOT_FOUND, NULL, "Name a hook with run_on: every as NAME@CONTROLLER.",
                      "the leader has no hook %s for %s of %s", exchange->item, word, exchange->cluster);
         return false;
     }
     return true;
 }
 
+static bool is_known_hook(const struct api_source *source, const struct core *core, const char *name)
+{
+    const struct record *record = &core->record;
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    char own[TEXT_SIZE + NAME_SIZE]; /* As a hook with run_on: every is called. */
+    size_t length = strlen(name);
+    bool is_known = false;
+    unsigned n_members = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
+    (void)snprintf(own, sizeof own, "%s@%s", name, n_members == 0 ? "" : members[0].name);
+    for (int event = HOOK_NONE + 1; event < HOOK_EVENT_NR; event++) {
+        is_known |= source->has_hook(source->data, core->cluster, name, (enum hook_event)event) ||
+                    source->has_hook(source->data, core->cluster, own, (enum hook_event)event);
+    }
+    for (unsigned i = 0; i < record->settings.n_frontends; i++) {
+        is_known |= strcmp(record->settings.frontends[i].name, name) == 0;
+    }
+    for (unsigned i = 0; i < record->n_ledger; i++) { /* It may be configured on other controllers only. */
+        const char *run = record->ledger[i].name;
+        is_known |= strncmp(run, name, length) == 0 && (run[length] == '\0' || run[length] == '@');
+    }
+    return is_known;
+}
+
+/* false: answered that a name is neither a hook nor a frontend. A misspelt one would skip nothing. */
+static bool take_skipped_hooks(struct exchange *exchange, const struct core *core, struct request *request)
+{
+    char names[sizeof request->skip_hooks], *rest = names;
+    (void)argument(exchange, "skip_hooks", request->skip_hooks, sizeof request->skip_hooks);
+    (void)memcpy(names, request->skip_hooks, sizeof names);
+    while (rest != NULL && *rest != '\0') {
+        const char *name = strsep(&rest, ",");
+        if (!is_known_hook(&exchange->api->source, core, name)) {
+            answer_error(
+                exchange, ERR_NOT_FOUND, NULL,
+                "Use a name from hooks in the controller's configuration, or from frontends in the specification.",
+                "cannot skip \"%s\": cluster %s has no hook or frontend of that name", name, core->cluster);
+            return false;
+        }
+    }
+    return true;
+}
+
 void change_request(struct exchange *exchange)
 {
-    char text[UNITS_TEXT_SIZE], *end;
+    char text[UNITS_TEXT_SIZE];
     struct request request = {.kind = (enum request_kind)exchange->route->what};
-    if (exchange_cluster(exchange) == NULL) {
+    const struct core *core = exchange_cluster(exchange);
+    if (core == NULL || !take_skipped_hooks(exchange, core, &request)) {
         return;
     }
+    /* arguments_read() has checked both, and left a duration in milliseconds. */
     (void)argument(exchange, request.kind == REQUEST_PAUSE ? "for" : "deadline", text, sizeof text);
-    if (*text != '\0' && !duration_parse(text, &request.duration_ms)) {
-        answer_error(exchange, ERR_INVALID, NULL, NULL,
-                     "expected a duration such as 500ms, 30s or 5min, not \"%s\"", text);
-        return;
-    }
+    request.duration_ms = strtoull(text, NULL, 10);
     request.committed_epoch =
-        (uint32_t)strtoul(argument(exchange, "committed_epoch", text, sizeof text), &end, 10);
-    if (*end != '\0') {
-        answer_error(exchange, ERR_INVALID, NULL, NULL, "committed_epoch: expected a number, not \"%s\"",
-                     text);
-        return;
-    }
+        (uint32_t)strtoul(argument(exchange, "committed_epoch", text, sizeof text), NULL, 10);
     if (*argument(exchange, "keeps", text, sizeof text) != '\0' && !lsn_parse(text, &request.kept_lsn)) {
         answer_error(exchange, ERR_INVALID, NULL, NULL,
                      "keeps: expected an LSN such as 0/5000000, not \"%s\"", text);
@@ -87,7 +121,7 @@ void change_request(struct exchange *exchange)
     (void)argument(exchange, "reason", request.text, sizeof request.text);
     (void)argument(exchange, "to", request.node, sizeof request.node);
     if (request.kind == REQUEST_PAUSE && *request.text == '\0') {
-        answer_error(exchange, ERR_INVALID, NULL, NULL, "a pause needs a reason, for your colleagues");
+        answer_error(exchange, ERR_INVALID, NULL, NULL, "a pause needs a reason");
         return;
     }
     if (request.kind == REQUEST_RETRY_HOOK) {
@@ -226,7 +260,8 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     }
     if (obstacle != NULL) {
         answer_error(exchange, ERR_REFUSED, *obstacle->node == '\0' ? NULL : obstacle->node,
-                     "`pgregent check -f FILE` shows all problems and how to fix them", "%s", obstacle->what);
+                     "Run \"pgregent check -f FILE\" to see all problems and their fixes.", "%s",
+                     obstacle->what);
         return;
     }
     if (exchange->api->server == NULL) {
@@ -268,7 +303,8 @@ void change_specification(struct exchange *exchange)
     }
     if (spec_check(exchange->spec, &err) != ERR_OK) {
         if (!argument_is_true(exchange, "force")) {
-            answer_error(exchange, err.code, NULL, "change it, or use --force", "%s", err.message);
+            answer_error(exchange, err.code, NULL, "Change the specification, or apply it with --force.",
+                         "%s", err.message);
             return;
         }
         (void)snprintf(exchange->spec->settings.forced, sizeof exchange->spec->settings.forced, "%.255s",

@@ -25,6 +25,7 @@ struct exchange {
     char item[HOOK_NAME_SIZE]; /* likewise: a node, a hook, a recovery, a controller. */
     struct spec *spec;         /* Of `apply`, between its steps; */
     json_t *report;            /* likewise. */
+    json_t *body;              /* Owns call.body if that was taken out of a JSON object. */
     api_answer_cb done;
     void *ctx;
 };
@@ -63,6 +64,32 @@ struct route {
 };
 extern const struct route routes[]; /* Ends with a method of NULL. */
 
+/* Is the body of a call a specification, rather than arguments? */
+bool route_takes_specification(const struct route *route);
+
+/* The value of the Allow header for @path. */
+const char *api_allowed_methods(const char *path);
+
+/* --- Arguments (arguments.c) */
+
+enum argument_kind { ARGUMENT_TEXT, ARGUMENT_LIST, ARGUMENT_BOOLEAN, ARGUMENT_INTEGER, ARGUMENT_DURATION };
+
+struct argument_type {
+    const char *name;
+    enum argument_kind kind;
+    size_t most; /* Bytes of a text or list. */
+};
+
+/* Every argument that a route names has a type. */
+const struct argument_type *argument_type_find(const char *name, size_t length);
+
+/* Checks the arguments in the query and the body, and leaves all of them in exchange->call.query. */
+int arguments_read(struct exchange *exchange, struct error *err);
+
+/* The value of an argument, "" where it is not given. */
+const char *argument(const struct exchange *exchange, const char *name, char *ret_value, size_t size);
+bool argument_is_true(const struct exchange *exchange, const char *name);
+
 /* --- Every exchange is answered once by one of these, which free it. */
 
 void answer_text(struct exchange *exchange, int status, const char *text);
@@ -71,10 +98,6 @@ void answer_json(struct exchange *exchange, int status, json_t *json);
 /* @code decides on the HTTP status. @node and @hint may be NULL: which node it is about, and what to do. */
 void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
                   ...) __attribute__((format(printf, 5, 6)));
-
-/* The value of an argument, "" where it is not given. */
-const char *argument(const struct exchange *exchange, const char *name, char *ret_value, size_t size);
-bool argument_is_true(const struct exchange *exchange, const char *name);
 
 /* After a start a controller may have nothing to tell until there is a leader. true: so it is, and answered.
  */

@@ -14,7 +14,7 @@ const struct route routes[] = {
     {"GET", "/leader", ACCESS_ANYONE, PLACE_HERE, check_leader, 0, "", "200: this controller is the leader."},
     {"GET", "/metrics", ACCESS_ANYONE, PLACE_HERE, metrics_show, 0, "", "Prometheus metrics."},
     {"GET", NODE "/primary", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_PRIMARY, "",
-     "200: the settled primary."},
+     "200: the node is the primary."},
     {"GET", NODE "/replica", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_REPLICA, "lag",
      "200: a standby, no further behind than `lag`."},
     {"GET", NODE "/read-only", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_READ_ONLY, "lag",
@@ -23,21 +23,22 @@ const struct route routes[] = {
      "200: a standby that commits wait for."},
     {"GET", NODE "/async", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_ASYNC, "lag",
      "200: a standby that commits do not wait for."},
-    {"GET", NODE "/health", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_HEALTH, "", "200: it answers."},
+    {"GET", NODE "/health", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_HEALTH, "",
+     "200: the node is up."},
     {"GET", "/v1/openapi.json", ACCESS_VIEWER, PLACE_HERE, view_description, 0, "", "This description."},
     {"GET", "/v1/clusters", ACCESS_VIEWER, PLACE_PREFERS, view_clusters, 0, "",
      "All clusters, each as in /v1/clusters/{cluster}."},
     {"GET", CLUSTER, ACCESS_VIEWER, PLACE_PREFERS, view_cluster, 0, "",
      "The state of a cluster and its servers."},
     {"GET", CLUSTER "/history", ACCESS_VIEWER, PLACE_PREFERS, view_history, 0, "",
-     "Failovers and switchovers, the latest last."},
+     "Failovers and switchovers, oldest first."},
     {"GET", CLUSTER "/history/{recovery}", ACCESS_VIEWER, PLACE_PREFERS, view_history, 0, "",
-     "One of them: cause, positions, arithmetic, time of each step, hooks."},
+     "One of them: its cause, WAL positions, steps and hooks."},
     {"GET", CLUSTER "/explain", ACCESS_VIEWER, PLACE_PREFERS, view_explanation, 0, "",
      "Why pgregent is, or is not, acting."},
     {"GET", CLUSTER "/hooks", ACCESS_VIEWER, PLACE_PREFERS, view_hooks, 0, "", "Results of hooks."},
     {"GET", CLUSTER "/events", ACCESS_VIEWER, PLACE_PREFERS, view_events, 0, "",
-     "What people should know of, the latest last."},
+     "Notable events, oldest first."},
     {"GET", CLUSTER "/spec", ACCESS_VIEWER, PLACE_PREFERS, view_specification, 0, "",
      "The specification, as a file that can be applied."},
     {"POST", CLUSTER "/check", ACCESS_OPERATOR, PLACE_LEADER, change_preflight, 0, "",
@@ -45,19 +46,19 @@ const struct route routes[] = {
     {"GET", "/v1/controllers", ACCESS_VIEWER, PLACE_PREFERS, view_controllers, 0, "",
      "The group of controllers."},
     {"POST", "/v1/check", ACCESS_OPERATOR, PLACE_LEADER, change_preflight, 0, "file",
-     "The same for a specification in the body."},
+     "Check the prerequisites of the specification in the body."},
     {"POST", "/v1/apply", ACCESS_OPERATOR, PLACE_LEADER, change_specification, 0,
      "file dry_run force take_over", "Apply the specification in the body."},
     {"POST", CLUSTER "/forget", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FORGET, "release",
      "Stop managing a cluster."},
     {"POST", CLUSTER "/switchover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_SWITCHOVER,
-     "to deadline dry_run", "Make another server the primary."},
+     "to deadline dry_run skip_hooks", "Make another server the primary."},
     {"POST", CLUSTER "/failover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FAILOVER,
      "to accept_data_loss committed_epoch keeps", "Replace a failed primary."},
     {"POST", CLUSTER "/pause", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_PAUSE, "reason for",
-     "Watch, but do not act."},
+     "Suspend automatic failover and all other actions."},
     {"POST", CLUSTER "/resume", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_RESUME, "",
-     "Act again."},
+     "End a pause."},
     {"POST", NODE "/rejoin", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_REJOIN, "",
      "Rewind a server and let it follow the primary."},
     {"POST", NODE "/reclone", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_RECLONE, "",
@@ -65,13 +66,13 @@ const struct route routes[] = {
     {"POST", NODE "/fence", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FENCE, "",
      "Keep clients off a server."},
     {"POST", NODE "/unfence", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_UNFENCE, "",
-     "Let clients in again."},
+     "Undo a fence."},
     {"POST", NODE "/drain", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_DRAIN, "undo",
-     "Do not let commits wait for a server, nor make it the primary."},
+     "Exclude a standby from the synchronous set and from promotion."},
     {"POST", CLUSTER "/hooks/{hook}/run", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_RETRY_HOOK,
      "event", "Run a hook for the event switch, resume, replicas or notify."},
     {"POST", CLUSTER "/hooks/{hook}/retry", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_RETRY_HOOK,
-     "", "Run a hook again that has failed."},
+     "", "Retry a failed hook."},
     {"POST", "/v1/controllers/{controller}/add", ACCESS_OPERATOR, PLACE_LEADER, change_members,
      API_MEMBER_ADD, "peer api", "Add a running controller with an empty directory to the group."},
     {"POST", "/v1/controllers/{controller}/remove", ACCESS_OPERATOR, PLACE_LEADER, change_members,
@@ -83,13 +84,44 @@ const struct route routes[] = {
     {.method = NULL},
 };
 
+bool route_takes_specification(const struct route *route)
+{
+    return strcmp(route->path, "/v1/apply") == 0 || strcmp(route->path, "/v1/check") == 0;
+}
+
 /* --- The description of all this: OpenAPI 3.0 */
+
+static json_t *describe_type(const char *name, size_t length)
+{
+    const struct argument_type *type = argument_type_find(name, length);
+    enum argument_kind kind = type == NULL ? ARGUMENT_TEXT : type->kind;
+    return json_pack("{s:s}", "type",
+                     kind == ARGUMENT_BOOLEAN   ? "boolean"
+                     : kind == ARGUMENT_INTEGER ? "integer"
+                                                : "string");
+}
+
+static json_t *describe_body(const struct route *route)
+{
+    json_t *properties = json_object();
+    for (const char *at = route->arguments; *at != '\0'; at += strspn(at, " ")) {
+        size_t length = strcspn(at, " ");
+        (void)json_object_set_new(properties, argument_type_find(at, length)->name,
+                                  describe_type(at, length));
+        at += length;
+    }
+    if (route_takes_specification(route)) {
+        (void)json_object_set_new(properties, "specification", json_pack("{s:s}", "type", "string"));
+    }
+    return json_pack("{s:{s:{s:{s:s, s:o, s:b}}}}", "content", "application/json", "schema", "type", "object",
+                     "properties", properties, "additionalProperties", false);
+}
 
 static void add_parameter(json_t *parameters, const char *name, size_t length, const char *in)
 {
     (void)json_array_append_new(parameters,
-                                json_pack("{s:s%, s:s, s:b, s:{s:s}}", "name", name, length, "in", in,
-                                          "required", strcmp(in, "path") == 0, "schema", "type", "string"));
+                                json_pack("{s:s%, s:s, s:b, s:o}", "name", name, length, "in", in, "required",
+                                          strcmp(in, "path") == 0, "schema", describe_type(name, length)));
 }
 
 static json_t *describe_parameters(const struct route *route)
@@ -123,6 +155,9 @@ void view_description(struct exchange *exchange)
                                             "parameters", describe_parameters(route), "responses", "200",
                                             "description", "Done.", "default", "description",
                                             "An error: code, message, node, hint."));
+        if (strcmp(route->method, "POST") == 0) {
+            (void)json_object_set_new(json_object_get(path, "post"), "requestBody", describe_body(route));
+        }
     }
     answer_json(exchange, 200,
                 json_pack("{s:s, s:{s:s, s:s}, s:o}", "openapi", "3.0.3", "info", "title", "pgregent",

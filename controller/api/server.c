@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "base/address.h"
@@ -26,8 +27,10 @@ enum {
     BODY_MAX = 256 * 1024, /* A specification of 16 nodes has 4 KiB. */
     READ_SIZE = 20 * 1024, /* A whole TLS record: with libuv, the library may forget the rest of one. */
     CONNECTIONS_MAX = 256, /* Many balancers; and far from the limit of open files. */
-    TIMEOUT_S = 5,         /* For a handshake, the headers, each piece of a body, and for taking an answer. */
-    KEEPALIVE_S = 10,      /* Between two calls. */
+    HEADERS_MAX = 16 * 1024,
+    DISCARD_MAX = 16 << 20, /* Of the body of a refused request. */
+    TIMEOUT_S = 5,    /* For a handshake, the headers, each piece of a body, and for taking an answer. */
+    KEEPALIVE_S = 10, /* Between two calls. */
     BACKLOG = 64,
     CLOSING_ROUNDS = 3, /* See on_closing_round(). */
 };
@@ -53,8 +56,13 @@ struct visit {
     char *body;
     size_t expected; /* Bytes of the body. */
     bool is_begun, is_answered, is_headless;
-    bool has_no_length; /* A POST that does not say how long its body is: it has none. */
-    char *answer;       /* LWS_PRE bytes of room, then the whole response. */
+    bool has_no_length;  /* A POST that does not say how long its body is: it has none. */
+    bool wants_continue; /* The client waits for "100 Continue" before it sends the body. */
+    /* Refused by its headers. The body is still read and discarded: closing a socket with unread data resets the
+     * connection, and the client may lose the answer. */
+    bool is_refused, is_discarding, is_sent;
+    size_t discarded;
+    char *answer; /* LWS_PRE bytes of room, then the whole response. */
     size_t length;
 };
 
@@ -143,7 +151,10 @@ static void leave(struct connection *connection)
 
 static void compose(struct visit *visit, int status, const char *body)
 {
-    char stale[64] = "";
+    char stale[64] = "", allow[64] = "";
+    if (status == 405) {
+        (void)snprintf(allow, sizeof allow, "Allow: %s\r\n", api_allowed_methods(visit->call.path));
+    }
     uint64_t leaderless_ms = api_leaderless_ms(visit->api);
     if (leaderless_ms > 0) {
         (void)snprintf(stale, sizeof stale, "Pgregent-Stale: %llu\r\n",
@@ -153,10 +164,11 @@ static void compose(struct visit *visit, int status, const char *body)
     int length =
         asprintf(&visit->answer,
                  "%*sHTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\nCache-Control: no-store\r\n"
-                 "%s%s\r\n%s",
+                 "%s%s%s\r\n%s",
                  LWS_PRE, "", status, status == 200 ? "OK" : "Refused",
                  is_json ? "application/json" : "text/plain; version=0.0.4; charset=utf-8", strlen(body),
-                 stale, visit->has_no_length ? "Connection: close\r\n" : "", visit->is_headless ? "" : body);
+                 stale, allow, visit->has_no_length || visit->is_refused ? "Connection: close\r\n" : "",
+                 visit->is_headless ? "" : body);
     if (length < 0) {
         visit->answer = NULL;
         return;
@@ -187,72 +199,137 @@ static int begin(struct visit *visit)
     return 0;
 }
 
-/* Each argument comes decoded, as "name=value". */
-static bool read_arguments(struct lws *wsi, char *ret_query, size_t size)
+/* Answers a request that never reaches api_handle(). Returns false, for its caller to return. */
+__attribute__((format(printf, 3, 4))) static bool refuse(struct visit *visit, int status, const char *format,
+                                                         ...)
 {
-    size_t used = 0;
-    char argument[sizeof((struct api_call *)0)->query];
-    int length;
-    for (int i = 0;
-         (length = lws_hdr_copy_fragment(wsi, argument, sizeof argument, WSI_TOKEN_HTTP_URI_ARGS, i)) > 0;
-         i++) {
-        if (strlen(argument) != (size_t)length || strpbrk(argument, "\r\n") != NULL ||
-            used + (size_t)length + 2 > size) {
-            return false;
-        }
-        used += (size_t)snprintf(ret_query + used, size - used, "%s%s", used == 0 ? "" : "\n", argument);
-    }
-    return length != -2; /* Longer than @argument. */
+    char message[256];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    json_t *json = json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(ERR_INVALID), "message", message,
+                             "node", "hint");
+    char *text = json_dumps(json, JSON_COMPACT);
+    visit->is_refused = true;
+    on_answer(visit, status, text == NULL ? "" : text);
+    free(text);
+    json_decref(json);
+    return false;
 }
 
-/* false: not a request that we understand. */
-static bool read_request(struct lws *wsi, struct visit *visit)
+/* Each argument comes decoded, as "name=value". An empty one ("a=1&&b=2") is not the end. */
+static bool read_arguments(struct visit *visit)
+{
+    char *query = visit->call.query, argument[sizeof visit->call.query];
+    size_t used = 0;
+    for (int i = 0;; i++) {
+        int length = lws_hdr_fragment_length(visit->wsi, WSI_TOKEN_HTTP_URI_ARGS, i);
+        if (used + (size_t)length + 2 > sizeof argument) {
+            return refuse(visit, 414, "the query string is too long: the limit is %zu bytes",
+                          sizeof argument - 2);
+        }
+        if (lws_hdr_copy_fragment(visit->wsi, argument, sizeof argument, WSI_TOKEN_HTTP_URI_ARGS, i) < 0) {
+            return true;
+        }
+        if (strlen(argument) != (size_t)length || strpbrk(argument, "\r\n") != NULL) {
+            return refuse(visit, 400, "an argument must be a single line of text");
+        }
+        if (length == 0 || strcmp(argument, "/") == 0) { /* The library turns an empty last one into "/". */
+            continue;
+        }
+        used +=
+            (size_t)snprintf(query + used, sizeof argument - used, "%s%s", used == 0 ? "" : "\n", argument);
+    }
+}
+
+/* Reads the headers that announce a body. */
+static bool read_framing(struct visit *visit)
+{
+    char text[32] = "0";
+    bool has_length = lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH) > 0;
+    if (lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP_TRANSFER_ENCODING) > 0) {
+        return refuse(visit, 411, "Transfer-Encoding is not supported: send the body with a Content-Length");
+    }
+    if (has_length && (lws_hdr_copy(visit->wsi, text, sizeof text, WSI_TOKEN_HTTP_CONTENT_LENGTH) <= 0 ||
+                       text[strspn(text, "0123456789")] != '\0')) {
+        return refuse(visit, 400, "Content-Length is not a number");
+    }
+    if (strtoull(text, NULL, 10) > BODY_MAX) {
+        return refuse(visit, 413, "the request body is too large: the limit is %d kB", BODY_MAX / 1024);
+    }
+    visit->expected = strtoul(text, NULL, 10);
+    visit->has_no_length = strcmp(visit->call.method, "POST") == 0 && !has_length;
+    if (lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP_EXPECT) > 0) {
+        if (lws_hdr_copy(visit->wsi, text, sizeof text, WSI_TOKEN_HTTP_EXPECT) <= 0 ||
+            strcasecmp(text, "100-continue") != 0) {
+            return refuse(visit, 417, "only \"Expect: 100-continue\" is supported");
+        }
+        visit->wants_continue = visit->expected > 0;
+    }
+    return true;
+}
+
+/* false: the request has been refused. */
+static bool read_request(struct visit *visit)
 {
     static const char *const methods[] = {[LWSHUMETH_GET] = "GET",
                                           [LWSHUMETH_POST] = "POST",
                                           [LWSHUMETH_OPTIONS] = "OPTIONS",
                                           [LWSHUMETH_HEAD] = "HEAD"};
-    char *path, length_text[16] = "0", *end;
-    int path_length = 0, method = lws_http_get_uri_and_method(wsi, &path, &path_length);
-    bool has_length = lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH) > 0;
-    if (method < 0 || (size_t)method >= sizeof methods / sizeof methods[0] || methods[method] == NULL ||
-        (size_t)path_length >= sizeof visit->call.path ||
-        strnlen(path, (size_t)path_length) != (size_t)path_length ||
-        (has_length &&
-         lws_hdr_copy(wsi, length_text, sizeof length_text, WSI_TOKEN_HTTP_CONTENT_LENGTH) <= 0)) {
-        return false;
-    }
-    visit->expected = strtoul(length_text, &end, 10);
-    (void)snprintf(visit->call.method, sizeof visit->call.method, "%s", methods[method]);
-    (void)snprintf(visit->call.path, sizeof visit->call.path, "%.*s", path_length, path);
+    char *path;
+    int path_length = 0, method = lws_http_get_uri_and_method(visit->wsi, &path, &path_length);
     visit->is_headless = method == LWSHUMETH_HEAD;
-    visit->has_no_length = method == LWSHUMETH_POST && !has_length;
-    /* Only a POST has a body, and none that comes in pieces. */
-    return *end == '\0' && visit->expected <= BODY_MAX &&
-           (method == LWSHUMETH_POST || visit->expected == 0) &&
-           lws_hdr_total_length(wsi, WSI_TOKEN_HTTP_TRANSFER_ENCODING) == 0 &&
-           read_arguments(wsi, visit->call.query, sizeof visit->call.query);
+    visit->is_discarding = lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP_CONTENT_LENGTH) > 0 ||
+                           lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP_TRANSFER_ENCODING) > 0;
+    if (method < 0 || strnlen(path, (size_t)path_length) != (size_t)path_length) {
+        return refuse(visit, 400, "the request line is malformed");
+    }
+    /* The library takes %0A and %0D for the end of the line, and drops the remaining arguments and the version. */
+    if (lws_hdr_total_length(visit->wsi, WSI_TOKEN_HTTP) == 0) {
+        return refuse(visit, 400, "the path and each argument must be a single line of text");
+    }
+    if ((size_t)path_length >= sizeof visit->call.path) {
+        return refuse(visit, 414, "the path is too long: the limit is %zu bytes",
+                      sizeof visit->call.path - 1);
+    }
+    (void)snprintf(visit->call.path, sizeof visit->call.path, "%.*s", path_length, path);
+    if ((size_t)method >= sizeof methods / sizeof methods[0] || methods[method] == NULL) {
+        return refuse(visit, 405, "this method is not supported: use GET to read and POST to make a change");
+    }
+    (void)snprintf(visit->call.method, sizeof visit->call.method, "%s", methods[method]);
+    return read_framing(visit) && read_arguments(visit);
 }
 
 static int on_request(struct server *server, struct lws *wsi, struct connection *connection)
 {
     struct visit *visit = calloc(1, sizeof *visit);
-    if (visit == NULL || !read_request(wsi, visit) || (visit->body = malloc(visit->expected + 1)) == NULL) {
-        free(visit);
+    if (visit == NULL) {
         return -1;
     }
     visit->wsi = wsi;
     visit->api = server->api;
     connection->visit = visit;
+    if (!read_request(visit)) {
+        return 0;
+    }
+    visit->body = malloc(visit->expected + 1);
+    if (visit->body == NULL) {
+        return -1;
+    }
     identify(wsi, &visit->call);
-    if (visit->has_no_length) { /* See on_writable(). */
+    if (visit->has_no_length || visit->wants_continue) { /* See on_writable(). */
         (void)lws_callback_on_writable(wsi);
     }
-    return strcmp(visit->call.method, "POST") == 0 ? 0 : begin(visit);
+    return strcmp(visit->call.method, "POST") == 0 || visit->expected > 0 ? 0 : begin(visit);
 }
 
 static int on_body(struct visit *visit, const void *bytes, size_t length)
 {
+    if (visit != NULL && visit->is_refused) {
+        visit->discarded += length;
+        return visit->discarded > DISCARD_MAX ? -1 : 0;
+    }
     if (visit == NULL || length > visit->expected - visit->call.length) {
         return -1;
     }
@@ -263,21 +340,51 @@ static int on_body(struct visit *visit, const void *bytes, size_t length)
     return 0;
 }
 
+static int on_body_complete(struct visit *visit)
+{
+    if (visit == NULL || visit->is_sent) {
+        return -1;
+    }
+    visit->wants_continue = visit->is_discarding = false;
+    if (visit->is_refused) { /* The library has just cleared the timeout. */
+        lws_set_timeout(visit->wsi, PENDING_TIMEOUT_HTTP_CONTENT, TIMEOUT_S);
+        return 0;
+    }
+    return begin(visit);
+}
+
+static int send_continue(struct visit *visit)
+{
+    static const char line[] = "HTTP/1.1 100 Continue\r\n\r\n";
+    unsigned char buffer[LWS_PRE + sizeof line];
+    (void)memcpy(buffer + LWS_PRE, line, sizeof line);
+    visit->wants_continue = false;
+    return lws_write(visit->wsi, buffer + LWS_PRE, strlen(line), LWS_WRITE_HTTP) == (int)strlen(line) ? 0
+                                                                                                      : -1;
+}
+
 static int on_writable(struct lws *wsi, struct connection *connection)
 {
     struct visit *visit = connection->visit;
-    if (visit != NULL && visit->has_no_length && !visit->is_begun) {
+    if (visit != NULL && !visit->is_refused && visit->wants_continue) {
+        return send_continue(visit);
+    }
+    if (visit != NULL && !visit->is_refused && visit->has_no_length && !visit->is_begun) {
         /* The library expects a body, with a deadline that it has set only by now. Nor can the connection be
          * used for another call after this one. */
         return begin(visit);
     }
-    if (visit == NULL || !visit->is_answered) {
+    if (visit == NULL || !visit->is_answered || visit->is_sent) {
         return 0; /* The library asks more often than it is told to. */
     }
-    bool is_last = visit->has_no_length;
+    bool is_last = visit->has_no_length || visit->is_refused;
     bool is_sent =
         visit->answer != NULL && lws_write(wsi, (unsigned char *)visit->answer + LWS_PRE, visit->length,
                                            LWS_WRITE_HTTP_FINAL) == (int)visit->length;
+    if (is_sent && visit->is_refused && visit->is_discarding) {
+        visit->is_sent = true;
+        return 0;
+    }
     leave(connection);
     return is_sent && !is_last && lws_http_transaction_completed(wsi) == 0 ? 0 : -1;
 }
@@ -290,7 +397,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
     case LWS_CALLBACK_OPENSSL_LOAD_EXTRA_SERVER_VERIFY_CERTS: set_up_tls(server, user); return 0;
     case LWS_CALLBACK_HTTP: return on_request(server, wsi, connection);
     case LWS_CALLBACK_HTTP_BODY: return on_body(connection->visit, in, length);
-    case LWS_CALLBACK_HTTP_BODY_COMPLETION: return connection->visit == NULL ? -1 : begin(connection->visit);
+    case LWS_CALLBACK_HTTP_BODY_COMPLETION: return on_body_complete(connection->visit);
     case LWS_CALLBACK_HTTP_WRITEABLE: return on_writable(wsi, connection);
     case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
     case LWS_CALLBACK_CLOSED_HTTP: leave(connection); return 0;
@@ -363,6 +470,7 @@ static int create_context(struct server *server, uv_loop_t *loop, struct error *
         .user = server,
         .fd_limit_per_thread = CONNECTIONS_MAX,
         .pt_serv_buf_size = READ_SIZE,
+        .max_http_header_data = HEADERS_MAX,
         .timeout_secs = TIMEOUT_S,
         .keepalive_timeout = KEEPALIVE_S,
         .alpn = "http/1.1",
@@ -373,7 +481,8 @@ static int create_context(struct server *server, uv_loop_t *loop, struct error *
     server->vhost = server->context == NULL ? NULL : lws_get_vhost_by_name(server->context, info.vhost_name);
     return server->vhost != NULL && server->tls != NULL
                ? ERR_OK
-               : error_set(err, ERR_IO, "the HTTP library could not start (its libuv part may be missing)");
+               : error_set(err, ERR_IO,
+                           "could not start libwebsockets: check that libwebsockets-evlib-uv is installed");
 }
 
 int server_new(uv_loop_t *loop, const struct api_options *options, struct api *api,

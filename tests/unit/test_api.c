@@ -296,7 +296,7 @@ static void test_requests_reach_the_core_in_its_words(void **state)
     expect(world, "operator", "POST " CLUSTER "/hooks/vip/run?event=veto", NULL, 400,
            "expected one of switch, resume, replicas, notify");
     expect(world, "operator", "POST " CLUSTER "/hooks/vip/run?event=fence", NULL, 400,
-           "the others belong to a recovery");
+           "The other events run only as part of a failover");
     expect(world, "operator", "POST " CLUSTER "/hooks/vap/run?event=switch", NULL, 404,
            "has no hook vap for switch of main");
     world->core.record.recovery.id = 5;
@@ -315,6 +315,118 @@ static void test_a_refusal_says_why_and_where(void **state)
            "{\"code\":\"REFUSED\",\"message\":\"it is the primary already\",\"node\":\"pg1\",\"hint\":null}");
     world->code = ERR_UNKNOWN;
     expect(world, "operator", "POST " CLUSTER "/switchover", NULL, 504, "\"code\":\"UNKNOWN\"");
+}
+
+/* --- Arguments */
+
+static void test_arguments_in_a_body_are_honoured(void **state)
+{
+    struct world *world = *state;
+    static const char *const dry_runs[] = {
+        "{\"to\": \"pg3\", \"dry_run\": true}",
+        "\xef\xbb\xbf {\"dry_run\": true, \"to\": \"pg3\", \"deadline\": null, \"skip_hooks\": []}\r\n",
+        "to=pg%33&&dry_run=True\n",
+    };
+    for (size_t i = 0; i < sizeof dry_runs / sizeof dry_runs[0]; i++) {
+        world->request = (struct request){0};
+        expect(world, "operator", "POST " CLUSTER "/switchover", dry_runs[i], 200, "\"recovery\":null");
+        assert_true(world->request.flag);
+        assert_string_equal(world->request.node, "pg3");
+    }
+    expect(world, "operator", "POST " CLUSTER "/pause?for=60s", "{\"reason\": \"a & b\", \"for\": \"1min\"}",
+           200, "");
+    assert_string_equal(world->request.text, "a & b");
+    assert_int_equal(world->request.duration_ms, 60000);
+    expect(world, "operator", "POST " CLUSTER "/failover", "{\"committed_epoch\": 7}", 200, "");
+    assert_int_equal(world->request.committed_epoch, 7);
+    expect(world, "operator", "POST " CLUSTER "/nodes/pg3/drain", "{\"undo\": true}", 200, "");
+    assert_false(world->request.flag);
+    expect(world, "operator", "POST " CLUSTER "/resume", "{}", 200, "");
+    expect(world, "operator", "POST " CLUSTER "/resume", "null", 200, "");
+    expect(world, "", "GET " CLUSTER "/nodes/pg3/replica", "{\"lag\": \"1MB\"}", 503, "no");
+}
+
+static void test_unclear_arguments_are_refused(void **state)
+{
+    struct world *world = *state;
+    static const struct {
+        const char *call, *body, *message;
+    } cases[] = {
+        {"switchover", "{\"dryrun\": true}", "unknown argument \\\"dryrun"},
+        {"switchover", "{\"dry_run\": \"true\"}", "dry_run has the wrong JSON type"},
+        {"switchover", "{\"dry_run\": 1}", "dry_run has the wrong JSON type"},
+        {"switchover", "{\"dry_run\": null}", "dry_run has the wrong JSON type"},
+        {"switchover", "{\"deadline\": 30}", "deadline has the wrong JSON type"},
+        {"switchover", "{\"skip_hooks\": [1]}", "skip_hooks has the wrong JSON type"},
+        {"switchover", "{\"dry_run\": true, \"dry_run\": false}", "duplicate"},
+        {"switchover", "{\"dry_run\": true", "not valid JSON"},
+        {"switchover", "{} {\"dry_run\": true}", "not valid JSON"},
+        {"switchover", "[{\"dry_run\": true}]", "must be a JSON object"},
+        {"switchover", "dry_run: true", "neither a JSON object nor"},
+        {"switchover", "to=pg2%00", "neither a JSON object nor"},
+        {"switchover", "to=pg%2", "neither a JSON object nor"},
+        {"switchover", "to=%ff", "to must be UTF-8"},
+        {"switchover", "--x\r\nContent-Disposition: form-data; name=\"dry_run\"\r\n\r\ntrue",
+         "unknown argument"},
+        {"switchover?dry_run=false", "{\"dry_run\": true}", "different values"},
+        {"switchover?dry_run=false&dry_run=true", "", "more than once"},
+        {"switchover?dry_run=1", "", "expected true or false"},
+        {"switchover?dry_run", "", "expected true or false"},
+        {"switchover?dry_run=", "", "expected true or false"},
+        {"switchover?to=", "", "to is empty"},
+        {"switchover?to=" LONG_NAME "1", "", "the limit is 40"},
+        {"switchover?skip_hooks=vip,", "", "separated by commas"},
+        {"failover?committed_epoch=4294967303", "", "expected a number"},
+        {"failover", "{\"committed_epoch\": -1}", "expected a number"},
+        {"failover", "{\"dry_run\": true}", "unknown argument"},
+        {"pause?reason=x&for=0s", "", "above zero"},
+        {"pause", "{\"reason\": \"x\\nfor=1s\"}", "a single line"},
+        {"pause", "reason=" LONG_NAME LONG_NAME LONG_NAME LONG_NAME LONG_NAME LONG_NAME LONG_NAME,
+         "the limit is 255"},
+        {"resume", "{\"reason\": \"x\"}", "takes none"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char call[160];
+        (void)snprintf(call, sizeof call, "POST " CLUSTER "/%s", cases[i].call);
+        expect(world, "operator", call, cases[i].body, 400, cases[i].message);
+    }
+    assert_int_equal(world->request.kind, REQUEST_NONE);
+}
+
+static void test_a_specification_may_come_with_arguments(void **state)
+{
+    struct world *world = *state;
+#define IN_JSON "\"specification\": \"cluster: main\\nnodes: [{name: pg1, host: a}, {name: pg2, host: b}]\""
+    expect(world, "operator", "POST /v1/apply", "{" IN_JSON ", \"dry_run\": true}", 200, "\"applied\":false");
+    expect(world, "operator", "POST /v1/apply", "{" IN_JSON ", \"dry\": true}", 400, "unknown argument");
+    expect(world, "operator", "POST /v1/apply", "{\"cluster\": \"main\", \"dry_run\": true}", 400, "dry_run");
+    assert_int_equal(world->request.kind, REQUEST_NONE);
+    expect(world, "operator", "POST /v1/apply", "{" IN_JSON "}", 200, "\"applied\":true");
+}
+
+/* Release 0.1.0 ignores the body, and takes any flag that is not exactly "true" for false. */
+static void test_a_follower_forwards_arguments_in_the_query(void **state)
+{
+    struct world *world = *state;
+    world->raft.is_leader = false;
+    world->raft.leader_id = 2;
+    world->leader_status = 200;
+    world->leader_body = "{}";
+    expect(world, "operator", "POST " CLUSTER "/switchover?dry_run=TRUE",
+           "{\"to\": \"pg3\", \"deadline\": \"1min\", \"skip_hooks\": [\"a\", \"b\"]}", 200, "");
+    assert_string_equal(world->forwarded.query, "dry_run=true\nto=pg3\ndeadline=60000ms\nskip_hooks=a,b");
+    assert_int_equal(world->forwarded.length, 0);
+}
+
+static void test_only_existing_hooks_and_frontends_are_skipped(void **state)
+{
+    struct world *world = *state;
+    world->core.record.settings.n_frontends = 1;
+    (void)strcpy(world->core.record.settings.frontends[0].name, "pool");
+    expect(world, "operator", "POST " CLUSTER "/switchover?skip_hooks=vip,poll", NULL, 404, "cannot skip");
+    assert_int_equal(world->request.kind, REQUEST_NONE);
+    expect(world, "operator", "POST " CLUSTER "/switchover?skip_hooks=vip,pool", NULL, 200, "");
+    assert_string_equal(world->request.skip_hooks, "vip,pool");
 }
 
 #define SPEC                                                                                                 \
@@ -499,6 +611,11 @@ int main(void)
         TEST(test_without_a_leader_balancers_get_the_last_answer),
         TEST(test_requests_reach_the_core_in_its_words),
         TEST(test_a_refusal_says_why_and_where),
+        TEST(test_arguments_in_a_body_are_honoured),
+        TEST(test_unclear_arguments_are_refused),
+        TEST(test_a_specification_may_come_with_arguments),
+        TEST(test_a_follower_forwards_arguments_in_the_query),
+        TEST(test_only_existing_hooks_and_frontends_are_skipped),
         TEST(test_apply_says_what_changes_and_needs_what_is_missing),
         TEST(test_apply_refuses_errors_that_it_may_cause),
         TEST(test_check_shows_what_was_found),

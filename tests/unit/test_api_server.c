@@ -20,9 +20,10 @@ struct client {
     const struct world *world;
     const char *certificate; /* "operator"; NULL: none */
     const char *method, *path, *body;
+    const char *header;
     long status; /* 0: there was no answer. */
     char answer[8192];
-    char stale[32];
+    char stale[32], allow[32];
     bool is_done;
 };
 
@@ -38,6 +39,7 @@ static size_t take_header(char *bytes, size_t size, size_t n, void *data)
 {
     struct client *client = data;
     (void)sscanf(bytes, "Pgregent-Stale: %31[^\r\n]", client->stale);
+    (void)sscanf(bytes, "Allow: %31[^\r\n]", client->allow);
     return size * n;
 }
 
@@ -45,7 +47,7 @@ static void ask(uv_work_t *work)
 {
     struct client *client = work->data;
     const char *directory = client->world->directory;
-    char url[160], ca[64], certificate[64], key[64];
+    char url[8192], ca[64], certificate[64], key[64];
     CURL *curl = curl_easy_init();
     (void)snprintf(url, sizeof url, "https://%s%s", client->world->address, client->path);
     (void)snprintf(ca, sizeof ca, "%s/ca.crt", directory);
@@ -71,6 +73,9 @@ static void ask(uv_work_t *work)
     } else {
         (void)curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, client->method);
     }
+    struct curl_slist *headers = client->header == NULL ? NULL : curl_slist_append(NULL, client->header);
+    (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
+    (void)curl_easy_setopt(curl, CURLOPT_EXPECT_100_TIMEOUT_MS, 60000L); /* Longer than the server waits. */
     for (int i = 0; i < 2; i++) { /* The second time on the same connection. */
         client->answer[0] = '\0';
         if (curl_easy_perform(curl) == CURLE_OK) {
@@ -78,6 +83,7 @@ static void ask(uv_work_t *work)
         }
     }
     curl_easy_cleanup(curl);
+    curl_slist_free_all(headers);
     OPENSSL_thread_stop();
 }
 
@@ -88,15 +94,25 @@ static void on_asked(uv_work_t *work, int status)
     client->is_done = true;
 }
 
-static struct client fetch(struct world *world, const char *certificate, const char *method, const char *path,
-                           const char *body)
+static struct client fetch_with(struct world *world, const char *certificate, const char *method,
+                                const char *path, const char *header, const char *body)
 {
-    struct client client = {
-        .world = world, .certificate = certificate, .method = method, .path = path, .body = body};
+    struct client client = {.world = world,
+                            .certificate = certificate,
+                            .method = method,
+                            .path = path,
+                            .header = header,
+                            .body = body};
     client.work.data = &client;
     assert_int_equal(uv_queue_work(&world->loop, &client.work, ask, on_asked), 0);
     world_wait(world, &client.is_done);
     return client;
+}
+
+static struct client fetch(struct world *world, const char *certificate, const char *method, const char *path,
+                           const char *body)
+{
+    return fetch_with(world, certificate, method, path, NULL, body);
 }
 
 static void test_the_certificate_says_who_it_is(void **state)
@@ -149,6 +165,64 @@ static void test_a_post_needs_no_body(void **state)
     struct world *world = *state;
     assert_int_equal(fetch(world, "operator", "POST", "/v1/clusters/main/resume", NULL).status, 200);
     assert_int_equal(world->request.kind, REQUEST_RESUME);
+}
+
+#define SWITCHOVER "/v1/clusters/main/switchover"
+
+static void test_unsupported_requests_get_a_status(void **state)
+{
+    struct world *world = *state;
+    static char large[2 << 20], long_query[6000], long_reason[700];
+    (void)memset(large, '#', sizeof large - 1);
+    (void)snprintf(long_query, sizeof long_query, "/v1/clusters/main/pause?reason=%05000d", 0);
+    (void)snprintf(long_reason, sizeof long_reason, "/v1/clusters/main/pause?reason=%0600d", 0);
+    const struct {
+        const char *method, *path, *header, *body;
+        long status;
+        const char *message;
+    } cases[] = {
+        {"PUT", SWITCHOVER, NULL, "{}", 405, "method"},
+        {"PATCH", SWITCHOVER, NULL, NULL, 405, "method"},
+        {"DELETE", "/v1/clusters/main", NULL, NULL, 405, "method"},
+        {"POST", SWITCHOVER, "Transfer-Encoding: chunked", "{\"dry_run\": true}", 411, "Content-Length"},
+        {"POST", SWITCHOVER, "Expect: nothing", "{}", 417, "100-continue"},
+        {"POST", "/v1/apply", "Expect:", large, 413, "256 kB"},
+        {"POST", "/v1/apply", "Expect: 100-continue", large, 413, "256 kB"},
+        {"POST", long_query, NULL, "", 414, "the limit is"},
+        {"POST", long_reason, NULL, "", 400, "the limit is 255"},
+        {"POST", "/v1/clusters/main/pause?reason=a%0ab", NULL, NULL, 400, "single line"},
+        {"POST", SWITCHOVER "?to=pg2%0a&dry_run=true", NULL, "", 400, "single line"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct client client =
+            fetch_with(world, "operator", cases[i].method, cases[i].path, cases[i].header, cases[i].body);
+        if (client.status != cases[i].status || strstr(client.answer, cases[i].message) == NULL) {
+            fail_msg("case %zu: %ld %s", i, client.status, client.answer);
+        }
+    }
+    assert_string_equal(fetch(world, "operator", "PUT", SWITCHOVER, NULL).allow, "POST");
+    assert_int_equal(world->request.kind, REQUEST_NONE);
+}
+
+static void test_no_argument_is_lost_on_the_way(void **state)
+{
+    struct world *world = *state;
+    assert_int_equal(
+        fetch_with(world, "operator", "POST", SWITCHOVER, "Expect: 100-continue", "{\"dry_run\": true}")
+            .status,
+        200);
+    assert_true(world->request.flag);
+    static const char *const paths[] = {SWITCHOVER "?to=pg2&&dry_run=true", SWITCHOVER "?&dry_run=true&"};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        world->request.flag = false;
+        struct client client = fetch(world, "operator", "POST", paths[i], "");
+        if (client.status != 200) {
+            fail_msg("%s: %ld %s", paths[i], client.status, client.answer);
+        }
+        assert_true(world->request.flag);
+    }
+    assert_int_equal(
+        fetch(world, NULL, "GET", "/v1/clusters/main/nodes/pg3/replica", "{\"lag\": \"1MB\"}").status, 503);
 }
 
 /* --- Peers that do not behave */
@@ -349,6 +423,8 @@ int main(void)
         TEST(test_balancers_may_ask_without_a_body),
         TEST(test_a_specification_travels_whole),
         TEST(test_a_post_needs_no_body),
+        TEST(test_unsupported_requests_get_a_status),
+        TEST(test_no_argument_is_lost_on_the_way),
         TEST(test_peers_that_do_not_behave_lose_their_connection_and_nothing_else),
         TEST(test_a_client_that_leaves_is_not_waited_for),
         TEST(test_the_end_hangs_up_on_everybody),

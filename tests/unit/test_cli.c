@@ -249,7 +249,7 @@ static void test_a_refusal_exits_with_3(void **state)
     struct world *world = *state;
     pgregent(world, EXIT_REFUSED, "explain other");
     expect_text(run.err.text,
-                "pgregent: there is no cluster other\n  `pgregent status` lists the clusters\n");
+                "pgregent: there is no cluster other\n");
     pgregent_as(world, "viewer", "", EXIT_REFUSED, "resume main");
     expect_nothing_asked(world);
     world->code = ERR_REFUSED;
