@@ -1,5 +1,5 @@
 project('pgregent', 'c',
-  version: '0.1.0',
+  version: '0.2.0',
   meson_version: '>= 1.0.0',
   default_options: [
     'prefix=/usr',      # Where the examples, the unit and the hooks expect each other.
@@ -37,7 +37,7 @@ jansson = dependency('jansson', version: '>= 2.13')
 pq = dependency('libpq')
 openssl = dependency('openssl', version: '>= 3.0')
 yaml = dependency('yaml-0.1')
-raft = dependency('raft', version: ['>= 0.22.1', '< 0.23'])
+raft = dependency('raft', version: '== 0.22.1', static: true)  # Why: raftlog/library.h.
 cmocka = dependency('cmocka', required: get_option('tests'))
 
 root = include_directories('.')

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,7 @@ static bool decode_large(const json_t *json, uint64_t *ret_value)
     return errno == 0 && *ret_value > INT64_MAX;
 }
 
-static json_t *encode_one(const struct field *field, const void *value)
+static json_t *encode_one(const struct field *field, const void *value, unsigned format)
 {
     char text[LSN_TEXT_SIZE];
     int number;
@@ -73,7 +74,7 @@ static json_t *encode_one(const struct field *field, const void *value)
     case FIELD_TYPE_ENUM:
         (void)memcpy(&number, value, sizeof number);
         return json_string(field->names[number]);
-    case FIELD_TYPE_STRUCT: return fields_encode(field->schema, value);
+    case FIELD_TYPE_STRUCT: return fields_encode_as(field->schema, value, format);
     case FIELD_TYPE_END: break;
     }
     return NULL;
@@ -179,19 +180,25 @@ const char *fields_find_unknown(const struct schema *schema, const json_t *json)
 
 json_t *fields_encode(const struct schema *schema, const void *object)
 {
+    return fields_encode_as(schema, object, UINT_MAX);
+}
+
+json_t *fields_encode_as(const struct schema *schema, const void *object, unsigned format)
+{
     json_t *json = json_object();
     for (const struct field *f = schema->fields; json != NULL && f->type != FIELD_TYPE_END; f++) {
         json_t *value;
         unsigned count = count_written(f, object);
-        if (count == 0) {
+        if (count == 0 || f->since > format) {
             continue;
         }
         if (f->count_max == 0) {
-            value = encode_one(f, at(object, f->offset));
+            value = encode_one(f, at(object, f->offset), format);
         } else {
             value = json_array();
             for (unsigned i = 0; i < count; i++) {
-                if (json_array_append_new(value, encode_one(f, at(object, f->offset + i * f->size))) != 0) {
+                json_t *element = encode_one(f, at(object, f->offset + i * f->size), format);
+                if (json_array_append_new(value, element) != 0) {
                     json_decref(value);
                     value = NULL;
                     break;

@@ -112,6 +112,9 @@ struct schema {
 /* A new reference, or NULL when memory ran out. */
 json_t *fields_encode(const struct schema *schema, const void *object);
 
+/* The same without the members that were added after @format. */
+json_t *fields_encode_as(const struct schema *schema, const void *object, unsigned format);
+
 /* JSON is UTF-8. What a hook printed need not be, nor what was cut to fit into @size:
  * then only the ASCII is kept. */
 json_t *fields_encode_text(const char *text, size_t size);

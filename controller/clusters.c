@@ -9,12 +9,16 @@
 #include "base/memory.h"
 #include "controller/core/schema.h"
 #include "controller/daemon.h"
+#include "controller/formats.h"
 
 static void tell_members(struct daemon *daemon, struct core *core)
 {
     struct raftlog_status raft;
     raftlog_status(daemon->raftlog, &raft);
-    struct event event = {.kind = EVENT_MEMBERS, .n_controllers = 1, .controllers = {raft.self_id}};
+    struct event event = {.kind = EVENT_MEMBERS,
+                          .n_controllers = 1,
+                          .controllers = {raft.self_id},
+                          .format = raft.group_format};
     for (unsigned i = 0; i < raft.n_peers && event.n_controllers < CONTROLLERS_MAX; i++) {
         /* One that was added in vain stays, and copies the log. It is no part of any majority. */
         if (raft.peers[i].voter) {
@@ -176,15 +180,55 @@ static bool moves_clients(enum entry_kind kind)
            kind == ENTRY_FENCE || kind == ENTRY_FORGET;
 }
 
+/* Skipping what a newer release wrote would let this controller's state drift from that of the others. */
+static void halt(struct daemon *daemon, const char *event, uint64_t index, struct error *why)
+{
+    log_error(
+        event,
+        "index=%llu message=\"%s\" msg=\"the Raft log was written by a newer release of pgregent: upgrade this controller; its data_dir is intact\"",
+        (unsigned long long)index, why->message);
+    (void)error_wrap(why, "upgrade this controller");
+    daemon->is_outdated = true;
+    raftlog_halt(daemon->raftlog, why);
+}
+
+static void set_format(struct daemon *daemon, uint32_t format)
+{
+    daemon->format = format;
+    raftlog_set_format(daemon->raftlog, format);
+}
+
+static int apply_format(struct daemon *daemon, const json_t *json, struct error *err)
+{
+    uint32_t format;
+    int rv = formats_read_entry(json, &format, err);
+    if (rv == ERR_OK && format > daemon->format) {
+        log_info(
+            "format.raised",
+            "format=%u msg=\"all controllers support format %u, and the group now uses it; releases without it can no longer join\"",
+            format, format);
+        set_format(daemon, format);
+        raftlog_keep(
+            daemon->raftlog); /* An older release then refuses this directory as soon as it starts. */
+        clusters_tell_members(daemon);
+    }
+    return rv;
+}
+
 void clusters_apply(void *data, uint64_t index, const void *bytes, size_t length)
 {
     struct daemon *daemon = data;
     static struct entry entry; /* 20 KiB; one loop, and nothing below applies another. */
     struct error err;
-    if (fields_from_text(&entry_schema, bytes, length, &entry, &err) != ERR_OK) {
-        /* Written by a newer release. To pass it over would let the records drift apart. */
-        log_error("entry.unreadable", "index=%llu message=\"%s\"", (unsigned long long)index, err.message);
-        abort();
+    json_t *json = json_loadb(bytes, length, JSON_REJECT_DUPLICATES, NULL);
+    bool is_format = formats_is_entry(json);
+    int rv = is_format ? apply_format(daemon, json, &err) : formats_decode(&entry_schema, json, &entry, &err);
+    json_decref(json);
+    if (rv != ERR_OK) {
+        halt(daemon, "entry.unreadable", index, &err);
+    }
+    if (rv != ERR_OK || is_format) {
+        return;
     }
     struct core *core = daemon_cluster(daemon, entry.cluster);
     if (core == NULL && entry.kind == ENTRY_SPEC) {
@@ -231,8 +275,13 @@ void *clusters_snapshot(void *data, size_t *ret_length)
     for (unsigned i = 0; i < daemon->n_clusters; i++) {
         const struct core *core = daemon->clusters[i];
         if (core->record.version > 0 || core->record.epoch > 0) {
-            (void)json_object_set_new(all, core->cluster, fields_encode(&record_schema, &core->record));
+            /* An older member may receive this snapshot, so newer members of the record are left out. */
+            (void)json_object_set_new(all, core->cluster,
+                                      fields_encode_as(&record_schema, &core->record, daemon->format));
         }
+    }
+    if (daemon->format > 1) {
+        (void)json_object_set_new(all, FORMATS_SNAPSHOT_KEY, json_integer(daemon->format));
     }
     char *text = json_dumps(all, JSON_COMPACT);
     json_decref(all);
@@ -243,26 +292,49 @@ void *clusters_snapshot(void *data, size_t *ret_length)
     return text;
 }
 
+/* Check the whole snapshot before it replaces anything. Takes the format's mark out of @all. */
+static int check_snapshot(json_t *all, uint32_t *ret_format, struct error *err)
+{
+    if (!json_is_object(all)) {
+        return error_set(err, ERR_INVALID, "the snapshot is not a JSON object");
+    }
+    const json_t *mark = json_object_get(all, FORMATS_SNAPSHOT_KEY);
+    int rv = mark == NULL ? ERR_OK : formats_read_mark(mark, ret_format, err);
+    (void)json_object_del(all, FORMATS_SNAPSHOT_KEY);
+    struct record *record = allocate(sizeof *record);
+    const char *name;
+    json_t *json;
+    json_object_foreach(all, name, json)
+    {
+        if (rv == ERR_OK && formats_decode(&record_schema, json, record, err) != ERR_OK) {
+            rv = error_wrap(err, "cluster %s", name);
+        }
+    }
+    free(record);
+    return rv;
+}
+
 void clusters_restore(void *data, uint64_t index, const void *bytes, size_t length)
 {
     struct daemon *daemon = data;
-    clusters_drop_all(daemon);
+    struct error err = {0};
+    uint32_t format = 0;
     json_t *all = json_loadb(bytes, length, 0, NULL);
-    if (!json_is_object(all)) { /* To go on without would be to forget all clusters. */
-        log_error("snapshot.unreadable", "index=%llu", (unsigned long long)index);
-        abort();
+    if (check_snapshot(all, &format, &err) != ERR_OK) {
+        halt(daemon, "snapshot.unreadable", index, &err);
+        json_decref(all);
+        return;
+    }
+    clusters_drop_all(daemon);
+    if (format > daemon->format) {
+        set_format(daemon, format);
     }
     const char *name;
     json_t *json;
     json_object_foreach(all, name, json)
     {
         struct core *core = new_core(name);
-        struct error err = {0};
-        if (fields_decode(&record_schema, json, &core->record, &err) != ERR_OK) {
-            log_error("snapshot.unreadable", "index=%llu cluster=%s message=\"%s\"",
-                      (unsigned long long)index, name, err.message);
-            abort();
-        }
+        (void)fields_decode(&record_schema, json, &core->record, NULL);
         take_in(daemon, core);
         if (core->record.version > 0) { /* Else it was let go. */
             watch_nodes(daemon, core);

@@ -9,6 +9,7 @@
 #include "controller/clusters.h"
 #include "controller/core/schema.h"
 #include "controller/everywhere.h"
+#include "controller/formats.h"
 #include "controller/peers.h"
 #include "controller/preflight.h"
 
@@ -20,7 +21,7 @@ struct waiter {
     struct waiter *next;
 };
 
-enum { PROPOSE_AGAIN_MS = 20 };
+enum { PROPOSE_AGAIN_MS = 20, WITHHELD_LOG_MS = 60000 };
 
 /* An entry on its way through the log. */
 struct proposal {
@@ -66,6 +67,24 @@ static void on_later(uv_timer_t *timer)
     uv_close((uv_handle_t *)timer, on_later_closed);
 }
 
+/* The last line of defence for older followers: whatever the core decides, no entry exceeds the group's format. */
+static bool fits_format(struct daemon *daemon, const struct entry *entry)
+{
+    const char *name;
+    unsigned needed = fields_format(&entry_schema, entry, &name);
+    if (needed == 1 || needed <= daemon->format) {
+        return true;
+    }
+    if (daemon->withheld_ms == 0 || clock_now_ms() - daemon->withheld_ms >= WITHHELD_LOG_MS) {
+        daemon->withheld_ms = clock_now_ms();
+        log_error("entry.withheld",
+                  "cluster=%s kind=%s msg=\"cannot record a decision: %s needs format %u, which not all "
+                  "controllers support; finish upgrading them\"",
+                  entry->cluster, entry_names[entry->kind], name, needed);
+    }
+    return false;
+}
+
 static void propose(struct daemon *daemon, const struct core *core, const struct command *command,
                     struct entry *entry)
 {
@@ -81,7 +100,9 @@ static void propose(struct daemon *daemon, const struct core *core, const struct
     (void)snprintf(proposal->cluster, sizeof proposal->cluster, "%s", core->cluster);
     log_info("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster, entry_names[entry->kind],
              core->record.epoch, entry->row);
-    proposal->err = raftlog_submit(daemon->raftlog, &proposal->submit, text, strlen(text), on_proposed);
+    proposal->err = fits_format(daemon, entry)
+                        ? raftlog_submit(daemon->raftlog, &proposal->submit, text, strlen(text), on_proposed)
+                        : ERR_REFUSED;
     free(text);
     if (proposal->err != ERR_OK) {
         /* The core must not be called while it is being obeyed; and while leadership is handed over it would
@@ -153,6 +174,31 @@ static void on_command_done(void *data, const char *cluster, uint64_t id, int co
 
 /* --- From the log. */
 
+static void on_raised(struct raftlog_submit *raise, int err)
+{
+    (void)err; /* The next tick tries again. */
+    raise->data = NULL;
+}
+
+/* Move the group to the highest format that all members support. */
+static void raise_format(struct daemon *daemon)
+{
+    if (!daemon->is_leader || daemon->format == FORMAT_NEWEST || daemon->raise.data != NULL) {
+        return;
+    }
+    struct raftlog_status status;
+    raftlog_status(daemon->raftlog, &status);
+    uint32_t format = formats_agreed(&status);
+    if (format > status.group_format) {
+        char *text = formats_entry(format);
+        daemon->raise.data = daemon;
+        if (raftlog_submit(daemon->raftlog, &daemon->raise, text, strlen(text), on_raised) != ERR_OK) {
+            daemon->raise.data = NULL;
+        }
+        free(text);
+    }
+}
+
 static void on_role(void *data, bool is_leader, uint64_t term, uint32_t leader_id)
 {
     struct daemon *daemon = data;
@@ -189,10 +235,19 @@ static void on_message(void *data, uint32_t from_id, const void *bytes, size_t l
     peers_take(daemon->peers, from_id, bytes, length);
 }
 
-static void on_disk_failed(void *data, const struct error *err)
+static void on_log_failed(void *data, const struct error *err)
 {
-    log_error("raft.disk_failed", "message=\"%s\"", err->message);
-    daemon_stop(data, 1);
+    struct daemon *daemon = data;
+    if (!daemon->is_outdated) {
+        log_error("raft.disk_failed",
+                  "message=\"%s\" msg=\"this controller is stopping because it cannot use its data_dir\"",
+                  err->message);
+    }
+    if (daemon->everywhere == NULL) { /* There is nothing to stop yet. */
+        daemon->open_error = *err;
+    } else {
+        daemon_stop(daemon, daemon->is_outdated ? EXIT_REFUSED : 1);
+    }
 }
 
 /* --- From the probes. */
@@ -237,16 +292,36 @@ static void on_tick(uv_timer_t *timer)
         executor_attend(daemon->executor, daemon->clusters[i]);
     }
     peers_tell_clock(daemon->peers);
+    raise_format(daemon);
     transfer(daemon);
     monitor_tick(daemon->monitor);
 }
 
 /* --- From operators. */
 
+/* ERR_REFUSED if @request uses something that an older member could not store. */
+static int check_format(const struct daemon *daemon, const struct request *request, struct error *err)
+{
+    const char *name;
+    unsigned needed = fields_format(&request_schema, request, &name);
+    if (needed == 1 || needed <= daemon->format || !daemon->is_leader) {
+        return ERR_OK;
+    }
+    struct raftlog_status status;
+    raftlog_status(daemon->raftlog, &status);
+    formats_explain(&status, name, needed, err);
+    return ERR_REFUSED;
+}
+
 void daemon_request(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx)
 {
     if (daemon->is_stopping) {
         done(ctx, ERR_UNKNOWN, "this controller stops");
+        return;
+    }
+    struct error err;
+    if (check_format(daemon, request, &err) != ERR_OK) {
+        done(ctx, err.code, err.message);
         return;
     }
     struct core *core = daemon_cluster(daemon, request->cluster);
@@ -283,6 +358,7 @@ static int open_log(struct daemon *daemon, bool bootstrap, bool recover, struct 
 {
     const struct config *config = &daemon->config;
     struct raftlog_options options = {.directory = config->data_dir,
+                                      .release = {.version = PGREGENT_VERSION, .format = FORMAT_NEWEST},
                                       .members = config->controllers,
                                       .n_members = config->n_controllers,
                                       .bootstrap = bootstrap,
@@ -305,8 +381,13 @@ static int open_log(struct daemon *daemon, bool bootstrap, bool recover, struct 
                                                 .role = on_role,
                                                 .message = on_message,
                                                 .members = on_members,
-                                                .failed = on_disk_failed};
-    return raftlog_open(daemon->loop, &options, &callbacks, &daemon->raftlog, err);
+                                                .failed = on_log_failed};
+    int rv = raftlog_open(daemon->loop, &options, &callbacks, &daemon->raftlog, err);
+    if (rv == ERR_OK && daemon->open_error.code != ERR_OK) {
+        *err = daemon->open_error;
+        return err->code;
+    }
+    return rv;
 }
 
 static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struct error *err)

@@ -19,6 +19,9 @@
 /* Of one group of controllers. Each takes its part of one loop, and of every snapshot of the log. */
 enum { CLUSTERS_MAX = 32 };
 
+/* The exit status for a problem that a restart cannot fix. */
+enum { EXIT_REFUSED = 2 };
+
 struct everywhere;
 struct monitor;
 struct peers;
@@ -51,6 +54,11 @@ struct daemon {
     uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */
     struct raftlog_change transfer;
     int exit_code;
+    uint32_t format;             /* Of the group, as applied here (controller/formats.h); 0 counts as 1. */
+    struct raftlog_submit raise; /* The format entry; its data is set while it is being committed. */
+    uint64_t withheld_ms;        /* When an entry was last logged as too new for the group. */
+    bool is_outdated;            /* The Raft log has something that this release cannot read. */
+    struct error open_error;     /* Why the Raft log stopped before the daemon had started. */
 };
 
 /* @daemon is zeroed but for loop, config_path and config. */

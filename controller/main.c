@@ -9,6 +9,7 @@
 
 #include "base/resolve.h"
 #include "controller/daemon.h"
+#include "raftlog/library.h"
 
 static const char usage[] =
     "usage: pgregentd [--config FILE] [--bootstrap | --recover] [--check-config]\n"
@@ -93,7 +94,7 @@ int main(int argc, char **argv)
     }
     daemon.config_path = options.config_path;
     const struct config *config = &daemon.config;
-    if (config_load(options.config_path, &daemon.config, &err) != ERR_OK ||
+    if (library_check(&err) != ERR_OK || config_load(options.config_path, &daemon.config, &err) != ERR_OK ||
         raftlog_check_certificates(config->name, config->tls_ca, config->tls_cert, config->tls_key, &err) !=
             ERR_OK) {
         (void)fprintf(stderr, "pgregentd: %s\n", err.message);
@@ -117,7 +118,8 @@ int main(int argc, char **argv)
     watch_signals(&daemon, signals);
     if (daemon_start(&daemon, options.bootstrap != 0, options.recover != 0, &err) != ERR_OK) {
         log_error("daemon.refused", "message=\"%s\"", err.message);
-        _exit(1); /* Nothing was done yet; the kernel closes what is open. */
+        _exit(daemon.is_outdated ? EXIT_REFUSED
+                                 : 1); /* Nothing was done yet; the kernel closes what is open. */
     }
     log_info("daemon.started", "name=%s version=%s", config->name, PGREGENT_VERSION);
     if (options.bootstrap != 0 || options.recover != 0) {

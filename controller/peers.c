@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/memory.h"
 #include "controller/core/schema.h"
 #include "controller/daemon.h"
 #include "controller/everywhere.h"
@@ -23,6 +24,10 @@ enum {
     FAREWELL_MS = 2000,         /* For a leader that leads no more: it may have been asked for just that. */
     TELL_CLOCK_EVERY_MS = 1000,
 };
+
+/* A leader of release 0.1.0 silently truncates a longer path or query. */
+_Static_assert(FIELD_SIZE(struct api_call, path) <= 256 && FIELD_SIZE(struct api_call, query) <= 512,
+               "peers_forward() must refuse to send more than this to a format 1 leader");
 
 struct peers {
     struct daemon *daemon;
@@ -172,27 +177,40 @@ static void on_answered(void *ctx, int status, const char *body)
     free(visit);
 }
 
+static bool copy_whole(char *to, size_t size, const char *text)
+{
+    return (size_t)snprintf(to, size, "%s", text) < size;
+}
+
+/* False if any part of the call would be lost: it has a member that this release does not know, or is too long. */
+static bool read_call(const json_t *json, struct api_call *call)
+{
+    const char *kind, *method, *path, *query, *role, *caller;
+    json_int_t id;
+    return json_unpack((json_t *)(uintptr_t)json, "{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:s% !}", "kind",
+                       &kind, "id", &id, "method", &method, "path", &path, "query", &query, "role", &role,
+                       "caller", &caller, "body", &call->body, &call->length) == 0 &&
+           copy_whole(call->method, sizeof call->method, method) &&
+           copy_whole(call->path, sizeof call->path, path) &&
+           copy_whole(call->query, sizeof call->query, query) &&
+           copy_whole(call->role, sizeof call->role, role) &&
+           copy_whole(call->caller, sizeof call->caller, caller);
+}
+
 static void take_call(struct peers *peers, uint32_t from_id, const json_t *json)
 {
-    const char *method, *path, *query, *role, *caller, *body;
-    json_int_t id;
-    struct api_call call = {0};
-    struct visit *visit = malloc(sizeof *visit);
-    if (visit == NULL || json_unpack((json_t *)(uintptr_t)json, "{s:I, s:s, s:s, s:s, s:s, s:s, s:s%}", "id",
-                                     &id, "method", &method, "path", &path, "query", &query, "role", &role,
-                                     "caller", &caller, "body", &body, &call.length) != 0) {
-        free(visit);
+    struct api_call call = {.is_forwarded = true};
+    struct visit *visit = allocate(sizeof *visit);
+    *visit = (struct visit){
+        .peers = peers, .from_id = from_id, .id = (uint64_t)json_integer_value(json_object_get(json, "id"))};
+    if (read_call(json, &call)) {
+        api_handle(peers->daemon->api, &call, on_answered, visit);
         return;
     }
-    (void)snprintf(call.method, sizeof call.method, "%s", method);
-    (void)snprintf(call.path, sizeof call.path, "%s", path);
-    (void)snprintf(call.query, sizeof call.query, "%s", query);
-    (void)snprintf(call.role, sizeof call.role, "%s", role);
-    (void)snprintf(call.caller, sizeof call.caller, "%s", caller);
-    call.body = body;
-    call.is_forwarded = true;
-    *visit = (struct visit){.peers = peers, .from_id = from_id, .id = (uint64_t)id};
-    api_handle(peers->daemon->api, &call, on_answered, visit);
+    on_answered(
+        visit, 409,
+        "{\"code\":\"REFUSED\",\"message\":\"the leader runs an older release and cannot read the whole "
+        "request; nothing was done\",\"node\":null,\"hint\":\"finish upgrading the controllers\"}");
 }
 
 static uint64_t clock_in(const json_t *json)

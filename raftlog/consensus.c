@@ -528,7 +528,7 @@ void consensus_new(const struct consensus_options *options, const struct consens
     /* libraft lets a single voter lead on in the term it had. A member that is being added may hold entries
      * of that term which never reached our disk, and would take others for the same. */
     struct vote mine = *vote;
-    if (votes_alone(c) && !MUTANT("r1-alone-in-an-old-term")) {
+    if (!c->stopped && votes_alone(c) && !MUTANT("r1-alone-in-an-old-term")) {
         mine.term++;
         mine.vote = c->id;
         c->stopped = !host->vote(host->data, &mine);

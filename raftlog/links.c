@@ -29,12 +29,23 @@ struct hello {
     uint64_t group_index;
     struct raftlog_member member; /* Who is speaking. */
     char refused[160];            /* In the answer: why not. */
+    struct raftlog_release release;
 };
 
-static const struct field hello_fields[] = {
-    FIELD_U32(struct hello, version),     FIELD_U32(struct hello, to),
-    FIELD_U64(struct hello, group_index), FIELD_STRUCT(struct hello, member, raftlog_member_schema),
-    FIELD_TEXT(struct hello, refused),    FIELD_END};
+/* The only release that announces nothing. */
+static const struct raftlog_release first_release = {.version = "0.1.0", .format = 1};
+
+static const struct field release_fields[] = {FIELD_TEXT(struct raftlog_release, version),
+                                              FIELD_U32(struct raftlog_release, format), FIELD_END};
+static const struct schema release_schema = SCHEMA("release", struct raftlog_release, release_fields);
+
+static const struct field hello_fields[] = {FIELD_U32(struct hello, version),
+                                            FIELD_U32(struct hello, to),
+                                            FIELD_U64(struct hello, group_index),
+                                            FIELD_STRUCT(struct hello, member, raftlog_member_schema),
+                                            FIELD_TEXT(struct hello, refused),
+                                            FIELD_STRUCT(struct hello, release, release_schema),
+                                            FIELD_END};
 static const struct schema hello_schema = SCHEMA("hello", struct hello, hello_fields);
 
 struct peer {
@@ -43,6 +54,7 @@ struct peer {
     int rest;                     /* Turns of the timer to wait. */
     struct link *out[LANES];
     char trouble[160]; /* As last logged. */
+    struct raftlog_release release;
 };
 
 struct link {
@@ -61,6 +73,9 @@ struct links {
     struct tls_context *context;
     struct links_callbacks callbacks;
     struct raftlog_member self;
+    struct raftlog_release release;
+    uint32_t format;   /* The lowest that a peer must support. */
+    char refusal[160]; /* Holds the result of check_release(). */
     struct tls_stream_options limits;
     struct peer peers[PEERS_MAX];
     struct link *all; /* Newest first. */
@@ -100,8 +115,9 @@ static void log_trouble(struct peer *peer, const char *reason)
 {
     if (strncmp(peer->trouble, reason, sizeof peer->trouble - 1) != 0) {
         (void)snprintf(peer->trouble, sizeof peer->trouble, "%.*s", (int)sizeof peer->trouble - 1, reason);
-        log_warning("peer.unreachable", "name=%s address=%s reason=\"%s\"", peer->member.name,
-                    peer->member.peer, reason);
+        log_warning("peer.unreachable",
+                    "name=%s address=%s reason=\"%s\" msg=\"cannot connect to controller %s\"",
+                    peer->member.name, peer->member.peer, reason, peer->member.name);
     }
 }
 
@@ -110,7 +126,8 @@ static void log_refused(struct links *links, const char *reason)
 {
     links->refused++;
     if (links->refused_logged_ms == 0 || uv_now(links->loop) - links->refused_logged_ms >= 10000) {
-        log_warning("peer.refused", "count=%u reason=\"%s\"", links->refused, reason);
+        log_warning("peer.refused", "count=%u reason=\"%s\" msg=\"refused a connection on the peer port\"",
+                    links->refused, reason);
         links->refused = 0;
         links->refused_logged_ms = uv_now(links->loop);
     }
@@ -132,7 +149,8 @@ static void write_hello(struct link *link, const char *refused)
     struct hello hello = {.version = VERSION,
                           .to = link->member.id,
                           .group_index = link->links->group_index,
-                          .member = link->links->self};
+                          .member = link->links->self,
+                          .release = link->links->release};
     (void)snprintf(hello.refused, sizeof hello.refused, "%s", refused);
     char *text = fields_to_text(&hello_schema, &hello);
     write_frame(link, text, strlen(text));
@@ -160,6 +178,23 @@ static const char *check_identity(const struct link *link, const struct hello *h
     }
     return tls_stream_is_for(&link->stream, hello->member.name) ? NULL
                                                                 : "its certificate is for another name";
+}
+
+/* Remember what an authenticated peer announces. Returns why it cannot take part, or NULL. */
+static const char *check_release(struct links *links, const struct hello *hello)
+{
+    const struct raftlog_release *release = hello->release.format == 0 ? &first_release : &hello->release;
+    struct peer *peer = find_peer(links, hello->member.id);
+    if (peer != NULL) {
+        peer->release = *release;
+    }
+    if (release->format >= links->format) {
+        return NULL;
+    }
+    (void)snprintf(links->refusal, sizeof links->refusal,
+                   "%s runs pgregent %s, which cannot read the group's format %u: upgrade that controller",
+                   hello->member.name, release->version, links->format);
+    return links->refusal;
 }
 
 static const char *check_dialler(const struct link *link, const struct hello *hello)
@@ -215,8 +250,9 @@ static void on_dialler(struct link *link, const struct hello *hello)
 {
     const char *wrong = check_dialler(link, hello);
     if (wrong == NULL && meet(link->links, &hello->member) == NULL) {
-        wrong = "too many strangers";
+        wrong = "too many connections from controllers that are not members";
     }
+    wrong = wrong != NULL ? wrong : check_release(link->links, hello);
     write_hello(link, wrong != NULL ? wrong : "");
     if (wrong != NULL) {
         refuse(link, wrong);
@@ -233,6 +269,7 @@ static void on_answer(struct link *link, const struct hello *hello)
     struct links *links = link->links;
     const char *wrong = hello->refused[0] != '\0' ? hello->refused : check_identity(link, hello);
     struct peer *peer = find_peer(links, link->member.id);
+    wrong = wrong != NULL ? wrong : check_release(links, hello);
     if (wrong == NULL && link == links->asking && hello->group_index > 0 &&
         find_peer(links, hello->member.id) == NULL) {
         wrong = "it belongs to a group already: its directory must be empty";
@@ -249,7 +286,8 @@ static void on_answer(struct link *link, const struct hello *hello)
     } else {
         peer->trouble[0] = '\0';
         if (link->lane == LANE_RAFT) {
-            log_info("peer.connected", "name=%s address=%s", link->member.name, link->member.peer);
+            log_info("peer.connected", "name=%s address=%s version=%s msg=\"connected to controller %s\"",
+                     link->member.name, link->member.peer, peer->release.version, link->member.name);
         }
         link->ready = true;
         tls_stream_settle(&link->stream);
@@ -470,6 +508,7 @@ int links_open(uv_loop_t *loop, struct tls_context *context, const struct links_
     links->context = context;
     links->callbacks = *callbacks;
     links->self = options->self;
+    links->release = options->release;
     links->limits.timeout_ms = election_ms * 4 > 2000 ? election_ms * 4 : 2000;
     links->limits.silence_ms = election_ms * 2 > 1000 ? election_ms * 2 : 1000;
     links->retry_ms = election_ms / 3 + 1;
@@ -533,6 +572,17 @@ bool links_connected(struct links *links, uint32_t id)
 {
     const struct peer *peer = find_peer(links, id);
     return peer != NULL && peer->out[LANE_RAFT] != NULL && peer->out[LANE_RAFT]->ready;
+}
+
+struct raftlog_release links_release(struct links *links, uint32_t id)
+{
+    const struct peer *peer = find_peer(links, id);
+    return peer == NULL ? (struct raftlog_release){0} : peer->release;
+}
+
+void links_require_format(struct links *links, uint32_t format)
+{
+    links->format = format;
 }
 
 int64_t links_certificate_expiry_ms(struct links *links, uint32_t id)

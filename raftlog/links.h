@@ -28,6 +28,7 @@ struct links_callbacks {
 
 struct links_options {
     struct raftlog_member self;
+    struct raftlog_release release;
     const char *listen; /* "address:port" */
     uint64_t election_timeout_ms;
 };
@@ -41,6 +42,12 @@ void links_set_group(struct links *links, const struct group *group, bool commit
 /* False: dropped, because the link is down or its queue full. */
 bool links_send(struct links *links, enum lane lane, uint32_t to, const void *bytes, size_t length);
 bool links_connected(struct links *links, uint32_t id);
+
+/* What a controller announced when it last connected; all zero if it never has. */
+struct raftlog_release links_release(struct links *links, uint32_t id);
+
+/* Refuse new connections with controllers that cannot read @format. */
+void links_require_format(struct links *links, uint32_t format);
 
 /* Of the certificate that it showed; 0: it is not connected. */
 int64_t links_certificate_expiry_ms(struct links *links, uint32_t id);

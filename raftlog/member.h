@@ -21,6 +21,12 @@ struct raftlog_member {
 
 extern const struct schema raftlog_member_schema;
 
+/* What a controller announces about its software. */
+struct raftlog_release {
+    char version[32]; /* "0.2.0" */
+    uint32_t format;  /* The highest format that it can read (docs/upgrading.md); 0: not known. */
+};
+
 struct group {
     uint64_t index; /* Of the entry that says so; not in its bytes. */
     unsigned n;

@@ -30,6 +30,8 @@ struct raftlog {
     uv_loop_t *loop;
     struct raftlog_callbacks callbacks;
     struct raftlog_member self;
+    struct raftlog_release release;
+    uint32_t format; /* Of the group. */
     uint64_t low_space_bytes;
     struct tls_context *tls;
     struct store *store;
@@ -118,7 +120,7 @@ static void host_restore(void *data, uint64_t index, const void *bytes, size_t l
 static void host_failed(void *data, const char *why)
 {
     struct raftlog *r = data;
-    (void)error_set(&r->error, ERR_DAMAGED, "the log cannot be continued: %s", why);
+    (void)error_set(&r->error, ERR_DAMAGED, "the Raft log cannot be used any more: %s", why);
 }
 
 /* What the daemon is told */
@@ -149,8 +151,8 @@ static void tell_role(struct raftlog *r, const struct consensus_state *now)
         (now->term == before.term || now->leader_id == 0)) {
         return;
     }
-    log_info("raft.role", "name=%s leader=%s leader_id=%u term=%llu", r->self.name,
-             now->leader ? "yes" : "no", now->leader_id, (unsigned long long)now->term);
+    log_debug("raft.role", "name=%s leader=%s leader_id=%u term=%llu", r->self.name,
+              now->leader ? "yes" : "no", now->leader_id, (unsigned long long)now->term);
     r->callbacks.role(r->callbacks.data, now->leader, now->term, now->leader_id);
 }
 
@@ -178,8 +180,10 @@ static void check_space(struct raftlog *r, const struct consensus_state *now)
     consensus_set_low_space(r->consensus, low);
     uint32_t successor = consensus_successor(r->consensus);
     if (low && now->leader && !now->transferring && successor != 0 && r->changing == NULL) {
-        log_warning("raft.low_space", "free_bytes=%llu successor_id=%u", (unsigned long long)free_bytes,
-                    successor);
+        log_warning(
+            "raft.low_space",
+            "free_bytes=%llu successor_id=%u msg=\"the file system of data_dir is nearly full, so another controller takes over as leader; free some space\"",
+            (unsigned long long)free_bytes, successor);
         (void)consensus_transfer(r->consensus, successor);
     }
 }
@@ -285,7 +289,7 @@ static void on_asked(void *data, uint32_t id, const struct error *why)
     r->changing->member.id = id;
     if (id == 0) {
         err = *why;
-        (void)error_wrap(&err, "asking %s", r->changing->member.name);
+        (void)error_wrap(&err, "could not add controller %s", r->changing->member.name);
     } else {
         (void)change_add(&r->change, r->consensus, &r->changing->member, &err);
     }
@@ -375,12 +379,14 @@ static void start_engine(struct raftlog *r, const struct raftlog_options *option
     consensus_new(&engine, &host, vote, history, &r->consensus);
     struct consensus_state now;
     consensus_state(r->consensus, &now);
-    log_info("raft.started", "name=%s id=%u term=%llu last=%llu snapshot=%llu members=%u", r->self.name,
-             vote->id, (unsigned long long)now.term, (unsigned long long)now.last,
-             (unsigned long long)now.snapshot, consensus_group(r->consensus)->n);
+    log_debug("raft.started", "name=%s id=%u term=%llu last=%llu snapshot=%llu members=%u", r->self.name,
+              vote->id, (unsigned long long)now.term, (unsigned long long)now.last,
+              (unsigned long long)now.snapshot, consensus_group(r->consensus)->n);
     if (consensus_group(r->consensus)->n == 0) {
-        log_warning("raft.waits",
-                    "message=\"in no group yet: waits to be added; --bootstrap forms a new one\"");
+        log_warning(
+            "raft.waits",
+            "message=\"not a member of any group\" msg=\"this controller is waiting to be added: run 'pgregent controller add %s', or form a new group with 'pgregentd --bootstrap'\"",
+            r->self.name);
     }
     settle(r);
 }
@@ -397,6 +403,8 @@ int raftlog_open(uv_loop_t *loop, const struct raftlog_options *given,
     r->loop = loop;
     r->callbacks = *callbacks;
     r->self = options.self;
+    r->release = options.release;
+    r->format = 1;
     r->low_space_bytes = options.low_space_bytes != 0 ? options.low_space_bytes : LOW_SPACE_BYTES;
     r->last_submit = &r->submits;
     int rv = load_certificates(r->self.name, options.ca, options.certificate, options.key, &r->tls, err);
@@ -406,8 +414,10 @@ int raftlog_open(uv_loop_t *loop, const struct raftlog_options *given,
         return rv;
     }
     r->self.id = vote.id;
-    struct links_options network = {
-        .self = r->self, .listen = options.listen, .election_timeout_ms = options.election_timeout_ms};
+    struct links_options network = {.self = r->self,
+                                    .release = r->release,
+                                    .listen = options.listen,
+                                    .election_timeout_ms = options.election_timeout_ms};
     struct links_callbacks from_links = {.data = r, .received = on_received, .asked = on_asked};
     struct store_callbacks from_store = {.data = r, .stored = on_stored, .failed = on_store_failed};
     rv = links_open(loop, r->tls, &network, &from_links, &r->links, err);
@@ -503,6 +513,20 @@ void raftlog_keep(struct raftlog *r)
     consensus_keep(r->consensus);
 }
 
+void raftlog_set_format(struct raftlog *r, uint32_t format)
+{
+    r->format = format;
+    if (r->state != CLOSING) {
+        links_require_format(r->links, format);
+    }
+}
+
+void raftlog_halt(struct raftlog *r, const struct error *why)
+{
+    r->error = *why;
+    consensus_stop(r->consensus);
+}
+
 int raftlog_send(struct raftlog *r, uint32_t to_id, const void *bytes, size_t length)
 {
     if (length > RAFTLOG_MESSAGE_MAX) {
@@ -519,7 +543,9 @@ static int begin_change(struct raftlog *r, struct raftlog_change *req,
     req->done = done;
     req->error = (struct error){0};
     if (r->changing != NULL || r->state != OPEN) {
-        return error_set(&req->error, ERR_REFUSED, "another change of the group is under way");
+        return error_set(
+            &req->error, ERR_REFUSED,
+            "another membership or leadership change is in progress; try again when it has finished");
     }
     r->changing = req;
     return ERR_OK;
@@ -606,7 +632,8 @@ void raftlog_status(struct raftlog *r, struct raftlog_status *ret_status)
                                           .applied_index = now.applied,
                                           .last_index = now.last,
                                           .snapshot_index = now.snapshot,
-
+                                          .release = r->release,
+                                          .group_format = r->format,
                                           .certificate_expiry_ms = identity->expiry_ms};
     (void)memcpy(ret_status->group, identity->group, sizeof ret_status->group);
     if (r->state != CLOSING) {
@@ -625,7 +652,9 @@ void raftlog_status(struct raftlog *r, struct raftlog_status *ret_status)
                 .match_index = peer.match,
                 .last_contact_ms = peer.heard_ms == 0 ? UINT64_MAX : clock_now_ms() - peer.heard_ms,
                 .certificate_expiry_ms =
-                    r->state == CLOSING ? 0 : links_certificate_expiry_ms(r->links, m->member.id)};
+                    r->state == CLOSING ? 0 : links_certificate_expiry_ms(r->links, m->member.id),
+                .release = r->state == CLOSING ? (struct raftlog_release){.format = 0}
+                                               : links_release(r->links, m->member.id)};
         }
     }
 }

@@ -42,14 +42,15 @@ struct raftlog_callbacks {
     void (*message)(void *data, uint32_t from_id, const void *bytes, size_t length);
     /* raftlog_members() may answer something else than before. */
     void (*members)(void *data);
-    /* The disk failed. This controller has stopped taking part, for good: close, end the process, let it be
-     * started again. Nothing it had not synced was promised to anybody. */
+    /* The disk failed, or raftlog_halt() was called. This controller has stopped taking part, for good: close
+     * and end the process. Nothing it had not synced was promised to anybody. */
     void (*failed)(void *data, const struct error *err);
 };
 
 struct raftlog_options {
     const char *directory;      /* Ours alone; created when missing. */
     struct raftlog_member self; /* Its id comes from the directory, from `members`, or is drawn. */
+    struct raftlog_release release; /* Announced to the other controllers. */
     /* With bootstrap: the same list in the same order on all of them. */
     const struct raftlog_member *members;
     unsigned n_members;
@@ -96,6 +97,14 @@ int raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const vo
  * at once; the rest waits for a leader, who alone knows what is committed. */
 void raftlog_keep(struct raftlog *raftlog);
 
+/* From within apply() or restore(): the log uses @format from here on. Controllers that announce a lower one can
+ * no longer connect or be added. */
+void raftlog_set_format(struct raftlog *raftlog, uint32_t format);
+
+/* From within apply() or restore(): these bytes cannot be read. Nothing more is applied, no snapshot is taken,
+ * and failed() is called with @why. */
+void raftlog_halt(struct raftlog *raftlog, const struct error *why);
+
 /* One way, in order, at most once: ERR_UNREACHABLE when it was dropped because the link is down or its queue
  * full, and it may still get lost after ERR_OK. ERR_INVALID: too long. */
 int raftlog_send(struct raftlog *raftlog, uint32_t to_id, const void *bytes, size_t length);
@@ -128,12 +137,6 @@ int raftlog_transfer(struct raftlog *raftlog, struct raftlog_change *req, uint32
 
 /* How many there are; fills at most @max. Members that still copy the record are among them. */
 unsigned raftlog_members(struct raftlog *raftlog, struct raftlog_member *ret_members, unsigned max);
-
-/* What a controller announces about its software. */
-struct raftlog_release {
-    char version[32]; /* "0.2.0" */
-    uint32_t format;  /* The highest format that it can read (docs/upgrading.md); 0: not known. */
-};
 
 struct raftlog_status {
     uint32_t self_id, leader_id; /* 0: no leader known */
