@@ -136,9 +136,15 @@ static void judge(struct watched *node, bool answered)
         detector_judge(&node->detector, settings, now, observation->message, sizeof observation->message);
     observation->starting_ms = node->detector.starting_ms == 0 ? 0 : now - node->detector.starting_ms;
     if (verdict != observation->verdict) {
-        log_line(verdict == VERDICT_UP ? LOG_LEVEL_INFO : LOG_LEVEL_WARNING, "node.verdict",
-                 "cluster=%s node=%s verdict=%s message=\"%s\"", observation->cluster, observation->node,
-                 verdict_names[verdict], observation->message);
+        /* Most suspicions end within seconds, in one verdict or the other. */
+        bool is_passing = verdict == VERDICT_SUSPECT && observation->verdict != VERDICT_UNKNOWN;
+        log_line(is_passing              ? LOG_LEVEL_DEBUG
+                 : verdict == VERDICT_UP ? LOG_LEVEL_INFO
+                                         : LOG_LEVEL_WARNING,
+                 "node.verdict",
+                 "cluster=%s node=%s verdict=%s message=\"%s\" msg=\"this controller sees %s as %s\"",
+                 observation->cluster, observation->node, verdict_names[verdict], observation->message,
+                 observation->node, verdict_names[verdict]);
         observation->verdict = verdict;
         raise_alert(node->cluster);
         answered = true;
@@ -243,8 +249,8 @@ static void on_kept_end(struct pg_session *session, void *data, const struct err
 {
     struct watched *node = ((struct link *)data)->node;
     (void)session;
-    log_info("node.disconnected", "cluster=%s node=%s message=\"%s\"", node->observation.cluster,
-             node->observation.node, err->message);
+    log_debug("node.disconnected", "cluster=%s node=%s message=\"%s\"", node->observation.cluster,
+              node->observation.node, err->message);
     drop_link(&node->kept);
     detector_connected(&node->detector, false);
     if (node->fresh == NULL) {

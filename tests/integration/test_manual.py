@@ -96,6 +96,7 @@ class Site:
         for port in ("peer", "api"):
             config[port]["listen"] = config["controllers"][self.number - 1][port]
         config["raft"] = {"election_timeout": "3s"}  # Three hosts on one machine.
+        config["log"] = {"level": "debug"}  # The lab reads it.
         config["tls"] = {"ca": f"{tls}/ca.crt", "cert": f"{tls}/{name}.crt", "key": f"{tls}/{name}.key"}
         for hook in config["hooks"]:
             hook["command"] = str(SCRIPTS / hook["command"].rpartition("/")[2])

@@ -155,7 +155,8 @@ class Controllers:
             "peer": {"listen": member["peer"]}, "api": {"listen": member["api"]}, "controllers": members,
             "tls": {"ca": f"{self.tls}/ca.crt", "cert": f"{self.tls}/{member['name']}.crt",
                     "key": f"{self.tls}/{member['name']}.key"},
-            "postgres": {"passfile": str(postgres.passfile(lab))}, "hooks": list(hooks), **raft, **config,
+            "postgres": {"passfile": str(postgres.passfile(lab))}, "hooks": list(hooks), "log": {"level": "debug"},
+            **raft, **config,
         }, keeps_journal) for host, member in zip(hosts, members)]
 
     def make_certificates(self, *options):

@@ -114,7 +114,7 @@ class Production:
         passfile = installed / "pgpass"
         passfile.write_text(f"*:*:*:pgregent:{postgres.password('pgregent')}\n")
         passfile.chmod(0o600)
-        group = Controllers(self.lab, hosts=hosts, keeps_journal=False,
+        group = Controllers(self.lab, hosts=hosts, keeps_journal=False, log={"level": "info"},
                             postgres={"passfile": str(passfile), "sslmode": "verify-full"})
         node_hooks = [{"name": name, "command": str(installed / "hooks/ssh-node"), "events": events, "timeout": timeout,
                        "env": {"HOOK_SSH": self.ssh.command}} for name, events, timeout in NODE_HOOKS]
