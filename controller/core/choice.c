@@ -178,9 +178,9 @@ static uint64_t rank(const struct core *core, uint32_t node, bool is_best)
            (uint64_t)(strcmp(spec->site, old->site) == 0) << 32 | spec->priority;
 }
 
-uint32_t choice_find_likely(const struct core *core)
+uint32_t choice_find_likely(const struct core *core, nodeset excluded)
 {
-    nodeset standbys = view_standbys(core), streaming = view_streaming(core);
+    nodeset standbys = view_standbys(core) & ~excluded, streaming = view_streaming(core);
     uint32_t likely = NO_NODE;
     uint64_t highest = 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -193,8 +193,13 @@ uint32_t choice_find_likely(const struct core *core)
     return likely;
 }
 
+uint32_t core_switchover_candidate(const struct core *core, nodeset excluded)
+{
+    return core->record.adopted ? choice_find_likely(core, excluded | cooldown_nodes(core)) : NO_NODE;
+}
+
 /* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
- * kept one from becoming the primary may last. */
+ * kept one from becoming the primary may last. Then those that have not just failed, which could not be replaced in turn. */
 static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, uint32_t best)
 {
     const struct record *record = &core->record;
@@ -206,6 +211,10 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     }
     if (a_tried != b_tried) {
         return a_tried < b_tried;
+    }
+    bool a_failed = cooldown_left_s(core, node) > 0, b_failed = cooldown_left_s(core, to) > 0;
+    if (a_failed != b_failed) {
+        return b_failed;
     }
     const struct position there = record->nodes[best].frozen;
     return rank(core, node, record_compare(record, a->frozen, there) == 0) >

@@ -20,6 +20,7 @@ enum {
 static void forget_node(struct core *core, uint32_t node)
 {
     core->seen[node].at_ms = core->seen[node].held_ms = core->seen[node].held_since_ms = 0;
+    core->hung_since_ms[node] = 0;
     for (unsigned c = 0; c < CONTROLLERS_MAX; c++) {
         core->opinions[c][node].at_ms = 0;
     }
@@ -80,6 +81,15 @@ static void note_streaming(struct core *core)
     core->streaming = streaming;
 }
 
+static void note_hang(struct core *core, uint32_t node)
+{
+    if (view_verdict(core, node) != VERDICT_HUNG) {
+        core->hung_since_ms[node] = 0;
+    } else if (core->hung_since_ms[node] == 0) {
+        core->hung_since_ms[node] = core->now_ms;
+    }
+}
+
 static void note_observation(struct core *core, const struct event *event)
 {
     const struct observation *observation = event->observation;
@@ -98,6 +108,10 @@ static void note_observation(struct core *core, const struct event *event)
     opinion->at_ms = core->now_ms;
     opinion->verdict = observation->verdict;
     opinion->starting_ms = observation->starting_ms;
+    opinion->is_delayed = observation->apply_delay_ms != 0;
+    if (observation->verdict == VERDICT_HUNG || core->hung_since_ms[node] != 0) {
+        note_hang(core, node);
+    }
     (void)memccpy(opinion->message, observation->message, '\0', sizeof opinion->message); /* Mostly empty. */
     if (core->record.adopted && observation->answered &&
         observation->system_identifier != core->record.system_identifier) {
@@ -136,7 +150,8 @@ static void note_members(struct core *core, const struct event *event)
     bool is_new_format = event->format != core->format;
     core->format = event->format;
     if (is_new_format && event->n_controllers == core->n_controllers &&
-        memcmp(core->controllers, event->controllers, event->n_controllers * sizeof *core->controllers) == 0) {
+        memcmp(core->controllers, event->controllers, event->n_controllers * sizeof *core->controllers) ==
+            0) {
         return; /* A member was upgraded: what the members have reported still holds. */
     }
     core->n_controllers = event->n_controllers;
@@ -255,13 +270,23 @@ static bool respect_another(struct core *core)
     return node != NO_NODE;
 }
 
+/* The wall clock keeps the announced end across a change of leader. The leader's own count covers a clock that was set back. */
+static bool pause_has_ended(const struct core *core)
+{
+    const struct record *record = &core->record;
+    bool is_past = record->pause_time_ms != 0 && core->wall_ms > record->pause_time_ms &&
+                   (uint64_t)core->wall_ms - (uint64_t)record->pause_time_ms >= record->pause_for_ms;
+    return record->pause_for_ms != 0 &&
+           (is_past || core->now_ms - core->pause_since_ms >= record->pause_for_ms);
+}
+
 static bool keep_still(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
     if (!record->paused) {
         return respect_another(core);
     }
-    if (record->pause_for_ms == 0 || core->now_ms - core->pause_since_ms < record->pause_for_ms) {
+    if (!pause_has_ended(core)) {
         if (record_is_unsettled(record)) {
             (void)wait_because(core, "paused in the middle of a %s, so that no primary is settled: %.180s",
                                recovery_kind_names[record->recovery.kind], record->pause_reason);
@@ -313,7 +338,7 @@ static bool adopt(struct core *core, struct commands *out)
 }
 
 static const struct row first_rows[] = {
-    {100, UINT32_MAX, request_continue, "what an operator asked for"},
+    {ROW_REQUEST, UINT32_MAX, request_continue, "what an operator asked for"},
     {102, UINT32_MAX, request_end_release, "a release is recorded: take the stamps away, and forget (R1)"},
     {105, UINT32_MAX, news_notify, "tell people"},
     {110, UINT32_MAX, keep_still, "paused, or somebody else has moved the primary: nothing else"},

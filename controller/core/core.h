@@ -53,8 +53,9 @@ struct observation {
     char receiver_name[64];      /* application_name it uses; empty: not connected. */
     bool receiver_has_slot;
     bool replay_paused;
-    char stamp[STAMP_SIZE]; /* From the file, not the session (rule.stamp in docs/protocol.md). */
-    bool settings_damaged;  /* pg_file_settings has errors: a reload would change nothing. */
+    uint64_t apply_delay_ms; /* recovery_min_apply_delay. A controller of format 1 reports 0. */
+    char stamp[STAMP_SIZE];  /* From the file, not the session (rule.stamp in docs/protocol.md). */
+    bool settings_damaged;   /* pg_file_settings has errors: a reload would change nothing. */
     unsigned n_senders;
     struct sender senders[SENDERS_MAX];
     char sync_names[LIST_SIZE]; /* What the node is told to enforce. Last, like the senders: mostly empty. */
@@ -96,9 +97,10 @@ struct command {
     struct rule rule;         /* INSTALL, PROVE, RELEASE */
     enum hook_event hook;
     bool was_empty; /* INSTALL: the list before was empty, so a CHECKPOINT must prove the change (R2). */
-    uint64_t deadline_ms; /* How long it may take. */
-    int code;             /* REPLY: enum error_code */
-    char text[TEXT_SIZE]; /* REPLY; HOOKS: what happened last, in a sentence. */
+    uint64_t deadline_ms;       /* How long it may take. */
+    int code;                   /* REPLY: enum error_code */
+    char text[TEXT_SIZE];       /* REPLY; HOOKS: what happened last, in a sentence. */
+    char skip_hooks[TEXT_SIZE]; /* Of the switchover that this command serves; comma-separated. */
 };
 
 struct commands {
@@ -223,6 +225,7 @@ struct opinion {
     uint64_t at_ms; /* Arrival; 0: nothing yet, and the rest says nothing. */
     enum verdict verdict;
     uint64_t starting_ms; /* As in an observation. */
+    bool is_delayed;      /* recovery_min_apply_delay is set. */
     char message[TEXT_SIZE];
 };
 
@@ -270,6 +273,7 @@ struct core {
     uint64_t epoch_since_ms;              /* Likewise its epoch. */
     uint64_t rules_since_ms;              /* Likewise the newest rule in force. */
     uint64_t shortage_since_ms;           /* Too few standbys for the policy; 0: enough. */
+    bool shortage_is_final;               /* The missing standbys were dead when the primary was promoted. */
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;                  /* Who streamed from the acting primary when it last answered, */
@@ -277,6 +281,7 @@ struct core {
     nodeset streaming;                 /* Who does, as far as that is known at this moment. */
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
+    uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */
     struct request waiting;            /* Being worked on; id 0: none. */
     uint64_t waiting_entry_id;         /* Its entry, once proposed. */
     uint64_t release_entry_id;         /* The entry that goes before a release, once proposed. */
@@ -346,6 +351,13 @@ void core_node_status(const struct core *core, uint32_t node, struct node_status
 /* Could the primary fail now without loss? @ret_why says why
  * not, or which failures beside its own would prevent it. */
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size);
+
+/* The standby that a plain switchover would promote, apart from @excluded; NO_NODE: none. */
+uint32_t core_switchover_candidate(const struct core *core, nodeset excluded);
+
+/* A delayed standby that no commit waits for and that is no candidate. Recoveries leave it alone, so it keeps its delay. It may
+ * not stream from a new primary until it has replayed the WAL that it already holds. */
+bool core_keeps_delay(const struct core *core, uint32_t node);
 
 /* What a forced failover to @wanted would lose now (R14); NO_NODE: to the best standby. Returns how far the primary's
  * log would be kept; 0: nobody can tell. */

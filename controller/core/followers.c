@@ -11,6 +11,8 @@ enum {
     FOLLOW_AFTER_MS = 1000,
     /* A follow that ended well but shows no effect is run again. */
     FOLLOW_AGAIN_MS = 2000,
+    /* A delayed standby shows the effect only when it has replayed what it holds. */
+    FOLLOW_DELAYED_AGAIN_MS = 10000,
     /* So many times crash_restart_grace, half a minute by default, a standby may take to start. */
     STARTING_GRACES = 15,
     /* A checkpoint of a busy primary; then the hook has its own time. */
@@ -24,6 +26,11 @@ static bool is_to_be_set_up_again(const struct core *core, uint32_t node)
 {
     const struct seen *seen = view_latest(core, node);
     const struct task *last = &core->tasks[COMMAND_FOLLOW][node];
+    if (core_keeps_delay(core, node) && seen != NULL &&
+        !standby_name_matches(&core->record, node, record_newest_rule(&core->record)->epoch,
+                              seen->observation.receiver_name)) {
+        return true; /* It counts as streaming under any name. */
+    }
     return seen != NULL && ((record_needs_slots(&core->record) && !seen->observation.receiver_has_slot) ||
                             strcmp(seen->observation.sync_names, RULE_FENCED) == 0 ||
                             seen->observation.sync_names[0] == ' ' ||
@@ -35,8 +42,9 @@ static bool is_to_be_set_up_again(const struct core *core, uint32_t node)
  * Nobody can tell it over SQL, but a hook can. */
 static bool is_locked_up(const struct core *core, uint32_t node)
 {
-    if (view_is_streaming(core, node) || view_verdict(core, node) != VERDICT_DOWN) {
-        return false; /* It is getting what it lacks; or it only keeps some of us out. */
+    if (view_is_streaming(core, node) || view_verdict(core, node) != VERDICT_DOWN ||
+        core_keeps_delay(core, node)) {
+        return false; /* It is getting what it lacks; or it only keeps some of us out; or a rewind would end its delay. */
     }
     uint64_t longest_ms = 0;
     for (unsigned c = 0; c < core->n_controllers; c++) {
@@ -94,7 +102,8 @@ static bool follow(struct core *core, struct commands *out)
             continue;
         }
         struct task *last = &core->tasks[COMMAND_FOLLOW][i];
-        if (last->state == TASK_DONE && core->now_ms - last->ended_ms >= FOLLOW_AGAIN_MS) {
+        uint64_t again_ms = core_keeps_delay(core, i) ? FOLLOW_DELAYED_AGAIN_MS : FOLLOW_AGAIN_MS;
+        if (last->state == TASK_DONE && core->now_ms - last->ended_ms >= again_ms) {
             task_reset(last);
         }
         struct command *command;

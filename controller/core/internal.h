@@ -33,6 +33,7 @@ extern const struct row suspicion_rows[];   /* 400 – 499 */
 extern const struct row synchronous_rows[]; /* 500 – 599 */
 extern const struct row follower_rows[];    /* 600 – 699 */
 enum { TABLES = 6 };
+enum { ROW_REQUEST = 100, ROW_SHORTFALL = 910 };
 extern const struct row *const core_tables[TABLES]; /* All of them, in order. */
 
 /* --- view.c: what the controllers see. */
@@ -109,6 +110,9 @@ void view_testify(const struct core *core, struct recovery *ret_recovery);
 bool view_is_standby(const struct core *core, uint32_t node);
 nodeset view_standbys(const struct core *core);
 
+/* The nodes for which core_keeps_delay() holds. */
+nodeset view_delayed(const struct core *core);
+
 /* By the stamp in its last answer. Else another promotion made the number of @timeline, and what @node holds there compares
  * with nothing (R10). */
 bool view_is_on_our_timeline(const struct core *core, uint32_t node, uint32_t timeline);
@@ -182,8 +186,22 @@ uint32_t choice_find_best(const struct core *core, nodeset ready);
 /* Who is to be promoted, if need be after it has fetched what @best has more; NO_NODE: nobody may be. */
 uint32_t choice_find_candidate(const struct core *core, nodeset ready, uint32_t best);
 
-/* Whom a switchover would make the primary now; NO_NODE: nobody could be. */
-uint32_t choice_find_likely(const struct core *core);
+/* Whom a switchover would make the primary now, apart from @excluded; NO_NODE: nobody could be. */
+uint32_t choice_find_likely(const struct core *core, nodeset excluded);
+
+/* --- cooldown.c */
+
+/* Seconds until the last failure of @node is older than failover.cooldown; 0: it already is. */
+uint64_t cooldown_left_s(const struct core *core, uint32_t node);
+
+/* The nodes that failed within failover.cooldown. */
+nodeset cooldown_nodes(const struct core *core);
+
+/* Do recent failovers forbid another automatic one? */
+bool cooldown_bars_failover(const struct core *core, char *ret_why, size_t size);
+
+/* For how many more seconds a @primary that is only hung is spared, and why; 0: it is not. */
+uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const char **ret_why);
 
 /* --- notices.c */
 

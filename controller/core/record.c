@@ -46,6 +46,23 @@ bool record_needs_slots(const struct record *record)
     return most > 1;
 }
 
+bool record_is_bystander(const struct record *record, uint32_t node)
+{
+    const struct node *it = &record->nodes[node];
+    if (it->spec.sync || it->spec.promote != PROMOTE_NEVER) {
+        return false;
+    }
+    nodeset named = 0;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        named |= rule_members(&record->rules[i]) | NODE_BIT(record->rules[i].primary);
+    }
+    for (unsigned i = 0; i < record->n_unrevoked; i++) {
+        named |= rule_members(&record->unrevoked[i]) | NODE_BIT(record->unrevoked[i].primary);
+    }
+    bool is_wanted = record_is_unsettled(record) && record->recovery.wanted == node;
+    return (named & NODE_BIT(node)) == 0 && !is_wanted && it->promoted_epoch == 0;
+}
+
 nodeset record_frozen_since(const struct record *record, uint32_t epoch)
 {
     nodeset frozen = 0;
@@ -620,6 +637,9 @@ static void settle(struct record *record, const struct entry *entry)
             node->floor = (struct position){0, 0};
         }
     }
+    /* From here on the flag states the outcome: a rollback can end on another node, and a later attempt on the old one. */
+    record->recovery.rolled_back = record->recovery.kind == RECOVERY_SWITCHOVER &&
+                                   record->recovery.candidate == record->recovery.old_primary;
     record->primary = record->recovery.candidate;
     record->committed_epoch = record->recovery.epoch;
     record->committed_rule_number = record->recovery.rule_number;

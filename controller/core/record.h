@@ -134,7 +134,7 @@ struct recovery {
     bool accept_loss;     /* R14 */
     char loss[TEXT_SIZE]; /* The price as it was stated. */
     uint64_t kept_lsn; /* By that price the settled primary's log is kept so far; 0: nothing was promised. */
-    bool rolled_back;  /* A switchover that is on its way back to the old primary. */
+    bool rolled_back;  /* A switchover that is on its way back to the old primary, or has settled there. */
     uint32_t old_primary; /* Slot, NO_NODE: none. */
     uint32_t wanted;      /* Slot the operator asked for, NO_NODE: the best. */
     uint32_t candidate;   /* Slot, valid from CHOSEN on. */
@@ -150,7 +150,7 @@ struct recovery {
     struct frozen frozen[NODES_MAX];
     char old_primary_name[NAME_SIZE];
     char candidate_name[NAME_SIZE];
-    uint64_t deadline_ms; /* Of a switchover, as the operator asked for; 0: as specified. */
+    uint64_t deadline_ms;       /* Of a switchover, as the operator asked for; 0: as specified. */
     char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
 };
 
@@ -214,7 +214,7 @@ struct record {
     int64_t short_since_ms;
     bool paused;
     char pause_reason[TEXT_SIZE];
-    uint64_t pause_for_ms; /* 0: until `resume`. Counted anew by each leader. */
+    uint64_t pause_for_ms; /* 0: until `resume`. */
     char pause_operator[OPERATOR_SIZE];
     int64_t pause_time_ms; /* Wall clock: when the pause was set. 0: unknown, the snapshot is of format 1. */
     bool released;  /* Lists and names are those of plain PostgreSQL, for good. The stamps are to go. */
@@ -337,6 +337,10 @@ static inline uint32_t record_acting_primary(const struct record *record)
 
 /* Do standbys have to stream through slots, so that none of them counts twice (R9)? */
 bool record_needs_slots(const struct record *record);
+
+/* Is it specified with `sync: false` and `promote: never`, named by no rule that may be in force, and not wanted by an operator?
+ * Then no recovery needs what it holds. */
+bool record_is_bystander(const struct record *record, uint32_t node);
 
 /* Nodes frozen in an epoch later than @epoch, whose freeze counts against rules of @epoch. */
 nodeset record_frozen_since(const struct record *record, uint32_t epoch);

@@ -204,7 +204,7 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
 }
 
 /* Every standby that may answer, members of a rule or not: the best position counts, and who is frozen here
- * needs no rewind later. */
+ * needs no rewind later. A freeze replays all WAL, so a delayed standby that no rule needs is treated as unreachable. */
 static bool freeze_standbys(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
@@ -213,7 +213,7 @@ static bool freeze_standbys(struct core *core, struct commands *out)
         const struct seen *seen = node->spec.name[0] == '\0' ? NULL : view_latest(core, i);
         bool worth_trying =
             seen != NULL && seen->observation.in_recovery && view_verdict(core, i) != VERDICT_DOWN;
-        if (!worth_trying || node->frozen_epoch == recovery->epoch) {
+        if (!worth_trying || node->frozen_epoch == recovery->epoch || core_keeps_delay(core, i)) {
             continue;
         }
         /* Another promotion's timeline (R10). */
@@ -258,7 +258,8 @@ static bool fence_old_primary(struct core *core, struct commands *out)
 static nodeset find_unfrozen(const struct core *core)
 {
     uint32_t epoch = core->record.recovery.epoch;
-    nodeset missing = view_standbys(core) & ~record_frozen_since(&core->record, epoch - 1);
+    nodeset missing =
+        view_standbys(core) & ~view_delayed(core) & ~record_frozen_since(&core->record, epoch - 1);
     bool is_given_up =
         core->record.recovery.accept_loss && core->now_ms - core->epoch_since_ms >= FREEZE_TRIED_MS;
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -551,7 +552,11 @@ static bool replace_candidate(struct core *core, struct commands *out)
     const struct recovery *recovery = recovery_of(core);
     const char *name = view_name(core, recovery->candidate);
     char why[TEXT_SIZE];
-    if (view_is_dead(core, recovery->candidate)) {
+    /* Giving up a promoted candidate costs a clone, and its first checkpoint may make it slow. */
+    const char *doubt;
+    bool is_spared =
+        recovery->step != STEP_CHOSEN && cooldown_patience_s(core, recovery->candidate, &doubt) > 0;
+    if (view_is_dead(core, recovery->candidate) && !is_spared) {
         (void)snprintf(why, sizeof why, "%s died at step %s", name, step_names[recovery->step]);
         return again(core, out, is_planned(core) && recovery->step == STEP_CHOSEN, why);
     }

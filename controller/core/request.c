@@ -1,3 +1,4 @@
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -8,8 +9,14 @@
 
 enum { REQUEST_DEADLINE_MS = 60000 /* A checkpoint of a busy server. */ };
 
-static bool refuse(struct commands *out, const struct request *request, const char *why)
+__attribute__((format(printf, 3, 4))) static bool refuse(struct commands *out, const struct request *request,
+                                                         const char *format, ...)
 {
+    char why[TEXT_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
     task_reply(out, request->id, ERR_REFUSED, "%s", why);
     return false;
 }
@@ -68,7 +75,7 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
 static bool check_spec(struct core *core, struct commands *out, const struct request *request)
 {
     char why[TEXT_SIZE];
-    return !spec_is_barred(&core->record, &request->spec, why, sizeof why) || refuse(out, request, why);
+    return !spec_is_barred(&core->record, &request->spec, why, sizeof why) || refuse(out, request, "%s", why);
 }
 
 /* R14: somebody has to be left, and at the price that was agreed to. */
@@ -77,7 +84,7 @@ static bool check_forced(struct core *core, struct commands *out, const struct r
 {
     char why[TEXT_SIZE], loss[TEXT_SIZE];
     /* A former primary or candidate may be all that is left. */
-    bool is_possible = view_standbys(core) != 0 || wanted != NO_NODE;
+    bool is_possible = (view_standbys(core) & ~view_delayed(core)) != 0 || wanted != NO_NODE;
     for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
         is_possible |= view_is_up(core, i);
     }
@@ -87,7 +94,56 @@ static bool check_forced(struct core *core, struct commands *out, const struct r
     if (core_loss_bound(core, wanted, loss, sizeof loss) < request->kept_lsn) {
         (void)snprintf(why, sizeof why,
                        "more would be lost than you were told; ask again to accept this: %.180s", loss);
-        return refuse(out, request, why);
+        return refuse(out, request, "%s", why);
+    }
+    return true;
+}
+
+/* Why a node that is up could not be stopped, frozen or promoted; NULL: nothing is known against it. */
+static const char *find_handicap(const struct core *core, uint32_t node)
+{
+    if (!view_is_heard(core, node)) {
+        return "refuses the controllers' connections";
+    }
+    return view_latest(core, node)->observation.settings_damaged
+               ? "has an error in its configuration files (see pg_file_settings)"
+               : NULL;
+}
+
+/* Refuses what would otherwise be rolled back after the primary was stopped. */
+static bool check_switchover(struct core *core, struct commands *out, const struct request *request,
+                             uint32_t wanted)
+{
+    const uint32_t primary = core->record.primary;
+    if (!view_is_up(core, primary)) {
+        return refuse(out, request,
+                      "the primary %s does not answer. HINT: To replace it, run \"pgregent failover %s\".",
+                      view_name(core, primary), core->cluster);
+    }
+    if (wanted != NO_NODE && !view_is_streaming(core, wanted)) {
+        return refuse(out, request, "%s does not stream from the primary. HINT: Run \"pgregent explain %s\".",
+                      request->node, core->cluster);
+    }
+    uint32_t target = wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0);
+    if (target == NO_NODE) {
+        const char *name = view_name(core, choice_find_likely(core, 0));
+        return refuse(
+            out, request,
+            "every candidate, such as %s, failed within failover.cooldown and could not be replaced "
+            "automatically. HINT: Wait, or run \"pgregent switchover %s --to %s\".",
+            name, core->cluster, name);
+    }
+    nodeset usable = view_standbys(core);
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const char *handicap = view_is_up(core, i) ? find_handicap(core, i) : NULL;
+        char ignored[TEXT_SIZE];
+        usable &= handicap != NULL ? ~NODE_BIT(i) : usable;
+        if (handicap != NULL &&
+            (i == primary || i == target || move_is_barred(core, usable, ignored, sizeof ignored))) {
+            return refuse(out, request,
+                          "%s %s, and the switchover needs it. HINT: Run \"pgregent check %s\".",
+                          view_name(core, i), handicap, core->cluster);
+        }
     }
     return true;
 }
@@ -101,19 +157,19 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     if (request->committed_epoch != 0 && request->committed_epoch != record->committed_epoch) {
         (void)snprintf(why, sizeof why, "%s has become the primary since you looked: see `pgregent status`",
                        view_name(core, record->primary));
-        return refuse(out, request, why);
+        return refuse(out, request, "%s", why);
     }
     if (record_is_unsettled(record) && !forced) {
         (void)snprintf(why, sizeof why, "recovery %llu is in progress: %.180s",
                        (unsigned long long)record->recovery.id, core->reason);
-        return refuse(out, request, why);
+        return refuse(out, request, "%s", why);
     }
     if (request->node[0] != '\0' && (wanted == NO_NODE || (!forced && !view_may_lead(core, wanted)))) {
         (void)snprintf(why, sizeof why, "%s %s", request->node,
                        wanted == NO_NODE
                            ? "is not a node of this cluster"
                            : "may not be promoted (promote: never, drained, fenced or to be mended)");
-        return refuse(out, request, why);
+        return refuse(out, request, "%s", why);
     }
     if (wanted != NO_NODE && wanted == record->primary && !record_is_unsettled(record)) {
         return refuse(out, request, "it is the primary already");
@@ -124,29 +180,21 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     /* PostgreSQL itself pauses one whose settings are too low for its primary's, and it ends when that is resumed. */
     for (uint32_t i = 0; request->kind == REQUEST_SWITCHOVER && i < NODES_MAX; i++) {
         const struct seen *seen = view_exists(core, i) && view_is_up(core, i) ? view_latest(core, i) : NULL;
-        if (seen != NULL && seen->observation.replay_paused) {
+        if (seen != NULL && seen->observation.replay_paused && !core_keeps_delay(core, i)) {
             (void)snprintf(
                 why, sizeof why,
                 "replay is paused on %s: see its log, and restart it or SELECT pg_wal_replay_resume()",
                 view_name(core, i));
-            return refuse(out, request, why);
+            return refuse(out, request, "%s", why);
         }
     }
     if (forced) {
         return check_forced(core, out, request, wanted);
     }
     if (move_is_barred(core, view_standbys(core), why, sizeof why)) {
-        return refuse(out, request, why);
+        return refuse(out, request, "%s", why);
     }
-    if (request->kind == REQUEST_SWITCHOVER) {
-        if (!view_is_up(core, record->primary)) {
-            return refuse(out, request, "the primary does not answer: this would be a failover");
-        }
-        if (wanted != NO_NODE && !view_is_streaming(core, wanted)) {
-            return refuse(out, request, "the chosen node does not stream from the primary");
-        }
-    }
-    return true;
+    return request->kind != REQUEST_SWITCHOVER || check_switchover(core, out, request, wanted);
 }
 
 static bool check_node(struct core *core, struct commands *out, const struct request *request)
@@ -196,7 +244,7 @@ static bool check_release(struct core *core, struct commands *out, const struct 
             (void)snprintf(why, sizeof why,
                            "%s %s, take it out of the specification, or forget without --release",
                            view_name(core, i), problem);
-            return refuse(out, request, why);
+            return refuse(out, request, "%s", why);
         }
     }
     if (request->flag && !is_undisputed(core) &&
@@ -221,9 +269,10 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
         return refuse(out, request, "the cluster is not adopted yet: see `pgregent explain`");
     }
     if (request->skip_hooks[0] != '\0' && core->format < 2) {
-        return refuse(out, request,
-                      "--skip-hook needs every controller to run this release: see `pgregent controller list` "
-                      "and upgrade the others");
+        return refuse(
+            out, request,
+            "--skip-hook needs every controller to run this release: see `pgregent controller list` "
+            "and upgrade the others");
     }
     if (core->record.paused && is_move) {
         return refuse(out, request, "the cluster is paused: run `pgregent resume` first");
@@ -321,11 +370,28 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
     return check->state == TASK_DONE && checkpoint->state == TASK_DONE;
 }
 
+/* For the end of a reply: an operator who names a node that has just failed gives up automatic failover for a while. */
+static char *cooldown_warning(const struct core *core, char *ret_text, size_t size)
+{
+    uint64_t left_s = cooldown_left_s(core, record_find(&core->record, core->waiting.node));
+    ret_text[0] = '\0';
+    if (left_s > 0) {
+        (void)snprintf(
+            ret_text, size,
+            "; warning: %s failed within failover.cooldown, so with it as primary automatic failover is "
+            "off for another %llu s",
+            core->waiting.node, (unsigned long long)left_s);
+    }
+    return ret_text;
+}
+
 static bool end_dry_run(struct core *core, struct commands *out)
 {
+    char warning[TEXT_SIZE];
     uint32_t wanted = record_find(&core->record, core->waiting.node);
-    task_reply(out, core->waiting.id, ERR_OK, "%s would become the primary; nothing was changed",
-               view_name(core, wanted != NO_NODE ? wanted : choice_find_likely(core)));
+    task_reply(out, core->waiting.id, ERR_OK, "%s would become the primary; nothing was changed%s",
+               view_name(core, wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0)),
+               cooldown_warning(core, warning, sizeof warning));
     core->waiting.id = 0;
     return false;
 }
@@ -414,6 +480,10 @@ static void describe_move(struct core *core, const struct request *request, stru
     bool planned = request->kind == REQUEST_SWITCHOVER;
     recovery->kind = planned ? RECOVERY_SWITCHOVER : RECOVERY_FAILOVER;
     recovery->wanted = record_find(&core->record, request->node);
+    /* Otherwise a node that has just failed could win by being frozen first. */
+    if (planned && recovery->wanted == NO_NODE && cooldown_nodes(core) != 0) {
+        recovery->wanted = core_switchover_candidate(core, 0);
+    }
     recovery->accept_loss = !planned && request->flag;
     recovery->deadline_ms = request->duration_ms;
     (void)snprintf(recovery->skip_hooks, TEXT_SIZE, "%s", planned ? request->skip_hooks : "");
@@ -477,11 +547,11 @@ bool request_continue(struct core *core, struct commands *out)
     if (request->kind == REQUEST_SWITCHOVER && !switchover_is_prepared(core, out)) {
         return false;
     }
-    if (request->kind == REQUEST_SWITCHOVER && request->flag) {
-        return end_dry_run(core, out);
-    }
     if (entry_of[request->kind] == ENTRY_BEGIN && !veto_is_answered(core, out)) {
         return false;
+    }
+    if (request->kind == REQUEST_SWITCHOVER && request->flag) {
+        return end_dry_run(core, out);
     }
     if (core->record.released) {
         return false; /* Row 102 answers it. */
@@ -534,10 +604,12 @@ void request_entry_ended(struct core *core, struct commands *out, int code)
     if (core->accepted_id == core->waiting_entry_id) {
         bool is_move = core->waiting.kind == REQUEST_SWITCHOVER || core->waiting.kind == REQUEST_FAILOVER;
         bool is_left = core->waiting.kind == REQUEST_PAUSE && record_is_unsettled(&core->record);
+        char warning[TEXT_SIZE];
         task_reply(out, core->waiting.id, ERR_OK, "%s%llu%s", is_move ? "recovery " : "version ",
                    (unsigned long long)(is_move ? core->record.recovery.id : core->record.version),
                    is_left ? ": until `pgregent resume` a recovery stays open, and no primary is settled"
                    : core->waiting.kind == REQUEST_FORGET ? core->waiting.text
+                   : is_move                              ? cooldown_warning(core, warning, sizeof warning)
                                                           : "");
         core->waiting.id = 0;
     } else if (code != ERR_OK) {

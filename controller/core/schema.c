@@ -278,6 +278,7 @@ static const struct field observation_fields[] = {
     FIELD_TEXT(struct observation, receiver_name),
     FIELD_BOOL(struct observation, receiver_has_slot),
     FIELD_BOOL(struct observation, replay_paused),
+    FIELD_U64(struct observation, apply_delay_ms, .since = 2),
     FIELD_TEXT(struct observation, stamp),
     FIELD_BOOL(struct observation, settings_damaged),
     FIELD_STRUCTS(struct observation, senders, n_senders, sender_schema),
@@ -346,6 +347,7 @@ static const struct field command_fields[] = {
     FIELD_U64(struct command, deadline_ms),
     FIELD_ENUM(struct command, code, error_names),
     FIELD_TEXT(struct command, text),
+    FIELD_TEXT(struct command, skip_hooks, .since = 2),
     FIELD_END,
 };
 const struct schema command_schema = SCHEMA("command", struct command, command_fields);

@@ -70,34 +70,16 @@ static uint64_t least_lag(const struct core *core, nodeset reachable)
     return there > best ? there - best : 0;
 }
 
-/* Did the primary fail before, so lately that it may well do so again? */
-static bool is_cooling_down(const struct core *core)
-{
-    const struct record *record = &core->record;
-    bool failed = false;
-    for (unsigned i = 0; i <= record->n_history; i++) {
-        const struct recovery *past = i < record->n_history ? &record->history[i] : &record->recovery;
-        /* Huge when the clock was set back since. */
-        uint64_t ago_ms = (uint64_t)(core->wall_ms - past->step_time_ms[STEP_BEGUN]);
-        failed |= past->kind == RECOVERY_FAILOVER && ago_ms < record->settings.cooldown_ms &&
-                  strcmp(past->old_primary_name, view_name(core, record->primary)) == 0;
-    }
-    return failed;
-}
-
 bool failover_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size)
 {
     const struct record *record = &core->record;
-    uint64_t lag_bytes = least_lag(core, reachable);
+    uint64_t lag_bytes = least_lag(core, reachable & ~view_delayed(core));
     if (record->paused) {
         (void)snprintf(ret_why, size, "paused: %s", record->pause_reason);
     } else if (record->settings.failover_mode == FAILOVER_MANUAL) {
         (void)snprintf(ret_why, size, "failover is manual: `pgregent failover` begins one");
-    } else if (is_cooling_down(core)) {
-        (void)snprintf(ret_why, size,
-                       "%s failed before within the cool-down: `pgregent failover` replaces it",
-                       view_name(core, record->primary));
-    } else if (move_is_barred(core, reachable, ret_why, size)) {
+    } else if (cooldown_bars_failover(core, ret_why, size) ||
+               move_is_barred(core, reachable, ret_why, size)) {
         return true;
     } else if (record->settings.acks == 0 && lag_bytes > record->settings.max_lag_bytes) {
         (void)snprintf(ret_why, size, "the best standby is %llu bytes behind, more than max_lag",
@@ -204,6 +186,15 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
                    "`pgregent failover` does that",
                    view_name(core, primary));
     }
+    const char *doubt;
+    uint64_t patience_s = better == NO_NODE ? cooldown_patience_s(core, primary, &doubt) : 0;
+    if (patience_s > 0) {
+        return wait_because(
+            core,
+            "%s is hung; failover waits another %llu s because %s. HINT: To fail over now, run "
+            "\"pgregent failover %s\".",
+            view_name(core, primary), (unsigned long long)patience_s, doubt, core->cluster);
+    }
     if (!may_begin(core, out, CAUSE_DEAD)) {
         return false;
     }
@@ -262,7 +253,8 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
     bool is_settled = core->now_ms - core->step_since_ms >= record->settings.degrade_after_ms;
     bool is_stuck = rule->acks > 0 && is_settled && rule_is_blocked(rule, ~view_streaming(core));
     unsigned n_able;
-    nodeset standbys = is_stuck ? view_standbys(core) : 0, lonely = find_lonely(core, standbys, &n_able);
+    nodeset standbys = is_stuck ? view_standbys(core) & ~view_delayed(core) : 0,
+            lonely = find_lonely(core, standbys, &n_able);
     is_stuck = is_stuck && rule_is_blocked(rule, lonely) && lonely == standbys &&
                n_able > record->settings.acks && view_is_up(core, record->primary);
     if (!is_stuck) {

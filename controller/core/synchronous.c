@@ -11,6 +11,8 @@ enum {
     GONE_GRACE_MS = 5000,
     /* A changed rule that cannot be proven is replaced by another one after this. */
     CHANGE_PATIENCE_MS = 1000,
+    /* Replaces degrade_after when a new primary could only wait for dead nodes. It has to survive its promotion first. */
+    DEAD_STANDBYS_GRACE_MS = 1000,
 };
 
 /* NO_NODE: @names is empty. */
@@ -142,6 +144,38 @@ static uint32_t find_ahead(const struct core *core)
     return NO_NODE;
 }
 
+/* Has a failover left the new primary short of standbys that are known to be dead, and of no others? Clients have had no
+ * writes since the failure, and no wait would end the shortage. In a planned move the old primary is about to return. */
+static bool lacks_only_dead_standbys(const struct core *core)
+{
+    const struct recovery *recovery = &core->record.recovery;
+    if (recovery->step != STEP_PROMOTED ||
+        (recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct node *node = &core->record.nodes[i];
+        enum verdict verdict = view_verdict(core, i);
+        bool may_join = view_exists(core, i) && i != recovery->candidate && node->spec.sync &&
+                        !node->drained && !node->fenced && verdict != VERDICT_DOWN && verdict != VERDICT_HUNG;
+        if (may_join && !(view_is_streaming(core, i) && node->duty == DUTY_NONE)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Is it time for fewer acknowledgements? By an answer from after that time: the primary may have failed just before, and could
+ * not be replaced any more. */
+static bool shortage_has_lasted(struct core *core, const struct seen *primary)
+{
+    uint64_t asked_ms = view_asked_ms(primary);
+    core->shortage_is_final |=
+        asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS && lacks_only_dead_standbys(core);
+    return core->shortage_is_final ||
+           asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
+}
+
 static bool change_rule(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -162,14 +196,14 @@ static bool change_rule(struct core *core, struct commands *out)
     nodeset eligible = eligible_standbys(core);
     uint32_t acks = record->settings.acks;
     bool is_short = nodeset_count(eligible) < acks;
+    core->shortage_is_final = core->shortage_is_final && core->shortage_since_ms != 0;
     core->shortage_since_ms = !is_short                      ? 0
                               : core->shortage_since_ms != 0 ? core->shortage_since_ms
                                                              : core->now_ms;
     if (is_short) {
         uint32_t ahead = find_ahead(core);
-        /* By an answer from after that time: it may have failed just before, and could not be replaced any more. */
         bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && ahead == NO_NODE &&
-                       view_asked_ms(primary) >= core->shortage_since_ms + record->settings.degrade_after_ms;
+                       shortage_has_lasted(core, primary);
         /* A primary that waits for nobody, against the policy: as adopted, or after a change by hand. */
         bool restore = record->settings.on_shortage == ON_SHORTAGE_BLOCK && newest->acks == 0 &&
                        core->now_ms - core->shortage_since_ms >= GONE_GRACE_MS;

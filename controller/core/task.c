@@ -71,6 +71,15 @@ static struct command *add_command(struct core *core, struct commands *out, enum
     return command;
 }
 
+/* Before a switchover is recorded, only the request knows them. */
+static const char *skipped_hooks(const struct core *core)
+{
+    if (core->row == ROW_REQUEST) {
+        return core->waiting.skip_hooks;
+    }
+    return record_is_recovering(&core->record) ? core->record.recovery.skip_hooks : "";
+}
+
 /* The command to start now, or NULL: it runs, ended well, or has to pause. */
 static struct command *start(struct core *core, struct commands *out, unsigned number, enum command_kind kind,
                              uint64_t key)
@@ -87,6 +96,7 @@ static struct command *start(struct core *core, struct commands *out, unsigned n
         return NULL;
     }
     struct command *command = add_command(core, out, kind, number);
+    (void)memccpy(command->skip_hooks, skipped_hooks(core), '\0', sizeof command->skip_hooks);
     task->state = TASK_RUNNING;
     task->id = command->id;
     task->key = key;

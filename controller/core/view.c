@@ -111,14 +111,15 @@ uint32_t view_better_placed(const struct core *core)
 }
 
 /* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. So may one
- * without a name that is to be repaired, or fenced: nobody has pointed it at the primary. */
+ * without a name that is to be repaired, fenced or delayed: nobody has pointed it at the primary. */
 static bool follows_another(const struct core *core, uint32_t node, const char *name)
 {
     const struct rule *rule = record_newest_rule(&core->record);
     const struct node *it = &core->record.nodes[node];
     size_t length = strlen(it->spec.name);
     bool has_name = strncmp(name, it->spec.name, length) == 0 && strncmp(name + length, "_e", 2) == 0;
-    return rule != NULL && (has_name || it->duty != DUTY_NONE || it->fenced) &&
+    return rule != NULL &&
+           (has_name || it->duty != DUTY_NONE || it->fenced || core_keeps_delay(core, node)) &&
            !standby_name_matches(&core->record, node, rule->epoch, name);
 }
 
@@ -165,6 +166,39 @@ void view_testify(const struct core *core, struct recovery *ret_recovery)
     }
 }
 
+bool core_keeps_delay(const struct core *core, uint32_t node)
+{
+    if (!record_is_bystander(&core->record, node)) {
+        return false;
+    }
+    /* One report is enough: a controller of format 1 does not ask for the setting. */
+    const struct seen *seen = view_latest(core, node);
+    bool is_delayed = seen != NULL && seen->observation.apply_delay_ms != 0;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        is_delayed |= opinion != NULL && opinion->is_delayed;
+    }
+    return is_delayed;
+}
+
+nodeset view_delayed(const struct core *core)
+{
+    nodeset set = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        set |= core_keeps_delay(core, i) ? NODE_BIT(i) : 0;
+    }
+    return set;
+}
+
+/* A delayed standby takes a new name only when its WAL receiver restarts, up to one delay later. No rule counts on either name. */
+static bool is_delayed_under(const struct core *core, uint32_t node, const char *name)
+{
+    const struct seen *seen = view_latest(core, node);
+    return core_keeps_delay(core, node) && core->record.nodes[node].duty == DUTY_NONE && seen != NULL &&
+           seen->observation.receiver_streaming &&
+           (strcmp(seen->observation.receiver_name, name) == 0 || strcmp(view_name(core, node), name) == 0);
+}
+
 nodeset view_streaming(const struct core *core)
 {
     uint32_t primary = record_acting_primary(&core->record);
@@ -183,7 +217,8 @@ void view_senders(const struct core *core, nodeset *ret_attached, nodeset *ret_l
         const struct sender *sender = &seen->observation.senders[s];
         for (uint32_t i = 0; sender->streaming && i < core->n_slots; i++) {
             bool is_it = i != primary && view_exists(core, i) &&
-                         standby_name_matches(&core->record, i, rule->epoch, sender->name);
+                         (standby_name_matches(&core->record, i, rule->epoch, sender->name) ||
+                          is_delayed_under(core, i, sender->name));
             /* Who was late has to get well ahead of the limit, or it would come and go. */
             uint64_t limit = core->record.settings.max_lag_bytes >> ((core->late & NODE_BIT(i)) != 0);
             attached |= is_it ? NODE_BIT(i) : 0;

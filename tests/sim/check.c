@@ -144,7 +144,8 @@ void check_proposal(struct world *world, unsigned by, const struct entry *entry)
         /* It may still follow the one before, or one that this controller does not know of yet. */
         uint32_t epoch = controller->hearing[i].epoch;
         const struct node *node = &controller->core.record.nodes[i];
-        bool is_left_alone = controller->hearing[i].is_unnamed && (node->duty != DUTY_NONE || node->fenced);
+        bool is_left_alone = controller->hearing[i].is_unnamed && (node->duty != DUTY_NONE || node->fenced ||
+                                                                   core_keeps_delay(&controller->core, i));
         if (i != primary && controller->core.seen[i].at_ms != 0 && !is_left_alone &&
             (epoch == 0 || epoch == controller->core.record.committed_epoch) &&
             world->now_ms < controller->hearing[i].heard_ms + world->truth.settings.down_after_ms) {

@@ -45,6 +45,8 @@ static void fill_answer(const struct world *world, const struct server *server, 
     seen->receiver_silent_ms = world->now_ms - server->heard_ms;
     (void)memcpy(seen->receiver_name, server->name.text, sizeof server->name.text);
     seen->replay_paused = server->replay_paused;
+    /* Only the setting is simulated, and it matters only with `sync: false` and `promote: never`. */
+    seen->apply_delay_ms = 3600000;
     (void)memcpy(seen->sync_names, world->lists[server->loaded.list].text, LIST_TEXT);
     (void)memcpy(seen->stamp, server->loaded.stamp, sizeof server->loaded.stamp);
     fill_senders(world, server, seen);

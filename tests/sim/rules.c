@@ -36,6 +36,11 @@ static bool counts(const struct world *world, unsigned primary, unsigned at)
 
 void rules_check_command(struct world *world, unsigned by, const struct command *command)
 {
+    if (command->kind == COMMAND_FREEZE &&
+        record_is_bystander(&world->controllers[by].core.record, command->node)) {
+        check_failed(world, "R3: pg%u is delayed and no rule needs it, but it is to be frozen",
+                     command->node + 1);
+    }
     if (command->node >= world->options.servers || command->upstream >= world->options.servers ||
         !is_informed(world, by)) {
         return;

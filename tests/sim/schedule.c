@@ -90,6 +90,9 @@ static void draw_options(uint64_t *random, struct options *options)
     options->engines = random_below(random, 16) == 0;
     options->fate = random_below(random, FATE_NR);
     options->sequel = random_below(random, SEQUEL_NR);
+    if (options->aside != 0 && random_below(random, 2) == 0) { /* Delayed standbys: see probe.c. */
+        options->never |= options->aside;
+    }
 }
 
 /* The rarest situations lie behind long chains, so a search for those leaps more often. */

@@ -304,7 +304,7 @@ static void test_row_100_a_switchover_needs_more_than_a_failover(void **state)
     w->servers[PG3].replay_paused = false;
     pass(w, 100);
     ask(w, REQUEST_SWITCHOVER, "", false);
-    expect_refusal(w, "this would be a failover");
+    expect_refusal(w, "the primary pg1 does not answer");
     w->servers[PG3].replay_paused = true;
     pass(w, 100);
     ask(w, REQUEST_FAILOVER, "", false);

@@ -124,10 +124,21 @@ static void test_row_350_a_planned_move_goes_back_only_until_the_promotion(void 
     }
 }
 
-static void test_row_350_a_move_that_was_rolled_back_stays_so(void **state)
+static void test_row_350_a_rollback_that_ends_on_another_node_is_none(void **state)
 {
     (void)state;
     struct world *w = new_world();
+    w->refused = HOOK_PAUSE;
+    w->stuck = COMMAND_INSTALL;
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    pass(w, 1000);
+    w->servers[PG1].alive = false;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.recovery.attempts, 3);
+    assert_true(w->core.record.recovery
+                    .rolled_back); /* Until it is settled, each epoch tries the old primary first. */
+
+    w = new_world();
     w->refused = HOOK_PAUSE;
     w->stuck = COMMAND_INSTALL;
     ask(w, REQUEST_SWITCHOVER, "", false);
@@ -136,7 +147,8 @@ static void test_row_350_a_move_that_was_rolled_back_stays_so(void **state)
     w->servers[PG1].alive = false;
     pass(w, 20000);
     assert_int_equal(w->core.record.primary, PG2);
-    assert_true(w->core.record.recovery.rolled_back);
+    assert_false(w->core.record.recovery.rolled_back);
+    assert_false(w->core.record.history[0].rolled_back);
 }
 
 static void test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure(void **state)
@@ -163,7 +175,7 @@ int main(void)
         cmocka_unit_test(test_row_380_lets_clients_go_only_to_the_new_primary),
         cmocka_unit_test(test_row_380_leads_no_client_back_to_a_primary_that_is_still_fenced),
         cmocka_unit_test(test_row_350_a_planned_move_goes_back_only_until_the_promotion),
-        cmocka_unit_test(test_row_350_a_move_that_was_rolled_back_stays_so),
+        cmocka_unit_test(test_row_350_a_rollback_that_ends_on_another_node_is_none),
         cmocka_unit_test(test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure),
         cmocka_unit_test(test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run),
     };

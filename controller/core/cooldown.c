@@ -1,0 +1,146 @@
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/core/internal.h"
+
+/* Limits on chains of failovers (R12). All of them derive from failover.cooldown and from the recorded history, so every
+ * leader applies the same ones, and `cooldown: 0` turns them off. They only delay a failover; safety never rests on them. */
+
+enum {
+    /* Two failures can be independent. A third suggests a cause that moves with the primary, such as a query. */
+    AUTOMATIC_FAILOVERS_MAX = 2,
+    /* Each reason to doubt that a failover would help spares a hung primary for this fraction of the cooldown. */
+    PATIENCE_DIVISOR = 10,
+};
+
+/* The history, oldest first, then the present recovery unless it is already archived. NULL after the last. */
+static const struct recovery *recovery_at(const struct record *record, unsigned index)
+{
+    if (index < record->n_history) {
+        return &record->history[index];
+    }
+    bool is_archived =
+        record->n_history > 0 && record->history[record->n_history - 1].id == record->recovery.id;
+    return index == record->n_history && record->recovery.id != 0 && !is_archived ? &record->recovery : NULL;
+}
+
+/* How much longer @past counts; 0: no longer. */
+static uint64_t time_left_ms(const struct core *core, const struct recovery *past)
+{
+    /* Huge when the clock was set back since. */
+    uint64_t ago_ms = (uint64_t)(core->wall_ms - past->step_time_ms[STEP_BEGUN]);
+    return ago_ms < core->record.settings.cooldown_ms ? core->record.settings.cooldown_ms - ago_ms : 0;
+}
+
+uint64_t cooldown_left_s(const struct core *core, uint32_t node)
+{
+    uint64_t left_ms = 0;
+    const struct recovery *past;
+    for (unsigned i = 0; (past = recovery_at(&core->record, i)) != NULL; i++) {
+        uint64_t its_ms = past->kind == RECOVERY_FAILOVER ? time_left_ms(core, past) : 0;
+        if (its_ms > left_ms && strcmp(past->old_primary_name, view_name(core, node)) == 0) {
+            left_ms = its_ms;
+        }
+    }
+    return (left_ms + 999) / 1000;
+}
+
+nodeset cooldown_nodes(const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        nodes |= cooldown_left_s(core, i) > 0 ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
+/* Seconds until fewer than AUTOMATIC_FAILOVERS_MAX are within the cooldown. One that kept its primary is no link of a chain. */
+static uint64_t chain_left_s(const struct core *core)
+{
+    unsigned count = 0;
+    for (unsigned i = core->record.n_history + 1; i > 0; i--) {
+        const struct recovery *past = recovery_at(&core->record, i - 1);
+        bool counts = past != NULL && past->kind == RECOVERY_FAILOVER && past->operator_name[0] == '\0' &&
+                      past->candidate != past->old_primary;
+        if (counts && ++count == AUTOMATIC_FAILOVERS_MAX) {
+            return (time_left_ms(core, past) + 999) / 1000;
+        }
+    }
+    return 0;
+}
+
+bool cooldown_bars_failover(const struct core *core, char *ret_why, size_t size)
+{
+    uint64_t node_s = cooldown_left_s(core, core->record.primary), chain_s = chain_left_s(core);
+    if (chain_s > node_s) {
+        (void)snprintf(
+            ret_why, size,
+            "%d automatic failovers happened within failover.cooldown, so the next is not allowed for "
+            "%" PRIu64 " s. HINT: Find their cause. To fail over anyway, run \"pgregent failover %s\".",
+            AUTOMATIC_FAILOVERS_MAX, chain_s, core->cluster);
+    } else if (node_s > 0) {
+        (void)snprintf(
+            ret_why, size,
+            "%s already failed within failover.cooldown and is not replaced automatically for another "
+            "%" PRIu64 " s. HINT: If it is down, run \"pgregent failover %s\".",
+            view_name(core, core->record.primary), node_s, core->cluster);
+    }
+    return node_s > 0 || chain_s > 0;
+}
+
+/* A shutdown looks like a hang to the detector, but waiting does not cure it. */
+static bool refuses_connections(const struct core *core, uint32_t node)
+{
+    bool refuses = false;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        refuses |= opinion != NULL && opinion->starting_ms != 0;
+    }
+    return refuses;
+}
+
+/* A checkpoint, rewind or clone that this leader started loads the primary's storage. */
+static bool is_loaded_by_us(const struct core *core, uint32_t primary)
+{
+    bool is_loaded = core->tasks[COMMAND_CHECKPOINT][primary].state == TASK_RUNNING;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        is_loaded |= core->tasks[COMMAND_REJOIN][i].state == TASK_RUNNING;
+    }
+    return is_loaded;
+}
+
+static bool successor_would_be_alone(const struct core *core, uint32_t primary)
+{
+    nodeset standbys = view_standbys(core) & ~NODE_BIT(primary);
+    unsigned usable = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        usable += (standbys & NODE_BIT(i)) != 0 && (view_may_acknowledge(core, i) || view_may_lead(core, i));
+    }
+    return usable < 2;
+}
+
+uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const char **ret_why)
+{
+    if (view_verdict(core, primary) != VERDICT_HUNG || refuses_connections(core, primary)) {
+        return 0;
+    }
+    const struct record *record = &core->record;
+    const struct {
+        bool holds;
+        const char *why;
+    } doubts[] = {
+        {successor_would_be_alone(core, primary), "its successor would have no standby"},
+        {record->recovery.id != 0 && time_left_ms(core, &record->recovery) > 0,
+         "a failover or switchover has just taken place"},
+        {is_loaded_by_us(core, primary), "a checkpoint, rewind or clone by pgregent is loading it"},
+    };
+    uint64_t patience_ms = 0, hung_ms = core->now_ms - core->hung_since_ms[primary];
+    for (size_t i = 0; i < sizeof doubts / sizeof doubts[0]; i++) {
+        if (doubts[i].holds) {
+            patience_ms += record->settings.cooldown_ms / PATIENCE_DIVISOR;
+            *ret_why = doubts[i].why;
+        }
+    }
+    return hung_ms < patience_ms ? (patience_ms - hung_ms + 999) / 1000 : 0;
+}
