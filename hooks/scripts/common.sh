@@ -20,6 +20,61 @@ give_up() {
     exit 2
 }
 
+# A finding of `check` that does not bar a switchover.
+warn() {
+    echo "warning: $*"
+}
+
+require_settings() { # VARIABLE...
+    local name
+    for name; do
+        [[ -n ${!name:-} ]] || give_up "$name is not set. Add it to the hook's env in pgregent.yaml."
+    done
+}
+
+require_program() { # PROGRAM PACKAGE
+    command -v "$1" >/dev/null || give_up "$1 is not installed on $HOSTNAME. Install the package $2."
+}
+
+refuse_event() { # HOOK
+    give_up "the $1 hook does not handle the event \"$PGREGENT_EVENT\". Remove it from events in pgregent.yaml."
+}
+
+# Whether this shell has CAP_NET_ADMIN, which is bit 12. Root may lack it, and another user may have it.
+can_administer_network() {
+    local key value
+    while read -r key value; do
+        [[ $key != CapEff: ]] || return $((!(0x$value >> 12 & 1)))
+    done </proc/self/status
+    return 1
+}
+
+# Run FUNCTION for all ITEMs at once, so that one that hangs does not hold up the others. Exits if one fails.
+# Do not call it in a condition: that would turn off `set -e` in FUNCTION.
+for_each() { # FUNCTION ITEM...
+    local item pid pids=() status worst=0
+    for item in "${@:2}"; do
+        "$1" "$item" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do
+        status=0
+        wait "$pid" || status=$?
+        ((status == 0 || worst == 2)) || worst=$((status == 2 ? 2 : 1))
+    done
+    ((worst == 0)) || exit "$worst"
+}
+
+# The primary and the readable standbys, one NAME=HOST per line.
+list_nodes() {
+    local replica
+    echo "$PGREGENT_PRIMARY_NAME=$PGREGENT_PRIMARY_HOST"
+    for replica in ${PGREGENT_REPLICAS:-}; do
+        replica=${replica%:*}
+        echo "${replica//[][]/}"
+    done
+}
+
 # Let only one run at a time pass, refuse an epoch older than one that was served, and remember this one in FILE.
 serve_epoch() { # FILE [later]: as for replace_file
     local served=0
@@ -27,7 +82,8 @@ serve_epoch() { # FILE [later]: as for replace_file
     flock 9 # Until we end. What lives longer has to be started with `9<&-`.
     [[ ! -e $1 ]] || served=$(<"$1")
     if ((PGREGENT_EPOCH < served)); then
-        give_up "epoch $PGREGENT_EPOCH is over: $served was served here. Remove $1 if the cluster was set up anew."
+        give_up "ignored an outdated event: its epoch is $PGREGENT_EPOCH, and epoch $served was already handled." \
+            "If the cluster was re-adopted, remove $1."
     elif ((PGREGENT_EPOCH > served)); then
         replace_file "$1" "${2:-}" <<<"$PGREGENT_EPOCH"
     fi
@@ -38,11 +94,62 @@ serve_epoch() { # FILE [later]: as for replace_file
 replace_file() { # FILE [later]
     local file=$1
     [[ ! -L $file ]] || file=$(readlink -f "$file")
-    [[ ! -e $file ]] || cp -p "$file" "$file.new"
+    if [[ -e $file ]]; then
+        cp -pf "$file" "$file.new"
+        if ! keeps_readers "$file" "$file.new"; then
+            rm "$file.new"
+            overwrite_file "$file"
+            return
+        fi
+    fi
     cat >"$file.new"
     [[ ${2:-} == later ]] || sync "$file.new"
     mv "$file.new" "$file"
     [[ ${2:-} == later ]] || sync "${file%/*}"
+}
+
+# Whether everyone who can read FILE can read COPY. Without privileges, `cp -p` silently drops the owner and the group.
+keeps_readers() { # FILE COPY
+    ((EUID != 0)) || return 0
+    local owner group mode new_owner new_group
+    { read -r owner group mode && read -r new_owner new_group _; } <<<"$(stat -c '%u %g %a' "$1" "$2")"
+    ((8#$mode & 4 || (group == new_group && (owner == new_owner || owner == 0))))
+}
+
+# The fallback of replace_file. One write, padded to the old size, keeps the file valid if the hook is killed.
+overwrite_file() { # FILE
+    local text size
+    [[ -w $1 ]] || try_later "$(id -un) can neither write $1 nor replace it with the same owner and group."
+    text=$(cat)
+    size=$(wc -c <<<"$text")
+    printf '%-*s' "$(stat -c %s "$1")" "$text"$'\n' | dd of="$1" bs=16M iflag=fullblock conv=notrunc status=none
+    truncate -s "$size" "$1"
+    sync "$1"
+}
+
+# For `check`: whether serve_epoch will accept this cluster's next event.
+check_epoch_file() { # FILE
+    [[ -w ${1%/*} ]] || give_up "$(id -un) cannot write to ${1%/*}. Check its owner, and ReadWritePaths= of pgregentd."
+    [[ -e $1 ]] || return 0
+    [[ -r $1 ]] || give_up "$(id -un) cannot read $1. Change its owner."
+    ((PGREGENT_EPOCH == 0 || $(<"$1") <= PGREGENT_EPOCH)) || # The epoch is 0 before adoption.
+        give_up "$1 holds epoch $(<"$1"), but the cluster is at $PGREGENT_EPOCH. If it was re-adopted, remove the file."
+}
+
+# For `check`: whether replace_file can rewrite FILE.
+check_replaceable() { # FILE
+    local file copy is_atomic=true is_writable=true
+    file=$(readlink -f "$1")
+    copy=$file.check$BASHPID
+    cp -p "$file" "$copy" 2>/dev/null ||
+        give_up "$(id -un) cannot write to ${file%/*}. Check its owner, and ReadWritePaths= of pgregentd."
+    keeps_readers "$file" "$copy" || is_atomic=false
+    [[ -w $copy ]] || is_writable=false
+    rm -f "$copy"
+    if ! $is_writable || { ! $is_atomic && [[ ! -w $file ]]; }; then
+        give_up "$(id -un) cannot rewrite $file and keep its owner and group. Make $(id -un) its owner, with mode u+w."
+    fi
+    $is_atomic || warn "${file##*/} is overwritten in place: $(id -un) cannot give a copy the same owner and group."
 }
 
 # Do FUNCTION in the shell that COMMAND starts, somewhere else or as somebody else. It gets our functions, and the
