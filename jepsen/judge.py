@@ -18,7 +18,6 @@ ACTIVITY = """SELECT pid, backend_type, application_name, state, wait_event_type
     left(query, 80) FROM pg_stat_activity ORDER BY backend_start"""
 STATUS = """SELECT id, CASE WHEN xid::text::xid8 < pg_snapshot_xmax(pg_current_snapshot()) THEN pg_xact_status(xid::text::xid8) END
     FROM unnest(%s::bigint[], %s::bigint[]) asked (id, xid)"""
-FORGETS = 'could not remove file "pg_twophase/FFFFFFFF'  # A defect of PostgreSQL 18: docs/fault-tests.md
 MARGIN_S = 1  # A server that stops ends its sessions first, and is seen to be gone a little later.
 PROCESS = 1_000_000  # Reads at the end, so that it differs from all clients.
 
@@ -173,9 +172,6 @@ def judge(directory, contents, roles):
     verdicts["readers"] = check_readers(histories["snapshots"], roles)
     verdicts["hooks"] = check_hooks({log.name.split("-")[0]: log.read_text(encoding="utf-8", errors="replace")
                                      for log in directory.glob("*-pgregentd.log")})
-    if any(FORGETS in log.read_text(encoding="utf-8", errors="replace") for log in directory.glob("pg*.log")):
-        for case in verdicts["batches"].anomalies.pop("prepared-and-lost", []):
-            verdicts["batches"].doubts.append(f"PostgreSQL has removed the file of a prepared transaction by itself; {case}")
     same = Verdict(facts={"servers": len(contents)})
     if len(set(contents.values())) > 1:
         same.add("servers-differ", str(contents))
