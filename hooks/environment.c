@@ -16,6 +16,26 @@ static void put_text(FILE *out, const char *name, const char *value)
     }
 }
 
+/* For text that users wrote. Control characters (C0, DEL, and C1 in UTF-8) become \xNN, so that a hook can print
+ * the text or put it on one line. */
+static void put_escaped(FILE *out, const char *name, const char *value)
+{
+    if (value == NULL || value[0] == '\0') {
+        return;
+    }
+    (void)fprintf(out, "PGREGENT_%s=", name);
+    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
+        bool is_c1 = at[0] == 0xC2 && at[1] >= 0x80 && at[1] <= 0x9F;
+        at += is_c1;
+        if (is_c1 || *at < ' ' || *at == 0x7F) {
+            (void)fprintf(out, "\\x%02x", *at);
+        } else {
+            (void)fputc(*at, out);
+        }
+    }
+    (void)fputc('\0', out);
+}
+
 static void put_number(FILE *out, const char *name, uint64_t value)
 {
     (void)fprintf(out, "PGREGENT_%s=%llu%c", name, (unsigned long long)value, '\0');
@@ -27,6 +47,35 @@ static void put_node(FILE *out, const char *role, const struct node_spec *node)
         (void)fprintf(out, "PGREGENT_%s_NAME=%s%c", role, node->name, '\0');
         (void)fprintf(out, "PGREGENT_%s_HOST=%s%c", role, node->host, '\0');
         (void)fprintf(out, "PGREGENT_%s_PORT=%u%c", role, node->port, '\0');
+        if (node->replication_host[0] != '\0' || node->replication_port != 0) {
+            (void)fprintf(out, "PGREGENT_%s_REPLICATION_HOST=%s%c", role, node_replication_host(node), '\0');
+            (void)fprintf(out, "PGREGENT_%s_REPLICATION_PORT=%u%c", role, node_replication_port(node), '\0');
+        }
+    }
+}
+
+static void put_host_ops(FILE *out, const char *role, const struct node_spec *node)
+{
+    const char *const keys[][2] = {{"DATA_DIR", node->data_dir},
+                                   {"BIN_DIR", node->bin_dir},
+                                   {"SERVICE", node->service},
+                                   {"SSH", node->ssh}};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "%s_%s", role, keys[i][0]);
+        put_text(out, name, keys[i][1]);
+    }
+}
+
+/* PGREGENT_NODES=2, PGREGENT_NODE_1_NAME=pg1, and so on. */
+static void put_nodes(FILE *out, const struct node_spec *const *nodes, unsigned n)
+{
+    put_number(out, "NODES", n);
+    for (unsigned i = 0; i < n; i++) {
+        char role[16];
+        (void)snprintf(role, sizeof role, "NODE_%u", i + 1);
+        put_node(out, role, nodes[i]);
+        put_host_ops(out, role, nodes[i]);
     }
 }
 
@@ -56,7 +105,7 @@ static void put_all(FILE *out, const struct hook_context *context)
 {
     put_text(out, "EVENT", hook_event_names[context->event]);
     put_text(out, "CLUSTER", context->settings->cluster);
-    put_text(out, "NEWS", context->news);
+    put_escaped(out, "NEWS", context->news);
     put_number(out, "EPOCH", context->epoch);
     put_number(out, "RECOVERY_ID", context->recovery_id);
     put_number(out, "ATTEMPT", context->attempt);
@@ -67,10 +116,7 @@ static void put_all(FILE *out, const struct hook_context *context)
     put_node(out, "NODE", context->node);
     put_replicas(out, context->replicas, context->n_replicas);
     if (context->node != NULL) {
-        put_text(out, "NODE_DATA_DIR", context->node->data_dir);
-        put_text(out, "NODE_BIN_DIR", context->node->bin_dir);
-        put_text(out, "NODE_SERVICE", context->node->service);
-        put_text(out, "NODE_SSH", context->node->ssh);
+        put_host_ops(out, "NODE", context->node);
     }
     put_text(out, "PRIMARY_CONNINFO", context->primary_conninfo);
     put_text(out, "STAMP", context->stamp);
@@ -79,6 +125,19 @@ static void put_all(FILE *out, const struct hook_context *context)
     }
     put_text(out, "REWIND_USER", context->settings->rewind_user);
     put_text(out, "REWIND_PASSFILE", context->settings->rewind_passfile);
+    put_text(out, "CHECKPOINT", context->checkpoint);
+    put_text(out, "CHECK_PERIODIC", context->is_periodic ? "1" : NULL);
+    put_text(out, "TAKE_OVER", context->settings->take_over);
+    if (context->n_nodes > 0) {
+        put_nodes(out, context->nodes, context->n_nodes);
+    }
+    if (context->system_identifier != 0) {
+        put_number(out, "SYSTEM_IDENTIFIER", context->system_identifier);
+    }
+    if (context->switchover_deadline_ms != 0) {
+        put_number(out, "SWITCHOVER_DEADLINE_MS", context->switchover_deadline_ms);
+        put_text(out, "ASYNCHRONOUS", context->is_asynchronous ? "1" : NULL);
+    }
     for (const char *const *own = context->configured; own != NULL && *own != NULL; own++) {
         (void)fprintf(out, "%s%c", *own, '\0');
     }

@@ -27,6 +27,15 @@ struct hook_context {
     const char *stamp; /* With other events about a node, too: a later one means that they come late. */
     const struct timeline *timelines; /* As of record_list_first_rules() (R10). */
     unsigned n_timelines;
+    const char *checkpoint; /* `reclone`: "fast" or "spread". */
+    /* `check`: the nodes to verify. Events about one node: all nodes, to tell it from the others. */
+    const struct node_spec *const *nodes;
+    unsigned n_nodes;
+    uint64_t system_identifier;
+    bool is_periodic; /* `check`: no operator asked for it. */
+    /* `demote`, and the `check` before a switchover. */
+    uint64_t switchover_deadline_ms;
+    bool is_asynchronous;          /* The primary may have acknowledged commits that no standby has. */
     const char *const *configured; /* "NAME=value" from the configuration file's `env`, NULL at the end. */
 };
 

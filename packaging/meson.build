@@ -8,6 +8,10 @@ install_data('../hooks/scripts/fence-agents', '../hooks/scripts/haproxy', '../ho
   '../hooks/scripts/pgbouncer', '../hooks/scripts/ssh-node', '../hooks/scripts/vip',
   install_dir: hooksdir, install_mode: 'rwxr-xr-x')
 install_data('../hooks/scripts/common.sh', install_dir: hooksdir)
+foreach part : ['check', 'clone', 'files', 'identity', 'primary', 'rewind', 'server']
+  install_data('../hooks/scripts/node-' + part + '.sh', install_dir: hooksdir)
+endforeach
+install_data('systemd/local-node.conf', install_dir: docdir / 'packaging')
 install_data('main.yaml', 'pgregent.yaml', install_dir: docdir / 'packaging')
 install_data('../README.md', install_dir: docdir)
 install_data('../hooks/README.md', install_dir: docdir / 'hooks')

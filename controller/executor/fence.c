@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include <string.h>
 
 #include "base/mutant.h"
 #include "controller/executor/action.h"
@@ -78,7 +79,7 @@ void run_fence(struct action *action, int step)
         return;
     case SEEN:
         if (!action_true(action, 0, 0)) {
-            action_wait(action, POLL_MS, END_SESSIONS, "its sessions do not end");
+            action_wait(action, POLL_MS, END_SESSIONS, "terminated client sessions have not exited");
         } else if (MUTANT("r11-fence-until-restart")) {
             action_ask(action, action->server->session, DONE, "ALTER SYSTEM RESET synchronous_standby_names");
         } else {
@@ -124,7 +125,10 @@ void run_halt(struct action *action, int step)
         }
         return;
     case IS_UP:
-        action_fail(action, ERR_REFUSED, "its `demote` hook ended well, but it still answers");
+        action_fail(
+            action, ERR_REFUSED,
+            "the `demote` hook reported success, but %s still accepts connections. Check its host_ops",
+            action->spec->name);
         return;
     case IS_DOWN:
         if (action->error.code == ERR_NOT_LISTENING) {
@@ -136,9 +140,11 @@ void run_halt(struct action *action, int step)
     case ASK: action_ask(action, action->server->session, ASKED, "%s", would_lose_sql); return;
     case ASKED:
         if (action_true(action, 0, 0)) {
-            action_fail(action, ERR_REFUSED,
-                        "a subscription would go on there, and the new primary lack what it gets:"
-                        " ALTER SUBSCRIPTION ... SET (synchronous_commit = on)");
+            action_fail(
+                action, ERR_REFUSED,
+                "a subscription on %s would keep applying changes that the new primary never receives."
+                " Run ALTER SUBSCRIPTION ... SET (synchronous_commit = on)",
+                action->spec->name);
         } else {
             action_go(action, WRITE);
         }
@@ -159,6 +165,13 @@ void run_halt(struct action *action, int step)
     }
 }
 
+/* 57P03 includes "shutting down": a `demote` that was cut off leaves that, and `start` ends the shutdown. */
+static bool needs_start(const struct error *err)
+{
+    return err->code == ERR_NOT_LISTENING ||
+           (err->code == ERR_REJECTED && strcmp(err->sqlstate, "57P03") == 0);
+}
+
 /* The list stays: the next rule, or the next upstream, brings its own. Before it is chosen it only has to be there: the
  * fence goes last (R6, R11). */
 void run_lift(struct action *action, int step)
@@ -170,7 +183,7 @@ void run_lift(struct action *action, int step)
         action_call(action, run_claim, WRITE);
         return;
     case IS_DOWN:
-        if (action->error.code == ERR_NOT_LISTENING && hooks_configured(action, HOOK_START) &&
+        if (needs_start(&action->error) && hooks_configured(action, HOOK_START) &&
             action->result.n_hooks == 0) {
             action_hooks(action, HOOK_START, NULL, STARTED);
         } else {

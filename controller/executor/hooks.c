@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/executor/hooks.h"
 #include "hooks/environment.h"
 #include "hooks/runner.h"
 
@@ -21,6 +21,7 @@ struct hook_job {
     const struct node_spec *node;
     enum hook_event event;
     char name[HOOK_NAME_SIZE]; /* In the ledger. */
+    const char *checkpoint;    /* For PGREGENT_CHECKPOINT. */
     bool is_running;
     struct hook_run run;
 };
@@ -30,10 +31,68 @@ static bool happens_once(enum hook_event event)
     return event == HOOK_PAUSE || event == HOOK_RESUME || event == HOOK_SWITCH || event == HOOK_FENCE;
 }
 
+static bool is_listed(const char *names, const char *name)
+{
+    while (*names != '\0') {
+        size_t length = strcspn(names, ",");
+        if (length == strlen(name) && strncmp(names, name, length) == 0) {
+            return true;
+        }
+        names += length + (names[length] == ',');
+    }
+    return false;
+}
+
+/* `switchover --skip-hook`. Restarting and repairing a server never delay a switchover, so they still run. */
+static bool is_skipped(const struct action *action, const struct hook_config *hook, enum hook_event event)
+{
+    return event != HOOK_START && event != HOOK_REJOIN && event != HOOK_RECLONE &&
+           is_listed(action->command.skip_hooks, hook->name);
+}
+
+static bool is_periodic_check(const struct action *action)
+{
+    return action->command.kind == COMMAND_NONE && action->command.hook == HOOK_CHECK;
+}
+
+static bool is_switchover_check(const struct action *action, enum hook_event event)
+{
+    return event == HOOK_CHECK && action->command.kind == COMMAND_HOOKS;
+}
+
+static bool is_ssh_node(const struct hook_config *hook)
+{
+    const char *slash = strrchr(hook->command, '/');
+    return slash != NULL && strcmp(slash, "/ssh-node") == 0;
+}
+
+/* The entry of the shipped hook ssh-node that verifies host_ops, or NULL. It need not list `check`: older
+ * configurations do not. Other programs never get an event that they do not list. */
+static const struct hook_config *find_host_checker(const struct action *action)
+{
+    static const enum hook_event events[] = {HOOK_CHECK, HOOK_DEMOTE, HOOK_REJOIN, HOOK_RECLONE, HOOK_FENCE};
+    /* A switchover depends on `demote` only. */
+    size_t n_events = is_switchover_check(action, HOOK_CHECK) ? 2 : sizeof events / sizeof events[0];
+    for (size_t e = 0; e < n_events; e++) {
+        for (unsigned i = 0; i < action->executor->options.n_hooks; i++) {
+            const struct hook_config *hook = &action->executor->options.hooks[i];
+            if (is_ssh_node(hook) && hook_serves(hook, action->record.settings.cluster, events[e])) {
+                return hook;
+            }
+        }
+    }
+    return NULL;
+}
+
 static bool applies(const struct action *action, const struct hook_config *hook, enum hook_event event)
 {
-    return hook_serves(hook, action->record.settings.cluster, event) &&
-           (action->is_leading || hook->run_on == RUN_ON_EVERY);
+    /* Only hooks that route clients are checked periodically: the others would log in to every host. */
+    if (is_periodic_check(action) && !hook_serves(hook, action->record.settings.cluster, HOOK_SWITCH)) {
+        return false;
+    }
+    bool serves = hook_serves(hook, action->record.settings.cluster, event) ||
+                  (event == HOOK_CHECK && hook == find_host_checker(action));
+    return serves && (action->is_leading || hook->run_on == RUN_ON_EVERY) && !is_skipped(action, hook, event);
 }
 
 bool hooks_configured(const struct action *action, enum hook_event event)
@@ -187,9 +246,9 @@ static void log_output(const struct hook_job *job)
     const char *line = job->run.output;
     while (*line != '\0') {
         size_t length = strcspn(line, "\n");
-        log_warning("hook.output", "cluster=%s hook=%s event=%s message=\"%.*s\"",
+        log_warning("hook.output", "cluster=%s hook=%s event=%s message=\"%.*s\" msg=\"output of the failed hook %s\"",
                     job->action->record.settings.cluster, job->name, hook_event_names[job->event],
-                    (int)length, line);
+                    (int)length, line, job->name);
         line += length + strspn(line + length, "\n");
     }
 }
@@ -206,6 +265,50 @@ static void on_run(struct hook_run *run)
     }
     hooks_report(job->action, job->name, job->event, job->node, run->exit_code, run->took_ms, run->output);
     action_arrived(job->action, NULL);
+}
+
+const char *hooks_output(const struct action *action, const char *name)
+{
+    for (const struct hook_job *job = action->jobs; job != NULL; job = job->next) {
+        if (strcmp(job->name, name) == 0) {
+            return job->run.output;
+        }
+    }
+    return "";
+}
+
+/* For PGREGENT_NODES. A switchover stops only the primary, so the other hosts cannot bar it. */
+static unsigned list_nodes(const struct hook_job *job, const struct node_spec **ret_nodes)
+{
+    const struct record *record = &job->action->record;
+    unsigned n = 0;
+    for (uint32_t i = 0; i < NODES_MAX && (job->node != NULL || job->event == HOOK_CHECK); i++) {
+        if (record->nodes[i].spec.name[0] != '\0' &&
+            (i == record->primary || !is_switchover_check(job->action, job->event))) {
+            ret_nodes[n++] = &record->nodes[i].spec;
+        }
+    }
+    return n;
+}
+
+/* 0 where the event is no part of a switchover's preparation or shutdown. */
+static uint64_t switchover_deadline_ms(const struct hook_job *job)
+{
+    const struct record *record = &job->action->record;
+    if (job->event == HOOK_DEMOTE && record->recovery.deadline_ms != 0) {
+        return record->recovery.deadline_ms;
+    }
+    bool is_switchover = job->event == HOOK_DEMOTE || is_switchover_check(job->action, job->event);
+    return is_switchover ? record->settings.switchover_deadline_ms : 0;
+}
+
+static bool is_asynchronous(const struct record *record)
+{
+    bool found = false;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        found |= record->rules[i].acks == 0;
+    }
+    return found;
 }
 
 static const char **compose_environment(const struct hook_job *job, const struct hook_config *hook,
@@ -229,6 +332,8 @@ static const char **compose_environment(const struct hook_job *job, const struct
     uint32_t old = record->recovery.id == 0 ? NO_NODE : record->recovery.old_primary;
     char stamp[STAMP_SIZE];
     struct timeline timelines[FIRST_RULES_MAX];
+    const struct node_spec *nodes[NODES_MAX];
+    unsigned n_nodes = list_nodes(job, nodes);
     return hook_environment_new(&(struct hook_context){
         .event = job->event,
         .news = action->command.kind == COMMAND_HOOKS ? action->command.text : NULL,
@@ -250,6 +355,13 @@ static const char **compose_environment(const struct hook_job *job, const struct
                                                   action->command.rule_number, stamp, sizeof stamp),
         .timelines = timelines,
         .n_timelines = record_list_first_rules(record, timelines),
+        .checkpoint = job->checkpoint,
+        .nodes = nodes,
+        .n_nodes = n_nodes,
+        .system_identifier = record->system_identifier,
+        .is_periodic = is_periodic_check(action),
+        .switchover_deadline_ms = switchover_deadline_ms(job),
+        .is_asynchronous = is_asynchronous(record),
         .configured = configured,
     });
 }
@@ -270,7 +382,8 @@ static int start_run(struct hook_job *job, const struct hook_config *hook, const
     return code;
 }
 
-void action_hooks(struct action *action, enum hook_event event, const char *conninfo, int next)
+static void start_jobs(struct action *action, enum hook_event event, const char *conninfo,
+                       const char *checkpoint, int next)
 {
     const struct recovery *recovery = &action->record.recovery;
     action_go(action, next); /* Where none is due. */
@@ -284,6 +397,7 @@ void action_hooks(struct action *action, enum hook_event event, const char *conn
         action->jobs = job;
         job->action = action;
         job->event = event;
+        job->checkpoint = checkpoint;
         job->run.data = job;
         job->node = event == HOOK_FENCE && recovery->old_primary < NODES_MAX
                         ? &action->record.nodes[recovery->old_primary].spec
@@ -297,6 +411,16 @@ void action_hooks(struct action *action, enum hook_event event, const char *conn
             hooks_report(action, job->name, event, job->node, -1, 0, error_text(code));
         }
     }
+}
+
+void action_hooks(struct action *action, enum hook_event event, const char *conninfo, int next)
+{
+    start_jobs(action, event, conninfo, NULL, next);
+}
+
+void hooks_repair(struct action *action, const char *conninfo, bool is_spread, int next)
+{
+    start_jobs(action, action->command.hook, conninfo, is_spread ? "spread" : "fast", next);
 }
 
 void hooks_cancel(struct action *action)

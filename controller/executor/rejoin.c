@@ -3,15 +3,64 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/executor/hooks.h"
 
 /* A node that diverged, or that was the primary, needs its files put right by somebody on its host (R11): the
  * hooks `rejoin` (pg_rewind) and `reclone` (pg_basebackup), which start it as a standby afterwards. It comes
  * up under a name that counts for nothing, and FOLLOW verifies it like any other.
  *
- * The upstream has to have written a checkpoint on its new timeline: without it pg_rewind of PostgreSQL 15
- * finds that nothing is to be done, and leaves a diverged node. One is enough, however often the hook is
- * tried. */
+ * Before PostgreSQL 16 the upstream has to have completed a checkpoint on its new timeline: without it pg_rewind
+ * finds nothing to do, and leaves a diverged node. A base backup begins with a checkpoint, too. A fast
+ * checkpoint can saturate the disk of a busy primary, so one is requested only when it has little to write or
+ * commits are waiting for a standby anyway. Otherwise the rewind waits for the spread checkpoint that follows
+ * every promotion, and the clone requests a spread one. */
+
+enum { SMALL_CHECKPOINT_BYTES = 128 << 20 };
+
+enum { HAS_CHECKPOINT, STAMP, IS_BEFORE_16, MAY_BE_FAST };
+
+/* The first change of a page after a checkpoint puts the page into the WAL, so the WAL since then is an estimate
+ * of the dirty buffers. */
+#define SOURCE_SQL                                                                                           \
+    "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,"            \
+    " current_setting('pgregent.stamp', true), current_setting('server_version_num')::int < 160000,"         \
+    " least(pg_current_wal_lsn() - redo_lsn, pg_size_bytes(current_setting('shared_buffers'))) <= %d"        \
+    " OR (current_setting('synchronous_standby_names') <> '' AND %" PRIu32 " >"                              \
+    " (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))"                    \
+    " FROM pg_control_checkpoint()"
+
+/* A primary that `demote` stopped for a switchover has normally sent all its WAL, and needs no rewind. If its
+ * shutdown was cut short, the first attempt to rejoin it fails. */
+static bool was_stopped_cleanly(const struct action *action)
+{
+    const struct record *record = &action->record;
+    bool was_demoted = false;
+    for (unsigned i = 0; i < record->n_ledger; i++) {
+        const struct hook_result *result = &record->ledger[i];
+        if (result->epoch == action->command.epoch && strcmp(result->node, action->spec->name) == 0) {
+            if (result->event == HOOK_REJOIN || (result->event == HOOK_DEMOTE && !result->done)) {
+                return false;
+            }
+            was_demoted |= result->event == HOOK_DEMOTE;
+        }
+    }
+    return was_demoted;
+}
+
+static bool needs_checkpoint(const struct action *action)
+{
+    return action->command.hook == HOOK_REJOIN && action_true(action, 0, IS_BEFORE_16) &&
+           !action_true(action, 0, HAS_CHECKPOINT) && !was_stopped_cleanly(action) &&
+           !MUTANT("r11-no-checkpoint");
+}
+
+static void start_repair(struct action *action, bool is_spread, int next)
+{
+    char name[64], conninfo[CONNINFO_SIZE];
+    (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
+    (void)conninfo_format(&action->record, action->command.upstream, name, conninfo, sizeof conninfo);
+    hooks_repair(action, conninfo, is_spread, next);
+}
 
 static void set_done(struct result *result, bool done)
 {
@@ -35,42 +84,43 @@ void run_rejoin(struct action *action, int step)
 {
     enum { START, LOOK, CHECKPOINT, RUN, RAN, END, ENDED };
     const struct command *command = &action->command;
+    const char *upstream = action->record.nodes[command->upstream].spec.name;
     char name[64];
     switch (step) {
     case START:
         if (hooks_configured(action, command->hook)) {
             action_open(action, &action->record.nodes[command->upstream].spec, LOOK);
         } else {
-            action_fail(action, ERR_REFUSED, "no hook is configured for `%s`: mend it by hand",
-                        hook_event_names[command->hook]);
+            action_fail(action, ERR_REFUSED,
+                        "no `%s` hook is configured. Run %s on %s by hand, or configure the hook ssh-node",
+                        hook_event_names[command->hook],
+                        command->hook == HOOK_REJOIN ? "pg_rewind" : "pg_basebackup", action->spec->name);
         }
         return;
     case LOOK:
-        action_ask(
-            action, action->look, CHECKPOINT,
-            "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,"
-            " current_setting('pgregent.stamp', true) FROM pg_control_checkpoint()");
+        action_ask(action, action->look, CHECKPOINT, SOURCE_SQL, SMALL_CHECKPOINT_BYTES,
+                   record_newest_rule(&action->record)->acks);
         return;
     case CHECKPOINT:
-        if (is_another_source(action, action_text(action, 0, 1))) {
+        if (is_another_source(action, action_text(action, 0, STAMP))) {
             action_fail(
                 action, ERR_REFUSED,
-                "its files stay as they are: what answers as %s has the stamp %s, and is not the primary of epoch %" PRIu32
-                ". Check where that address leads",
-                action->record.nodes[command->upstream].spec.name, action_text(action, 0, 1), command->epoch);
-        } else if (action_true(action, 0, 0) || MUTANT("r11-no-checkpoint")) {
-            action_go(action, RUN);
-        } else {
+                "the server at the address of %s has the stamp %s, so it is not the primary of epoch %" PRIu32
+                ". No files were changed. Check where that address leads",
+                upstream, action_text(action, 0, STAMP), command->epoch);
+        } else if (!needs_checkpoint(action)) {
+            start_repair(action, !action_true(action, 0, MAY_BE_FAST), RAN);
+        } else if (action_true(action, 0, MAY_BE_FAST)) {
             action_ask(action, action->look, RUN, "CHECKPOINT");
+        } else {
+            action_fail(
+                action, ERR_REFUSED,
+                "waiting for %s to complete its first checkpoint as the primary. If its disk can take the load,"
+                " run CHECKPOINT there",
+                upstream);
         }
         return;
-    case RUN: {
-        char conninfo[CONNINFO_SIZE];
-        (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
-        (void)conninfo_format(&action->record, command->upstream, name, conninfo, sizeof conninfo);
-        action_hooks(action, command->hook, conninfo, RAN);
-        return;
-    }
+    case RUN: start_repair(action, false, RAN); return;
     case RAN:
         /* Its former walsender may not have noticed yet. It has reported what the new files may lack, and would count
          * again as soon as the node is on the list (R9). */
@@ -92,7 +142,8 @@ void run_rejoin(struct action *action, int step)
             set_done(&action->result, true);
             action_return(action);
         } else {
-            action_wait(action, POLL_MS, END, "its former walsender does not end");
+            action_wait(action, POLL_MS, END,
+                        "the walsender of the node's previous connection has not exited");
         }
         return;
     default: return;

@@ -1,0 +1,79 @@
+# shellcheck shell=bash
+# shellcheck disable=SC2154 # ssh-node sets the variables node_*.
+# Part of ssh-node: how a node that is being repaired logs in to the primary.
+
+# Sets `keyword` and `value` to the first option in `rest`, as it is written there, and removes it from `rest`.
+take_option() {
+    local option="^[[:space:]]*([a-z_]+)[[:space:]]*=[[:space:]]*('(\\\\.|[^\\\\'])*'|(\\\\.|[^\\\\'[:space:]])+)(.*)\$"
+    [[ $rest =~ $option ]] || return 1
+    keyword=${BASH_REMATCH[1]} value=${BASH_REMATCH[2]} rest=${BASH_REMATCH[5]}
+}
+
+# Sets `node_conninfo`, the node's next primary_conninfo. Passwords and certificates never leave the host, so the
+# controller sends only the route, and the other options are those that the node has now. Also sets `node_login`, which
+# is the same without `node_password`: every user of the host can read a command line.
+choose_conninfo() {
+    local rest keyword value routed=' ' kept=''
+    node_conninfo=$PGREGENT_PRIMARY_CONNINFO node_login='' node_password=''
+    rest=${PGREGENT_PRIMARY_ROUTE:-}
+    while take_option; do
+        routed+="$keyword "
+    done
+    rest=$(read_setting primary_conninfo)
+    rest=${rest%%" fallback_application_name='pgregent_trial'"*} # What follows was never proven to work.
+    while take_option; do
+        [[ $routed == *" $keyword "* ]] || kept+="$keyword=$value "
+    done
+    [[ -z $kept || -z ${PGREGENT_PRIMARY_ROUTE:-} ]] || node_conninfo=$kept$PGREGENT_PRIMARY_ROUTE
+    rest=$node_conninfo
+    while take_option; do
+        if [[ $keyword == password ]]; then
+            node_password=$(sed -E "s/^'(.*)'\$/\\1/; s/\\\\(.)/\\1/g" <<<"$value")
+        else
+            node_login+="$keyword=$value "
+        fi
+    done
+    node_login+=$rest
+}
+
+# The host of the new primary may go in its turn. Who only receives would notice after two hours.
+reach_primary() { # OPTIONS
+    echo "$node_login connect_timeout=5 keepalives_idle=5 keepalives_interval=5 keepalives_count=3 $1"
+}
+
+# Run COMMAND, which logs in with OPTIONS. The password is the replication user's.
+with_password() { # OPTIONS COMMAND...
+    if [[ -n $node_password && $1 != *' user='* ]]; then
+        PGPASSWORD=$node_password "${@:2}"
+    else
+        "${@:2}"
+    fi
+}
+
+ask_primary() { # OPTIONS COMMAND
+    with_password "$1" "$node_bin/psql" -XAtqw "$(reach_primary "application_name=pgregent_rejoin $1")" -c "$2"
+}
+
+# How pg_rewind logs in to the new primary.
+set_source() {
+    # Compiling the query by which pg_rewind lists all files takes the new primary half a second, running it a hundredth.
+    source="dbname=postgres options='-c jit=off'"
+    [[ -z ${PGREGENT_REWIND_USER:-} ]] || source+=" user='$PGREGENT_REWIND_USER'"
+    [[ -z ${PGREGENT_REWIND_PASSFILE:-} ]] || source+=" passfile='$PGREGENT_REWIND_PASSFILE'"
+    # pg_hba.conf may allow only replication on the replication network.
+    if [[ -n ${PGREGENT_PRIMARY_REPLICATION_HOST:-} ]] && ! ask_primary "$source" SELECT &>/dev/null; then
+        source+=" host='$PGREGENT_PRIMARY_HOST' port=$PGREGENT_PRIMARY_PORT"
+    fi
+}
+
+# Sets `timeline` and `position` of the new primary. A server of another cluster is not ours to touch.
+identify_primary() {
+    local answer identifier own
+    answer=$(ask_primary replication=true IDENTIFY_SYSTEM) ||
+        try_later "$PGREGENT_NODE_NAME cannot open a replication connection to the primary $PGREGENT_PRIMARY_NAME"
+    # shellcheck disable=SC2034 # For the caller.
+    IFS='|' read -r identifier timeline position _ <<<"$answer"
+    own=$(read_control "$node_place" 'Database system identifier')
+    [[ $own == "$identifier" ]] ||
+        refuse_node "$node_place belongs to another cluster: its system identifier is $own, not $identifier"
+}
