@@ -4,13 +4,20 @@
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
+/* At least two colons, which tells it from host:port. An interface may follow, as in fe80::1%eth0. */
+static bool is_ipv6(const char *text)
+{
+    size_t length = strspn(text, "0123456789abcdefABCDEF:.");
+    const char *rest = text + length;
+    return strchr(text, ':') != strrchr(text, ':') &&
+           (*rest == '\0' ||
+            (*rest == '%' && rest[1] != '\0' && rest[1 + strspn(rest + 1, NAME_CHARACTERS)] == '\0'));
+}
+
 bool address_is_host(const char *text)
 {
     size_t name = strspn(text, NAME_CHARACTERS);
-    /* The percent sign: an interface, in fe80::1%eth0. */
-    return name > 0 && text[name] == '\0'
-               ? text[0] != '-' && text[0] != '.'
-               : strchr(text, ':') != NULL && strspn(text, NAME_CHARACTERS ":%") == strlen(text);
+    return name > 0 && text[name] == '\0' ? text[0] != '-' && text[0] != '.' : is_ipv6(text);
 }
 
 bool address_parse(const char *text, char *ret_host, size_t size, uint16_t *ret_port)

@@ -90,6 +90,8 @@ static int load_files(SSL_CTX *ssl, const char *ca, const char *certificate, con
     if (SSL_CTX_load_verify_file(ssl, ca) != 1) {
         return tls_refuse_file(err, ca);
     }
+    /* The CA file may hold just an intermediate CA, so that the rest of a company's CA is not trusted. */
+    (void)X509_STORE_set_flags(SSL_CTX_get_cert_store(ssl), X509_V_FLAG_PARTIAL_CHAIN);
     if (SSL_CTX_use_certificate_chain_file(ssl, certificate) != 1) {
         return tls_refuse_file(err, certificate);
     }

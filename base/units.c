@@ -4,40 +4,100 @@
 #include <stdio.h>
 #include <string.h>
 
+#define DIGITS  "0123456789"
+#define BLANKS  " \t"
+#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+enum { FRACTION_DIGITS_MAX = 6, UNIT_LENGTH_MAX = 12 };
+
 struct unit {
     const char *name;
     uint64_t factor;
+    const char *spellings; /* Lower case, each between spaces. */
 };
 
 /* Smallest first; the end is a unit without a name. */
-static const struct unit duration_units[] = {{"ms", 1},      {"s", 1000},     {"min", 60000},
-                                             {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
-static const struct unit size_units[] = {{"B", 1},
-                                         {"kB", UINT64_C(1) << 10},
-                                         {"MB", UINT64_C(1) << 20},
-                                         {"GB", UINT64_C(1) << 30},
-                                         {"TB", UINT64_C(1) << 40},
-                                         {NULL, 0}};
+static const struct unit duration_units[] = {{"ms", 1, " ms msec msecs millisecond milliseconds "},
+                                             {"s", 1000, " s sec secs second seconds "},
+                                             {"min", 60000, " m min mins minute minutes "},
+                                             {"h", 3600000, " h hr hrs hour hours "},
+                                             {"d", 86400000, " d day days "},
+                                             {NULL, 0, NULL}};
+static const struct unit size_units[] = {{"B", 1, " b byte bytes "},
+                                         {"kB", UINT64_C(1) << 10, " k kb ki kib "},
+                                         {"MB", UINT64_C(1) << 20, " m mb mi mib "},
+                                         {"GB", UINT64_C(1) << 30, " g gb gi gib "},
+                                         {"TB", UINT64_C(1) << 40, " t tb ti tib "},
+                                         {NULL, 0, NULL}};
 
-static bool parse(const struct unit *units, const char *text, uint64_t *ret_value)
+/* A number with its unit: whole + fraction / scale. */
+struct term {
+    uint64_t whole, fraction, scale;
+    const struct unit *unit; /* NULL: none was written. */
+};
+
+static bool read_digits(const char *text, size_t n, uint64_t *ret_number)
 {
-    uint64_t number = 0;
-    size_t digits = strspn(text, "0123456789");
-    for (size_t i = 0; i < digits; i++) {
+    *ret_number = 0;
+    for (size_t i = 0; i < n; i++) {
         uint64_t digit = (uint64_t)(text[i] - '0');
-        if (number > (INT64_MAX - digit) / 10) {
+        if (*ret_number > (INT64_MAX - digit) / 10) {
             return false;
         }
-        number = number * 10 + digit;
+        *ret_number = *ret_number * 10 + digit;
     }
-    const struct unit *unit = units;
-    while (unit->name != NULL && strcmp(unit->name, text + digits) != 0) {
-        unit++;
+    return true;
+}
+
+static const struct unit *find_unit(const struct unit *units, const char *text, size_t length)
+{
+    char word[UNIT_LENGTH_MAX + sizeof "  "] = " ";
+    if (length > UNIT_LENGTH_MAX) {
+        return NULL;
     }
-    if (digits == 0 || unit->name == NULL || number > INT64_MAX / unit->factor) {
+    for (size_t i = 0; i < length; i++) {
+        word[1 + i] = (char)(text[i] | ('a' - 'A'));
+    }
+    word[1 + length] = ' ';
+    while (units->name != NULL && strstr(units->spellings, word) == NULL) {
+        units++;
+    }
+    return units->name == NULL ? NULL : units;
+}
+
+/* Returns the text after the term and its trailing blanks; NULL: there is no term. */
+static const char *read_term(const struct unit *units, const char *text, struct term *ret_term)
+{
+    text += strspn(text, BLANKS);
+    size_t digits = strspn(text, DIGITS);
+    size_t decimals = text[digits] == '.' ? strspn(text + digits + 1, DIGITS) : 0;
+    *ret_term = (struct term){.scale = 1};
+    if (digits + decimals == 0 || decimals > FRACTION_DIGITS_MAX ||
+        !read_digits(text, digits, &ret_term->whole)) {
+        return NULL;
+    }
+    text += digits + (decimals > 0);
+    (void)read_digits(text, decimals, &ret_term->fraction);
+    for (; decimals > 0; decimals--, text++) {
+        ret_term->scale *= 10;
+    }
+    text += strspn(text, BLANKS);
+    size_t letters = strspn(text, LETTERS);
+    if (letters > 0 && (ret_term->unit = find_unit(units, text, letters)) == NULL) {
+        return NULL;
+    }
+    return text + letters + strspn(text + letters, BLANKS);
+}
+
+/* false: the sum would not fit a JSON integer. */
+static bool add_term(const struct term *term, uint64_t *sum)
+{
+    uint64_t factor = term->unit == NULL ? 1 : term->unit->factor;
+    uint64_t part = term->fraction * factor / term->scale;
+    if (part > INT64_MAX - *sum || term->whole > (INT64_MAX - *sum - part) / factor) {
         return false;
     }
-    *ret_value = number * unit->factor;
+    *sum += term->whole * factor + part;
     return true;
 }
 
@@ -53,12 +113,37 @@ static char *format(const struct unit *units, uint64_t value, char *ret_text, si
 
 bool duration_parse(const char *text, uint64_t *ret_ms)
 {
-    return parse(duration_units, text, ret_ms);
+    uint64_t sum = 0;
+    const struct unit *previous = NULL;
+    do {
+        struct term term;
+        text = read_term(duration_units, text, &term);
+        if (text == NULL || !add_term(&term, &sum)) {
+            return false;
+        }
+        bool is_valid = term.unit == NULL ? previous == NULL && *text == '\0' && sum + term.fraction == 0
+                                          : (previous == NULL || term.unit < previous) &&
+                                                term.fraction * term.unit->factor % term.scale == 0;
+        if (!is_valid) {
+            return false;
+        }
+        previous = term.unit;
+    } while (*text != '\0');
+    *ret_ms = sum;
+    return true;
 }
 
 bool size_parse(const char *text, uint64_t *ret_bytes)
 {
-    return parse(size_units, text, ret_bytes);
+    uint64_t sum = 0;
+    struct term term;
+    text = read_term(size_units, text, &term);
+    bool is_bytes = term.unit == NULL || term.unit == size_units;
+    if (text == NULL || *text != '\0' || (is_bytes && term.scale > 1) || !add_term(&term, &sum)) {
+        return false;
+    }
+    *ret_bytes = sum;
+    return true;
 }
 
 char *duration_format(uint64_t ms, char *ret_text, size_t size)

@@ -1,4 +1,5 @@
-/* Durations and sizes as people write them: "500ms", "5min", "16MB". The unit is never left out. */
+/* Durations and sizes as people write them: "500ms", "1.5 s", "1h30m", "16MB", "16mib". Units are not case
+ * sensitive. */
 #ifndef BASE_UNITS_H
 #define BASE_UNITS_H
 
@@ -8,10 +9,12 @@
 
 #define UNITS_TEXT_SIZE 32
 
-/* Units ms, s, min, h and d. */
+/* Units ms, s, min (or m), h and d, also spelled out. Only 0 needs no unit: other tools disagree on what "30"
+ * means. Fractions of a millisecond are refused. */
 bool duration_parse(const char *text, uint64_t *ret_ms);
 
-/* Units B, kB, MB, GB and TB, in steps of 1024 as in PostgreSQL. */
+/* Units B, kB, MB, GB and TB (also K, Ki, KiB and so on), in steps of 1024 as in PostgreSQL. A whole number
+ * without a unit is bytes. Fractions of a byte are dropped. */
 bool size_parse(const char *text, uint64_t *ret_bytes);
 
 /* In the largest unit that needs no fraction. @size must be at least UNITS_TEXT_SIZE. */

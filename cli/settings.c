@@ -1,11 +1,11 @@
 /* Where the controllers are, and who is asking: options first, then the environment, then
  * ~/.config/pgregent.yaml. */
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/address.h"
 #include "base/file.h"
 #include "base/units.h"
 #include "cli/cli.h"
@@ -26,7 +26,7 @@ static const struct key keys[] = {
 static int load_file(struct cli *cli)
 {
     const char *home = getenv("HOME");
-    char path[256], *text = NULL;
+    char path[PATH_MAX], *text = NULL;
     size_t length;
     struct error err = {0};
     (void)snprintf(path, sizeof path, "%s/.config/pgregent.yaml", home == NULL ? "" : home);
@@ -48,31 +48,49 @@ static const char * override(const struct cli *cli, enum option_id option, const
                                              : NULL;
 }
 
-static int take_endpoints(struct cli *cli, const char *text)
+static int take_endpoint(const char *text, char *ret_endpoint, size_t size)
 {
-    cli->n_endpoints = 0;
-    while (*text != '\0') {
-        size_t length = strcspn(text, ",");
-        char host[80], *endpoint = cli->endpoints[cli->n_endpoints];
-        uint16_t port;
-        (void)snprintf(endpoint, sizeof cli->endpoints[0], "%.*s", (int)length, text);
-        if (!address_parse(endpoint, host, sizeof host, &port)) {
-            return complain(EXIT_USAGE, "endpoints: expected host:port or [address]:port, not \"%s\"",
-                            endpoint);
-        }
-        text += length + (text[length] == ',');
-        if (++cli->n_endpoints == ENDPOINTS_MAX && *text != '\0') {
-            return complain(EXIT_USAGE, "endpoints: more than %d", ENDPOINTS_MAX);
-        }
+    char advice[VALUE_TEXT_SIZE];
+    const struct value_type type = {.kind = VALUE_ADDRESS, .size = size};
+    if (value_parse(&type, text, ret_endpoint)) {
+        return EXIT_DONE;
     }
-    return EXIT_DONE;
+    (void)value_advise(&type, text, advice, sizeof advice);
+    return complain(EXIT_USAGE, "endpoints: expected host:port or [address]:port, not \"%s\"%s%s", text,
+                    *advice == '\0' ? "" : "; ", advice);
 }
 
-static void take_path(char *ret_path, size_t size, const char *path)
+static int take_endpoints(struct cli *cli, const char *text)
 {
-    if (path != NULL) {
-        (void)snprintf(ret_path, size, "%s", path);
+    static const char separators[] = ", \t";
+    int exit_code = EXIT_DONE;
+    cli->n_endpoints = 0;
+    for (text += strspn(text, separators); exit_code == EXIT_DONE && *text != '\0';
+         text += strspn(text, separators)) {
+        char endpoint[VALUE_TEXT_SIZE];
+        size_t length = strcspn(text, separators);
+        if (cli->n_endpoints == ENDPOINTS_MAX) {
+            return complain(EXIT_USAGE, "endpoints: more than %d", ENDPOINTS_MAX);
+        }
+        (void)snprintf(endpoint, sizeof endpoint, "%.*s", (int)length, text);
+        exit_code = take_endpoint(endpoint, cli->endpoints[cli->n_endpoints++], sizeof cli->endpoints[0]);
+        text += length;
     }
+    return exit_code;
+}
+
+/* The shell leaves "~" alone in --ca=~/ca.crt and in quoted variables. */
+static int take_path(const char *name, const char *path, char *ret_path, size_t size)
+{
+    const char *home = getenv("HOME");
+    if (path == NULL) {
+        return EXIT_DONE;
+    }
+    bool is_in_home = home != NULL && strncmp(path, "~/", 2) == 0;
+    if ((size_t)snprintf(ret_path, size, "%s%s", is_in_home ? home : "", path + is_in_home) >= size) {
+        return complain(EXIT_USAGE, "%s: the path is longer than the limit of %zu bytes", name, size - 1);
+    }
+    return EXIT_DONE;
 }
 
 int settings_load(struct cli *cli)
@@ -84,12 +102,19 @@ int settings_load(struct cli *cli)
     if (exit_code == EXIT_DONE && endpoints != NULL) {
         exit_code = take_endpoints(cli, endpoints);
     }
-    take_path(cli->ca, sizeof cli->ca, override(cli, OPTION_CA, "PGREGENT_CA"));
-    take_path(cli->cert, sizeof cli->cert, override(cli, OPTION_CERT, "PGREGENT_CERT"));
-    take_path(cli->key, sizeof cli->key, override(cli, OPTION_KEY, "PGREGENT_KEY"));
+    if (exit_code == EXIT_DONE) {
+        exit_code = take_path("ca", override(cli, OPTION_CA, "PGREGENT_CA"), cli->ca, sizeof cli->ca);
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code =
+            take_path("cert", override(cli, OPTION_CERT, "PGREGENT_CERT"), cli->cert, sizeof cli->cert);
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code = take_path("key", override(cli, OPTION_KEY, "PGREGENT_KEY"), cli->key, sizeof cli->key);
+    }
     if (exit_code == EXIT_DONE && output != NULL) {
-        cli->output = strcmp(output, "json") == 0 ? OUTPUT_JSON : OUTPUT_TEXT;
-        if (cli->output == OUTPUT_TEXT && strcmp(output, "text") != 0) {
+        cli->output = strcasecmp(output, "json") == 0 ? OUTPUT_JSON : OUTPUT_TEXT;
+        if (cli->output == OUTPUT_TEXT && strcasecmp(output, "text") != 0) {
             exit_code = complain(EXIT_USAGE, "output: expected text or json, not \"%s\"", output);
         }
     }

@@ -24,6 +24,6 @@ hooks:
       PGBOUNCER_INI: /etc/pgbouncer/pgregent/databases.ini
 
   # Stop, start, rewind and clone PostgreSQL on the servers, over ssh.
-  - {name: server, command: /usr/lib/pgregent/hooks/ssh-node, events: [demote, start], timeout: 30s}
+  - {name: server, command: /usr/lib/pgregent/hooks/ssh-node, events: [check, demote, start], timeout: 30s}
   - {name: rejoin, command: /usr/lib/pgregent/hooks/ssh-node, events: [rejoin], timeout: 1h}
   - {name: reclone, command: /usr/lib/pgregent/hooks/ssh-node, events: [reclone], timeout: 12h}

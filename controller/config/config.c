@@ -9,6 +9,7 @@
 
 #include "base/address.h"
 #include "base/file.h"
+#include "controller/config/hosts.h"
 #include "controller/config/keys.h"
 
 /* Not "disable" and "allow": no password goes over the network in the clear where the server offers TLS. */
@@ -25,7 +26,7 @@ static int check_controller(const void *object, struct error *err)
         if (strcmp(member->name, last->name) == 0) {
             return error_set(err, ERR_INVALID, "two controllers are called %s", member->name);
         }
-        if (strcmp(member->peer, last->peer) == 0 || strcmp(member->api, last->api) == 0) {
+        if (endpoint_is_same(member->peer, last->peer) || endpoint_is_same(member->api, last->api)) {
             return error_set(err, ERR_INVALID, "%s and %s have the same address", member->name, last->name);
         }
     }
@@ -56,6 +57,10 @@ static int check_hook(const void *object, struct error *err)
     }
     if (access(last->command, X_OK) != 0) {
         return error_set(err, ERR_INVALID, "command %s: %s", last->command, strerror(errno));
+    }
+    struct stat status;
+    if (stat(last->command, &status) == 0 && S_ISDIR(status.st_mode)) {
+        return error_set(err, ERR_INVALID, "command %s: %s", last->command, strerror(EISDIR));
     }
     return ERR_OK;
 }

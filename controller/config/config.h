@@ -38,4 +38,9 @@ struct config {
  * ERR_IO. */
 int config_load(const char *path, struct config *ret_config, struct error *err);
 
+/* For --check-config and --bootstrap: ERR_INVALID for addresses, certificates or a data directory with which
+ * the group could not form. A start does not depend on it, because `controllers` may be out of date by then.
+ * What is only suspicious goes to @warn; with NULL, no names are looked up. */
+int config_check(const struct config *config, void (*warn)(const char *message), struct error *err);
+
 #endif

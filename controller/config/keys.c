@@ -1,23 +1,26 @@
-/* libyaml turns the text into a tree whose nodes know their lines. The table then asks the tree for its keys
- * one by one, and the tree is searched for keys that the table has not. */
+/* document.c turns the text into a tree whose nodes know their lines. The table then asks the tree for its
+ * keys one by one, and the tree is searched for keys that the table has not. */
 #include "controller/config/keys.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <yaml.h>
+
+#include "base/file.h"
+#include "controller/config/document.h"
+#include "controller/config/spelling.h"
 
 enum { PATH_TEXT_SIZE = 160 };
 
 struct reader {
-    const char *name; /* Of the file */
-    yaml_document_t document;
+    struct document document;
     char path[PATH_TEXT_SIZE]; /* "durability.acks" */
     struct error *err;
 };
@@ -43,18 +46,16 @@ __attribute__((format(printf, 3, 4))) static int refuse(struct reader *reader, c
     va_start(args, format);
     (void)vsnprintf(what, sizeof what, format, args);
     va_end(args);
-    return error_set(reader->err, ERR_INVALID, "%s:%zu: %s%s%s", reader->name, node->start_mark.line + 1,
-                     reader->path, *reader->path == '\0' ? "" : ": ", what);
+    return document_refuse(&reader->document, node, reader->err, "%s%s%s", reader->path,
+                           *reader->path == '\0' ? "" : ": ", what);
 }
 
-static int refuse_value(struct reader *reader, const yaml_node_t *node, const char *expected)
+static int refuse_value(struct reader *reader, const yaml_node_t *node, const char *expected,
+                        const char *advice)
 {
-    if (node->type == YAML_SCALAR_NODE) {
-        return refuse(reader, node, "expected %s, not \"%.60s\"", expected,
-                      (const char *)node->data.scalar.value);
-    }
-    return refuse(reader, node, "expected %s, not a %s", expected,
-                  node->type == YAML_MAPPING_NODE ? "mapping" : "list");
+    char shown[DOCUMENT_SHOWN_SIZE];
+    return refuse(reader, node, "expected %s, not %s%s%s", expected, document_show(node, shown),
+                  *advice == '\0' ? "" : "; ", advice);
 }
 
 /* NULL unless the node is a single value, without a zero byte that would end it early. */
@@ -64,29 +65,18 @@ static const char *scalar(const yaml_node_t *node)
     return text != NULL && strlen(text) == node->data.scalar.length ? text : NULL;
 }
 
-static const yaml_node_t *node_at(struct reader *reader, int index)
-{
-    return yaml_document_get_node(&reader->document, index);
-}
-
-static size_t count_pairs(const yaml_node_t *map)
-{
-    return (size_t)(map->data.mapping.pairs.top - map->data.mapping.pairs.start);
-}
-
-static const yaml_node_t *pair_key(struct reader *reader, const yaml_node_t *map, size_t i)
-{
-    return node_at(reader, map->data.mapping.pairs.start[i].key);
-}
-
-static const yaml_node_t *pair_value(struct reader *reader, const yaml_node_t *map, size_t i)
-{
-    return node_at(reader, map->data.mapping.pairs.start[i].value);
-}
-
 static const struct key *find_key(const struct key *keys, const char *name)
 {
-    while (keys->name != NULL && strcmp(keys->name, name) != 0) {
+    while (keys->name != NULL && !spelling_is_same(keys->name, name)) {
+        keys++;
+    }
+    return keys->name == NULL ? NULL : keys;
+}
+
+/* The section of @keys that has a key @name; NULL: none. */
+static const struct key *find_section(const struct key *keys, const char *name)
+{
+    while (keys->name != NULL && (keys->shape != KEY_MAP || find_key(keys->keys, name) == NULL)) {
         keys++;
     }
     return keys->name == NULL ? NULL : keys;
@@ -94,53 +84,110 @@ static const struct key *find_key(const struct key *keys, const char *name)
 
 static int refuse_unknown(struct reader *reader, const struct key *keys, const yaml_node_t *node)
 {
-    char known[256] = "";
+    char known[256] = "", shown[DOCUMENT_SHOWN_SIZE], first[DOCUMENT_SHOWN_SIZE];
+    const char *name = scalar(node);
+    struct suggestion suggestion = {.text = name};
     for (const struct key *key = keys; key->name != NULL; key++) {
         size_t used = strlen(known);
         (void)snprintf(known + used, sizeof known - used, "%s%s", used == 0 ? "" : ", ", key->name);
+        spelling_consider(&suggestion, key->name);
     }
-    return refuse(reader, node, "unknown key \"%.60s\", expected one of %s", scalar(node), known);
+    (void)document_show(node, shown);
+    size_t length = strcspn(name, ".:=");
+    (void)snprintf(first, sizeof first, "%.*s", (int)length, name);
+    if (name[length] != '\0' && find_key(keys, first) != NULL) {
+        return refuse(reader, node,
+                      name[length] == '.' ? "unknown key %s; write \"%s:\" and indent the rest below it"
+                                          : "unknown key %s; write \"%s: \", with a space after the colon",
+                      shown, first);
+    }
+    const struct key *section = find_section(keys, name);
+    if (section != NULL) {
+        return refuse(reader, node, "unknown key %s; it belongs under \"%s\"", shown, section->name);
+    }
+    return suggestion.word != NULL
+               ? refuse(reader, node, "unknown key %s; did you mean \"%s\"?", shown, suggestion.word)
+               : refuse(reader, node, "unknown key %s, expected one of %s", shown, known);
 }
 
-/* A mapping whose keys are text, each given once and in @keys (NULL: any). */
-static int check_map(struct reader *reader, const struct key *keys, const yaml_node_t *map)
+/* As in Compose files, a top-level key "x-..." is a place for anchors. */
+static bool is_extension(const struct reader *reader, const char *name)
 {
-    if (map->type != YAML_MAPPING_NODE) {
-        return refuse_value(reader, map, "a mapping (key: value)");
-    }
-    for (size_t i = 0; i < count_pairs(map); i++) {
-        const yaml_node_t *node = pair_key(reader, map, i);
-        if (scalar(node) == NULL) {
-            return refuse_value(reader, node, "a key");
-        }
-        if (keys != NULL && find_key(keys, scalar(node)) == NULL) {
-            return refuse_unknown(reader, keys, node);
-        }
-        for (size_t j = 0; j < i; j++) {
-            const yaml_node_t *first = pair_key(reader, map, j);
-            if (strcmp(scalar(first), scalar(node)) == 0) {
-                return refuse(reader, node, "\"%.60s\" is given twice, first in line %zu", scalar(node),
-                              first->start_mark.line + 1);
-            }
-        }
-    }
-    return ERR_OK;
+    return *reader->path == '\0' && strncmp(name, "x-", 2) == 0;
 }
 
-/* The text of a path counts from the directory of the file it stands in. */
+/* The pairs of @map (NULL: none), with merge keys resolved. Each key is text, in @keys (NULL: any), and
+ * appears once. */
+static int read_entries(struct reader *reader, const struct key *keys, const yaml_node_t *map,
+                        struct document_entries *ret_entries)
+{
+    struct document_entry *entries = ret_entries->list;
+    unsigned n = 0;
+    ret_entries->n = 0;
+    if (map != NULL && map->type != YAML_MAPPING_NODE) {
+        return refuse_value(reader, map, "a mapping (key: value)", "");
+    }
+    int rv = map == NULL ? ERR_OK : document_entries(&reader->document, map, ret_entries, reader->err);
+    for (unsigned i = 0; rv == ERR_OK && i < ret_entries->n; i++) {
+        char shown[DOCUMENT_SHOWN_SIZE];
+        const char *name = scalar(entries[i].key);
+        if (name == NULL) {
+            return refuse_value(reader, entries[i].key, "a key", "");
+        }
+        if (keys != NULL && find_key(keys, name) == NULL && !is_extension(reader, name)) {
+            return refuse_unknown(reader, keys, entries[i].key);
+        }
+        unsigned first = 0;
+        while (first < n && (keys == NULL ? strcmp(scalar(entries[first].key), name) != 0
+                                          : !spelling_is_same(scalar(entries[first].key), name))) {
+            first++;
+        }
+        if (first == n) {
+            entries[n++] = entries[i];
+        } else if (entries[first].source == entries[i].source) { /* Otherwise it overrides a merged one. */
+            return refuse(reader, entries[i].key, "%s is given twice, first in line %zu",
+                          document_show(entries[i].key, shown), entries[first].key->start_mark.line + 1);
+        }
+    }
+    ret_entries->n = n;
+    return rv;
+}
+
+/* The directory that "~" or "~user" at the start of @path stands for; NULL: there is none. */
+static const char *find_home(const char *path)
+{
+    char user[LOGIN_NAME_MAX];
+    const char *home = getenv("HOME");
+    (void)snprintf(user, sizeof user, "%.*s", (int)strcspn(path + 1, "/"), path + 1);
+    if (*user == '\0' && home != NULL && *home == '/') {
+        return home;
+    }
+    const struct passwd *account = *user == '\0' ? getpwuid(geteuid()) : getpwnam(user);
+    return account == NULL ? NULL : account->pw_dir;
+}
+
+/* The text of a path counts from the directory of the file it stands in, or from a home directory. */
 static int make_absolute(struct reader *reader, const struct key *key, const yaml_node_t *node, char *path)
 {
     char name[PATH_MAX], directory[PATH_MAX], absolute[2 * PATH_MAX];
     if (*path == '/') {
         return ERR_OK;
     }
-    (void)snprintf(name, sizeof name, "%s", reader->name);
-    if (realpath(dirname(name), directory) == NULL) {
+    (void)snprintf(name, sizeof name, "%s", reader->document.name);
+    if (*path == '~') {
+        const char *home = find_home(path);
+        if (home == NULL) {
+            return refuse(reader, node, "%s: there is no such home directory; write the absolute path", path);
+        }
+        (void)snprintf(absolute, sizeof absolute, "%s%s", home, path + strcspn(path, "/"));
+    } else if (realpath(dirname(name), directory) != NULL) {
+        (void)snprintf(absolute, sizeof absolute, "%s/%s", directory, path);
+    } else {
         return refuse(reader, node, "%s: %s", name, strerror(errno));
     }
-    (void)snprintf(absolute, sizeof absolute, "%s/%s", directory, path);
     if (strlen(absolute) >= key->type.size) {
-        return refuse(reader, node, "\"%s\" is longer than %zu bytes", absolute, key->type.size - 1);
+        return refuse(reader, node, "the path is longer than the limit of %zu bytes: %s", key->type.size - 1,
+                      absolute);
     }
     (void)strcpy(path, absolute);
     return ERR_OK;
@@ -163,10 +210,19 @@ static int check_file(struct reader *reader, const struct key *key, const yaml_n
 
 static int read_value(struct reader *reader, const struct key *key, const yaml_node_t *node, void *value)
 {
-    char expected[VALUE_TEXT_SIZE];
-    const char *text = scalar(node);
-    if (text == NULL || !value_parse(&key->type, text, value)) {
-        return refuse_value(reader, node, value_describe(&key->type, expected, sizeof expected));
+    char expected[VALUE_TEXT_SIZE], advice[VALUE_TEXT_SIZE] = "", text[DOCUMENT_SCALAR_MAX + 1] = "";
+    bool is_single = scalar(node) != NULL && !document_is_null(node);
+    if (is_single) {
+        /* A block scalar ("key: >") ends with a line break. */
+        size_t length = node->data.scalar.length;
+        while (length > 0 && node->data.scalar.value[length - 1] == '\n') {
+            length--;
+        }
+        (void)snprintf(text, sizeof text, "%.*s", (int)length, (const char *)node->data.scalar.value);
+    }
+    if (!is_single || !value_parse(&key->type, text, value)) {
+        return refuse_value(reader, node, value_describe(&key->type, expected, sizeof expected),
+                            is_single ? value_advise(&key->type, text, advice, sizeof advice) : "");
     }
     int rv = key->type.kind == VALUE_PATH ? make_absolute(reader, key, node, value) : ERR_OK;
     return rv == ERR_OK ? check_file(reader, key, node, value) : rv;
@@ -177,14 +233,15 @@ static int read_single(struct reader *reader, const struct key *key, const yaml_
                        const yaml_node_t *map, void *value)
 {
     char expected[VALUE_TEXT_SIZE];
-    if (node != NULL) {
+    bool is_optional = key->fallback != NULL && *key->fallback == '\0';
+    if (node != NULL && !(is_optional && node->type == YAML_SCALAR_NODE && node->data.scalar.length == 0)) {
         return read_value(reader, key, node, value);
     }
     if (key->fallback == NULL) {
         return refuse(reader, map, "missing, expected %s",
                       value_describe(&key->type, expected, sizeof expected));
     }
-    bool valid = *key->fallback == '\0' || value_parse(&key->type, key->fallback, value);
+    bool valid = is_optional || value_parse(&key->type, key->fallback, value);
     assert(valid);
     return ERR_OK;
 }
@@ -217,16 +274,29 @@ static void *add_element(const struct key *key, void *object)
 static int read_map(struct reader *reader, const struct key *keys, const yaml_node_t *map,
                     const yaml_node_t *parent, void *object);
 
+/* A single value counts as a list of one: "events: switch". */
+static size_t count_items(const yaml_node_t *list)
+{
+    return list->type == YAML_SEQUENCE_NODE
+               ? (size_t)(list->data.sequence.items.top - list->data.sequence.items.start)
+               : 1;
+}
+
+static const yaml_node_t *item_at(struct reader *reader, const yaml_node_t *list, size_t i)
+{
+    return list->type == YAML_SEQUENCE_NODE
+               ? document_node(&reader->document, list->data.sequence.items.start[i])
+               : list;
+}
+
 static int read_list(struct reader *reader, const struct key *key, const yaml_node_t *list, void *object)
 {
-    if (list->type != YAML_SEQUENCE_NODE) {
-        return refuse_value(reader, list, "a list");
+    if (list->type == YAML_MAPPING_NODE || (list->type == YAML_SCALAR_NODE && key->keys != NULL)) {
+        return refuse_value(reader, list, "a list", "begin each element with \"- \"");
     }
-    const yaml_node_item_t *items = list->data.sequence.items.start;
-    size_t length = (size_t)(list->data.sequence.items.top - items);
-    int rv = check_length(reader, key, list, length);
-    for (size_t i = 0; rv == ERR_OK && i < length; i++) {
-        const yaml_node_t *node = node_at(reader, items[i]);
+    int rv = check_length(reader, key, list, count_items(list));
+    for (size_t i = 0; rv == ERR_OK && i < count_items(list); i++) {
+        const yaml_node_t *node = item_at(reader, list, i);
         void *element = add_element(key, object);
         rv = key->keys == NULL ? read_value(reader, key, node, element)
                                : read_map(reader, key->keys, node, list, element);
@@ -237,13 +307,9 @@ static int read_list(struct reader *reader, const struct key *key, const yaml_no
 
 static int read_set(struct reader *reader, const struct key *key, const yaml_node_t *list, uint32_t *ret_set)
 {
-    if (list->type != YAML_SEQUENCE_NODE) {
-        return refuse_value(reader, list, "a list");
-    }
-    for (const yaml_node_item_t *i = list->data.sequence.items.start; i < list->data.sequence.items.top;
-         i++) {
+    for (size_t i = 0; i < count_items(list); i++) {
         int word = 0;
-        int rv = read_value(reader, key, node_at(reader, *i), &word);
+        int rv = read_value(reader, key, item_at(reader, list, i), &word);
         if (rv != ERR_OK) {
             return rv;
         }
@@ -254,14 +320,18 @@ static int read_set(struct reader *reader, const struct key *key, const yaml_nod
 
 static int read_pairs(struct reader *reader, const struct key *key, const yaml_node_t *map, void *object)
 {
-    int rv = check_map(reader, NULL, map);
-    rv = rv == ERR_OK ? check_length(reader, key, map, count_pairs(map)) : rv;
-    for (size_t i = 0; rv == ERR_OK && i < count_pairs(map); i++) {
-        const yaml_node_t *value = pair_value(reader, map, i);
-        const char *name = scalar(pair_key(reader, map, i)), *text = scalar(value);
+    struct document_entries entries;
+    int rv = read_entries(reader, NULL, map, &entries);
+    rv = rv == ERR_OK ? check_length(reader, key, map, entries.n) : rv;
+    for (size_t i = 0; rv == ERR_OK && i < entries.n; i++) {
+        const yaml_node_t *value = entries.list[i].value;
+        const char *name = scalar(entries.list[i].key), *text = document_is_null(value) ? "" : scalar(value);
         if (text == NULL || strlen(name) + strlen("=") + strlen(text) >= key->element_size) {
             return refuse(reader, value, "%.60s: expected text, with its name less than %zu bytes", name,
                           key->element_size - 1);
+        }
+        if (strstr(text, FILE_BAD_BYTE) != NULL) {
+            return refuse(reader, value, "%.60s: invalid character; save the file as UTF-8", name);
         }
         (void)sprintf(add_element(key, object), "%s=%s", name, text);
     }
@@ -291,42 +361,22 @@ static int read_key(struct reader *reader, const struct key *key, const yaml_nod
 static int read_map(struct reader *reader, const struct key *keys, const yaml_node_t *map,
                     const yaml_node_t *parent, void *object)
 {
-    const yaml_node_t *place = map == NULL ? parent : map;
-    int rv = map == NULL ? ERR_OK : check_map(reader, keys, map);
+    struct document_entries entries;
+    int rv = read_entries(reader, keys, map, &entries);
     for (const struct key *key = keys; rv == ERR_OK && key->name != NULL; key++) {
-        const yaml_node_t *node = NULL;
-        for (size_t i = 0; map != NULL && i < count_pairs(map); i++) {
-            if (strcmp(scalar(pair_key(reader, map, i)), key->name) == 0) {
-                node = pair_value(reader, map, i);
+        const yaml_node_t *node = NULL, *place = map == NULL ? parent : map;
+        for (unsigned i = 0; i < entries.n; i++) {
+            if (spelling_is_same(scalar(entries.list[i].key), key->name)) {
+                place = entries.list[i].value;
+                node = document_is_null(place) ? NULL : place; /* Null asks for the default. */
             }
         }
         size_t length = path_enter(reader->path, key->name);
         rv = read_key(reader, key, node, place, object);
         if (rv == ERR_OK && key->shape != KEY_LIST) {
-            rv = run_check(reader, key, node == NULL ? place : node, object);
+            rv = run_check(reader, key, place, object);
         }
         path_leave(reader->path, length);
-    }
-    return rv;
-}
-
-/* One document, and nothing after it. */
-static int read_documents(struct reader *reader, yaml_parser_t *parser, const struct key *keys, void *object)
-{
-    int rv = ERR_OK;
-    for (int n = 0; rv == ERR_OK && n < 2; n++) {
-        if (yaml_parser_load(parser, &reader->document) == 0) {
-            return error_set(reader->err, ERR_INVALID, "%s:%zu: not YAML: %s", reader->name,
-                             parser->problem_mark.line + 1, parser->problem);
-        }
-        const yaml_node_t *root = yaml_document_get_root_node(&reader->document);
-        if (n == 0) {
-            rv = root == NULL ? error_set(reader->err, ERR_INVALID, "%s: is empty", reader->name)
-                              : read_map(reader, keys, root, root, object);
-        } else if (root != NULL) {
-            rv = refuse(reader, root, "expected the end, not a second document");
-        }
-        yaml_document_delete(&reader->document);
     }
     return rv;
 }
@@ -334,13 +384,16 @@ static int read_documents(struct reader *reader, yaml_parser_t *parser, const st
 int keys_read(const struct key *keys, const char *text, size_t length, const char *name, void *object,
               struct error *err)
 {
-    struct reader reader = {.name = name, .err = err};
-    yaml_parser_t parser;
-    if (yaml_parser_initialize(&parser) == 0) {
-        return error_set(err, ERR_NOMEM, "%s: %s", name, error_text(ERR_NOMEM));
+    struct reader reader = {.err = err};
+    int rv = document_open(&reader.document, text, length, name, err);
+    if (rv != ERR_OK) {
+        return rv;
     }
-    yaml_parser_set_input_string(&parser, (const unsigned char *)text, length);
-    int rv = read_documents(&reader, &parser, keys, object);
-    yaml_parser_delete(&parser);
+    const yaml_node_t *root = document_root(&reader.document);
+    rv = read_map(&reader, keys, root, root, object);
+    if (rv != ERR_OK && root == NULL) { /* An empty file is valid where every key has a default. */
+        rv = error_set(err, ERR_INVALID, "%s: is empty", name);
+    }
+    document_close(&reader.document);
     return rv;
 }

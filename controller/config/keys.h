@@ -6,7 +6,8 @@
  *         KEY("election_timeout", struct config, election_timeout_ms, DURATION, "500ms"), KEYS_END};
  *
  * What no table has, is given twice, or is not of its type is refused with the file, the line, the key and
- * what was expected: `pgregent.yaml:12: raft.heartbeat: expected a duration from 10ms to 10s, not "50"`. */
+ * what was expected: `pgregent.yaml:12: raft.heartbeat: expected a duration from 10ms to 10s, not "5h"`.
+ * A key whose value is null counts as not given. */
 #ifndef CONFIG_KEYS_H
 #define CONFIG_KEYS_H
 

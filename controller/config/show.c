@@ -56,7 +56,8 @@ static bool is_empty(const struct key *key, const void *object)
 
 static void write_text(FILE *out, const char *text)
 {
-    if (isalnum((unsigned char)*text) != 0 && text[strspn(text, PLAIN_CHARACTERS)] == '\0') {
+    if (isalnum((unsigned char)*text) != 0 && text[strspn(text, PLAIN_CHARACTERS)] == '\0' &&
+        strcasecmp(text, "null") != 0) {
         (void)fputs(text, out);
         return;
     }

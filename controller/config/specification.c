@@ -1,15 +1,80 @@
 #include "controller/config/specification.h"
 
+#include <libpq-fe.h>
 #include <string.h>
 
+#include "controller/config/hosts.h"
 #include "controller/config/keys.h"
 
 #define SECOND_MS 1000
 #define HOUR_MS   (3600 * SECOND_MS)
 
+#define NO_PASSWORD "the password belongs in the controllers' passfile, not here"
+
 static const char *const sslmodes[] = {"disable",   "allow",       "prefer", "require",
                                        "verify-ca", "verify-full", NULL};
 static const char *const expectations[] = {"primary", NULL};
+
+/* Where ssh-node logs in for this node, without the user: the files are the same for every user. */
+static const char *ssh_host(const struct node_spec *node)
+{
+    const char *target = *node->ssh == '\0' ? node->host : node->ssh;
+    const char *user_end = strrchr(target, '@');
+    if (user_end != NULL) {
+        return user_end + 1;
+    }
+    return strncmp(target, "ssh://", strlen("ssh://")) == 0 ? target + strlen("ssh://") : target;
+}
+
+/* Skips slashes and "." components. */
+static const char *next_component(const char *path)
+{
+    while (*path == '/' || (*path == '.' && (path[1] == '/' || path[1] == '\0'))) {
+        path++;
+    }
+    return path;
+}
+
+static bool is_same_directory(const char *a, const char *b)
+{
+    for (;;) {
+        a = next_component(a);
+        b = next_component(b);
+        size_t length = strcspn(a, "/");
+        if (length != strcspn(b, "/") || strncmp(a, b, length) != 0) {
+            return false;
+        }
+        if (length == 0) {
+            return true;
+        }
+        a += length;
+        b += length;
+    }
+}
+
+/* Stopping or re-cloning one of the nodes would hit the other, which may be the primary. */
+static int check_host_ops(const struct node_spec *a, const struct node_spec *b, struct error *err)
+{
+    bool shares_data =
+        *a->data_dir != '\0' && *b->data_dir != '\0' && is_same_directory(a->data_dir, b->data_dir);
+    bool shares_service = *a->service != '\0' && strcmp(a->service, b->service) == 0;
+    if (!(shares_data || shares_service) || !host_is_same(ssh_host(a), ssh_host(b))) {
+        return ERR_OK;
+    }
+    return error_set(
+        err, ERR_INVALID,
+        "%s and %s have the same ssh target (%s) and %s (%s), so work on one would hit the other; "
+        "correct host_ops of one of them",
+        a->name, b->name, ssh_host(a), shares_data ? "data_dir" : "service",
+        shares_data ? a->data_dir : a->service);
+}
+
+/* Is @node reached at this address, by controllers or by standbys? */
+static bool has_address(const struct node_spec *node, const char *host, uint32_t port)
+{
+    return (node->port == port && host_is_same(node->host, host)) ||
+           (node_replication_port(node) == port && host_is_same(node_replication_host(node), host));
+}
 
 /* Both would be taken for the same server, and one standby counted as two. */
 static int check_node(const void *object, struct error *err)
@@ -20,9 +85,17 @@ static int check_node(const void *object, struct error *err)
         if (strcmp(node->name, last->name) == 0) {
             return error_set(err, ERR_INVALID, "two nodes are called %s", node->name);
         }
-        if (strcmp(node->host, last->host) == 0 && node->port == last->port) {
+        if (has_address(node, last->host, last->port)) {
             return error_set(err, ERR_INVALID, "%s and %s have the same address, %s port %u", node->name,
-                             last->name, node->host, node->port);
+                             last->name, last->host, last->port);
+        }
+        if (has_address(node, node_replication_host(last), node_replication_port(last))) {
+            return error_set(err, ERR_INVALID, "%s and %s have the same replication address, %s port %u",
+                             node->name, last->name, node_replication_host(last),
+                             node_replication_port(last));
+        }
+        if (check_host_ops(node, last, err) != ERR_OK) {
+            return ERR_INVALID;
         }
     }
     return ERR_OK;
@@ -38,13 +111,39 @@ static bool has_password(const char *dsn)
            (host != NULL && memchr(authority, ':', (size_t)(host - authority)) != NULL);
 }
 
+/* libpq decides what a connection string is. It looks at the port only when it connects. */
+static int check_dsn(const struct frontend_spec *frontend, struct error *err)
+{
+    char *message = NULL;
+    PQconninfoOption *options = PQconninfoParse(frontend->dsn, &message);
+    int rv = ERR_OK;
+    if (options == NULL) {
+        const char *reason = message == NULL ? error_text(ERR_NOMEM) : message;
+        rv = error_set(err, ERR_INVALID, "dsn of %s: %.*s", frontend->name, (int)strcspn(reason, "\n"),
+                       reason);
+    }
+    for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++) {
+        if (option->val == NULL) {
+            continue;
+        }
+        if (strcmp(option->keyword, "password") == 0) { /* Percent-encoded in a URI. */
+            rv = error_set(err, ERR_INVALID, NO_PASSWORD);
+        } else if (strcmp(option->keyword, "port") == 0 &&
+                   option->val[strspn(option->val, "0123456789, ")] != '\0') {
+            rv = error_set(err, ERR_INVALID, "dsn of %s: invalid port \"%s\"", frontend->name, option->val);
+        }
+    }
+    PQconninfoFree(options);
+    PQfreemem(message);
+    return rv;
+}
+
 /* Every controller keeps a copy of the specification, and shows it to every viewer. */
 static int check_frontend(const void *object, struct error *err)
 {
     const struct settings *settings = &((const struct spec *)object)->settings;
-    return !has_password(settings->frontends[settings->n_frontends - 1].dsn)
-               ? ERR_OK
-               : error_set(err, ERR_INVALID, "the password belongs in the controllers' passfile, not here");
+    const struct frontend_spec *last = &settings->frontends[settings->n_frontends - 1];
+    return has_password(last->dsn) ? error_set(err, ERR_INVALID, NO_PASSWORD) : check_dsn(last, err);
 }
 
 static int check_detection(const void *object, struct error *err)
@@ -57,8 +156,8 @@ static int check_detection(const void *object, struct error *err)
 }
 
 static const struct key host_ops_keys[] = {
-    KEY("data_dir", struct node_spec, data_dir, TEXT, ""),
-    KEY("bin_dir", struct node_spec, bin_dir, TEXT, ""),
+    KEY("data_dir", struct node_spec, data_dir, TEXT, "", .is_remote_path = true),
+    KEY("bin_dir", struct node_spec, bin_dir, TEXT, "", .is_remote_path = true),
     KEY("service", struct node_spec, service, TEXT, ""),
     KEY("ssh", struct node_spec, ssh, TEXT, ""),
     KEYS_END,
@@ -84,12 +183,13 @@ static const struct key login_keys[] = {
 static const struct key replication_keys[] = {
     KEY("user", struct spec, settings.replication_user, TEXT, "replicator"),
     KEY("sslmode", struct spec, settings.replication_sslmode, CHOICE, "prefer", .words = sslmodes),
-    KEY("passfile", struct spec, settings.replication_passfile, TEXT, "/var/lib/postgresql/.pgpass"),
+    KEY("passfile", struct spec, settings.replication_passfile, TEXT, "/var/lib/postgresql/.pgpass",
+        .is_remote_path = true),
     KEYS_END,
 };
 static const struct key rewind_keys[] = {
     KEY("user", struct spec, settings.rewind_user, TEXT, ""),
-    KEY("passfile", struct spec, settings.rewind_passfile, TEXT, ""),
+    KEY("passfile", struct spec, settings.rewind_passfile, TEXT, "", .is_remote_path = true),
     KEYS_END,
 };
 static const struct key durability_keys[] = {
@@ -164,15 +264,16 @@ int spec_check(const struct spec *spec, struct error *err)
     }
     const struct settings *s = &spec->settings;
     if (candidates < 2) {
-        return error_set(err, ERR_REFUSED,
-                         "%s could never fail over: only %u of its nodes may be promoted, and it takes 2",
-                         s->cluster, candidates);
+        return error_set(
+            err, ERR_REFUSED,
+            "%s could never fail over: only %u of its nodes may be promoted, and it takes 2; add a node or remove \"promote: never\"",
+            s->cluster, candidates);
     }
     /* A promoted standby is no standby of its own. */
     if (s->acks > 0 && s->acks >= synchronous) {
         return error_set(
             err, ERR_REFUSED,
-            "%s could never fail over: acks is %u, but only %u synchronous standbys would be left",
+            "%s could never fail over: acks is %u, but only %u synchronous standbys would be left; lower durability.acks or add a node with \"sync: true\"",
             s->cluster, s->acks, synchronous == 0 ? 0 : synchronous - 1);
     }
     /* Nor is the primary that has just died one. */
@@ -180,7 +281,7 @@ int spec_check(const struct spec *spec, struct error *err)
         return error_set(
             err, ERR_REFUSED,
             "%s could not commit after a failover: acks is %u and on_shortage is block, but only %u synchronous "
-            "standbys would be left until the old primary is back",
+            "standbys would be left until the old primary is back; add a node or set \"on_shortage: degrade\"",
             s->cluster, s->acks, synchronous - 2);
     }
     return ERR_OK;

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/file.h"
 #include "base/units.h"
+#include "controller/config/spelling.h"
 
 static bool is_name(const char *text)
 {
@@ -20,6 +22,12 @@ static bool is_printable(const char *text)
         text++;
     }
     return *text == '\0';
+}
+
+/* libpq, ssh-node and pgregent itself take paths literally. */
+static bool needs_shell(const char *path)
+{
+    return *path == '~' || *path == '$';
 }
 
 static bool is_address(const char *text)
@@ -43,7 +51,8 @@ static bool is_within(const struct value_type *type, uint64_t value)
 
 static bool keep_text(const struct value_type *type, const char *text, char *ret_value)
 {
-    if (*text == '\0' || strlen(text) >= type->size || !is_printable(text)) {
+    if (*text == '\0' || strlen(text) >= type->size || !is_printable(text) ||
+        strstr(text, FILE_BAD_BYTE) != NULL) {
         return false;
     }
     (void)strcpy(ret_value, text);
@@ -53,11 +62,32 @@ static bool keep_text(const struct value_type *type, const char *text, char *ret
 static int find_word(const char *const *words, const char *text)
 {
     for (int i = 0; words[i] != NULL; i++) {
-        if (strcmp(words[i], text) == 0) {
+        if (spelling_is_same(words[i], text)) {
             return i;
         }
     }
     return -1;
+}
+
+/* The spellings of YAML 1.1 and of postgresql.conf. */
+static bool parse_bool(const char *text, bool *ret_value)
+{
+    static const char *const yes[] = {"true", "yes", "on", "y", "t", "1", NULL};
+    static const char *const no[] = {"false", "no", "off", "n", "f", "0", NULL};
+    *ret_value = find_word(yes, text) >= 0;
+    return *ret_value || find_word(no, text) >= 0;
+}
+
+/* An IPv6 address may keep the brackets that it needs elsewhere. */
+static bool parse_host(const struct value_type *type, const char *text, char *ret_value)
+{
+    char host[VALUE_TEXT_SIZE];
+    size_t length = strlen(text);
+    if (length > 2 && text[0] == '[' && text[length - 1] == ']' && strchr(text, ':') != NULL) {
+        (void)snprintf(host, sizeof host, "%.*s", (int)length - 2, text + 1);
+        text = host;
+    }
+    return address_is_host(text) && keep_text(type, text, ret_value);
 }
 
 bool value_parse(const struct value_type *type, const char *text, void *ret_value)
@@ -65,10 +95,10 @@ bool value_parse(const struct value_type *type, const char *text, void *ret_valu
     uint64_t number;
     int word;
     switch (type->kind) {
-    case VALUE_TEXT:
-    case VALUE_PATH: return keep_text(type, text, ret_value);
+    case VALUE_TEXT: return !(type->is_remote_path && needs_shell(text)) && keep_text(type, text, ret_value);
+    case VALUE_PATH: return *text != '$' && keep_text(type, text, ret_value);
     case VALUE_NAME: return is_name(text) && keep_text(type, text, ret_value);
-    case VALUE_HOST: return address_is_host(text) && keep_text(type, text, ret_value);
+    case VALUE_HOST: return parse_host(type, text, ret_value);
     case VALUE_ADDRESS: return is_address(text) && keep_text(type, text, ret_value);
     case VALUE_NUMBER:
         if (!parse_number(text, &number) || !is_within(type, number)) {
@@ -76,15 +106,14 @@ bool value_parse(const struct value_type *type, const char *text, void *ret_valu
         }
         *(uint32_t *)ret_value = (uint32_t)number;
         return true;
-    case VALUE_BOOL:
-        *(bool *)ret_value = strcmp(text, "true") == 0;
-        return *(bool *)ret_value || strcmp(text, "false") == 0;
+    case VALUE_BOOL: return parse_bool(text, ret_value);
     case VALUE_WORD:
         word = find_word(type->words, text);
         (void)memcpy(ret_value, &word, type->size);
         return word >= (int)type->least;
     case VALUE_CHOICE:
-        return find_word(type->words, text) >= 0 && (type->size == 0 || keep_text(type, text, ret_value));
+        word = find_word(type->words, text);
+        return word >= 0 && (type->size == 0 || keep_text(type, type->words[word], ret_value));
     case VALUE_DURATION: return duration_parse(text, ret_value) && is_within(type, *(uint64_t *)ret_value);
     case VALUE_SIZE: return size_parse(text, ret_value) && is_within(type, *(uint64_t *)ret_value);
     }
@@ -154,5 +183,50 @@ char *value_describe(const struct value_type *type, char *ret_text, size_t size)
     if (fixed != NULL) {
         (void)snprintf(ret_text, size, "%s", fixed);
     }
+    return ret_text;
+}
+
+static bool is_kept_as_text(const struct value_type *type)
+{
+    return type->kind == VALUE_TEXT || type->kind == VALUE_PATH || type->kind == VALUE_NAME ||
+           type->kind == VALUE_HOST || type->kind == VALUE_ADDRESS;
+}
+
+char *value_advise(const struct value_type *type, const char *text, char *ret_text, size_t size)
+{
+    uint64_t number;
+    const char *advice = "";
+    if (strstr(text, FILE_BAD_BYTE) != NULL) {
+        advice = "save the file as UTF-8";
+    } else if (strstr(text, "\xc2\xa0") != NULL) {
+        advice = "replace the no-break space by an ordinary one";
+    } else if (is_kept_as_text(type) && strlen(text) >= type->size) {
+        (void)snprintf(ret_text, size, "it has %zu bytes, and the limit is %zu", strlen(text),
+                       type->size - 1);
+        return ret_text;
+    } else if (type->is_remote_path && needs_shell(text)) {
+        advice = "write the absolute path, because ~ and variables are not expanded on the database host";
+    } else if (type->kind == VALUE_PATH && needs_shell(text)) {
+        advice = "variables are not expanded";
+    } else if (type->kind == VALUE_HOST && is_address(text)) {
+        advice = "the port goes into its own key (port or replication_port)";
+    } else if (type->kind == VALUE_ADDRESS && strstr(text, "://") != NULL) {
+        advice = "leave out the scheme and the path";
+    } else if (type->kind == VALUE_ADDRESS && address_is_host(text)) {
+        advice =
+            strchr(text, ':') == NULL ? "add the port" : "write IPv6 as \"[fd00::11]:7431\", with the quotes";
+    } else if (type->kind == VALUE_DURATION && parse_number(text, &number) && number > 0) {
+        advice = "add a unit (ms, s, min, h or d)";
+    } else if (type->words != NULL) {
+        struct suggestion suggestion = {.text = text};
+        for (const char *const *word = type->words + type->least; *word != NULL; word++) {
+            spelling_consider(&suggestion, *word);
+        }
+        if (suggestion.word != NULL) {
+            (void)snprintf(ret_text, size, "did you mean \"%s\"?", suggestion.word);
+            return ret_text;
+        }
+    }
+    (void)snprintf(ret_text, size, "%s", advice);
     return ret_text;
 }

@@ -28,6 +28,7 @@ struct value_type {
     const char *const *words; /* WORD, CHOICE: terminated by NULL */
     /* PATH: 0: it need not be there; else a file that can be read, and whose mode has none of these bits. */
     unsigned barred_mode;
+    bool is_remote_path; /* TEXT: a path on a database host, where nothing expands "~". */
 };
 
 #define VALUE_TEXT_SIZE 1024 /* Enough for every value and description. */
@@ -40,5 +41,8 @@ char *value_format(const struct value_type *type, const void *value, char *ret_t
 
 /* "a duration from 10ms to 1min" */
 char *value_describe(const struct value_type *type, char *ret_text, size_t size);
+
+/* How to correct @text, which value_parse() refused: "add the port". Empty where there is no advice. */
+char *value_advise(const struct value_type *type, const char *text, char *ret_text, size_t size);
 
 #endif

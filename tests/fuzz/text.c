@@ -98,6 +98,8 @@ void fuzz_spec(const uint8_t *bytes, size_t length)
     if (spec_parse((const char *)bytes, length, "input", &spec, &err) == ERR_OK) {
         char *text = spec_write(&spec);
         assert(text != NULL && spec_parse(text, strlen(text), "again", &again, &err) == ERR_OK);
+        assert(again.n_nodes == spec.n_nodes &&
+               strcmp(again.settings.rewind_user, spec.settings.rewind_user) == 0);
         free(text);
     }
 }
@@ -118,7 +120,12 @@ void fuzz_words(const uint8_t *bytes, size_t length)
     assert(strlen(conninfo_show(text, conninfo, sizeof conninfo)) < sizeof conninfo);
     assert(strlen(conninfo_lost(text, "host=pg1", lsn_text, sizeof lsn_text)) < sizeof lsn_text);
     (void)address_parse(text, host, sizeof host, &port);
-    (void)duration_parse(text, &value);
-    (void)size_parse(text, &value);
+    char units[UNITS_TEXT_SIZE];
+    if (duration_parse(text, &value)) {
+        assert(duration_parse(duration_format(value, units, sizeof units), &again) && again == value);
+    }
+    if (size_parse(text, &value)) {
+        assert(size_parse(size_format(value, units, sizeof units), &again) && again == value);
+    }
     free(text);
 }

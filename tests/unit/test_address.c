@@ -40,11 +40,23 @@ static void test_everything_else_is_refused(void **state)
     }
 }
 
+static void test_a_host_has_no_port(void **state)
+{
+    (void)state;
+    assert_true(address_is_host("::ffff:10.0.0.12"));
+    assert_true(address_is_host("fe80::1%eth0"));
+    assert_false(address_is_host("10.0.0.12:5432"));
+    assert_false(address_is_host("db1:5432"));
+    assert_false(address_is_host("db1:5432:5433x"));
+    assert_false(address_is_host("fe80::1%"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_host_and_port_are_taken_apart),
         cmocka_unit_test(test_everything_else_is_refused),
+        cmocka_unit_test(test_a_host_has_no_port),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

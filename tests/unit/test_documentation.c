@@ -9,8 +9,11 @@
 #include "api_world.h"
 #include "base/file.h"
 #include "controller/api/internal.h"
+#include "controller/config/config.h"
+#include "controller/config/document.h"
 #include "controller/config/keys.h"
 #include "controller/config/specification.h"
+#include "controller/daemon.h"
 
 enum { ROW_SIZE = 2048 };
 
@@ -110,6 +113,45 @@ static void test_every_configuration_key_is_documented_as_it_is(void **state)
     expect_keys(&page, config_keys, "");
     expect_keys(&page, spec_keys, "");
     close_page(&page);
+}
+
+static void test_limits_are_documented_as_they_are(void **state)
+{
+    (void)state;
+    static const struct config config;
+    static const struct settings settings;
+    const struct {
+        const char *what;
+        size_t limit;
+    } limits[] = {
+        {"Clusters per group of controllers", CLUSTERS_MAX},
+        {"Nodes per cluster", NODES_MAX},
+        {"Frontends per cluster", FRONTENDS_MAX},
+        {"Controllers in the configuration file", CONTROLLERS_MAX},
+        {"Hooks per controller", HOOKS_MAX},
+        {"Clusters named by one hook", sizeof config.hooks->clusters / sizeof config.hooks->clusters[0]},
+        {"Variables per hook", sizeof config.hooks->env / sizeof config.hooks->env[0]},
+        {"Bytes in a name", NAME_SIZE - 1},
+        {"Bytes in a role, database or service name", sizeof settings.login_user - 1},
+        {"Bytes in host:port", sizeof config.controllers->peer - 1},
+        {"Bytes in a host or ssh target", HOST_SIZE - 1},
+        {"Bytes in a path, after expansion", PATH_SIZE_MAX - 1},
+        {"Bytes in a frontend's dsn", sizeof settings.frontends->dsn - 1},
+        {"Bytes in a hook's NAME=value", sizeof config.hooks->env[0] - 1},
+        {"Bytes in any YAML value", DOCUMENT_SCALAR_MAX},
+        {"Levels of YAML nesting, or of merges", DOCUMENT_DEPTH_MAX},
+        {"Keys in one YAML mapping, with merged ones", DOCUMENT_ENTRIES_MAX},
+        {"YAML tokens in a file (a key with its value has four)", DOCUMENT_TOKENS_MAX},
+    };
+    struct page page;
+    open_page("configuration.md", &page);
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        char row[ROW_SIZE];
+        (void)snprintf(row, sizeof row, "\n| %s | %zu |", limits[i].what, limits[i].limit);
+        expect_row(&page, row);
+    }
+    free(page.text);
+    assert_int_equal(page.n_missing, 0);
 }
 
 /* --- docs/api.md: | `POST /v1/clusters/{cluster}/pause` | operator | reason, for | … */
@@ -248,6 +290,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_configuration_key_is_documented_as_it_is),
+        cmocka_unit_test(test_limits_are_documented_as_they_are),
         cmocka_unit_test(test_every_route_is_documented_with_its_role_and_arguments),
         cmocka_unit_test(test_example_specification_could_fail_over),
         cmocka_unit_test_setup_teardown(test_answers_are_documented_by_examples, world_open, world_close),

@@ -27,35 +27,75 @@ static void test_durations_and_sizes_read_what_they_write(void **state)
     }
 }
 
-static void test_a_number_without_its_unit_is_refused(void **state)
+static void test_common_spellings_are_read(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        uint64_t value;
+    } durations[] = {{"0", 0},           {"5m", 300000},      {"1.5s", 1500},      {".5s", 500},
+                     {"30 s", 30000},    {"30sec", 30000},    {"30S", 30000},      {" 2 Hours ", 7200000},
+                     {"1h30m", 5400000}, {"1min 30s", 90000}, {"0.25d", 21600000}, {"500MS", 500}},
+      sizes[] = {{"0", 0},           {"1048576", 1 << 20}, {"16mb", 16 << 20},  {"16MiB", 16 << 20},
+                 {"16M", 16 << 20},  {"16Mi", 16 << 20},   {"16 MB", 16 << 20}, {"8KB", 8192},
+                 {"1.5GB", 3 << 29}, {"0.1kB", 102}};
+    uint64_t value;
+    for (size_t i = 0; i < sizeof(durations) / sizeof(durations[0]); i++) {
+        assert_true(duration_parse(durations[i].text, &value));
+        assert_int_equal(value, durations[i].value);
+    }
+    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+        assert_true(size_parse(sizes[i].text, &value));
+        assert_int_equal(value, sizes[i].value);
+    }
+}
+
+static void test_ambiguous_and_malformed_values_are_refused(void **state)
 {
     (void)state;
     static const char *const cases[] = {"",
-                                        "0",
-                                        "30",
                                         "s",
-                                        "30 s",
-                                        "30sec",
+                                        ".",
+                                        ".s",
                                         "-1s",
-                                        "1.5s",
-                                        "30S",
-                                        "16M",
-                                        "16mb",
+                                        "1,5s",
+                                        "1.s",
+                                        "1.5",
+                                        "0.5",
+                                        "1e3s",
                                         "0x10B",
+                                        "1.5B",
+                                        "0.5ms",
+                                        "1h30",
+                                        "1h 0",
+                                        "0 1s",
+                                        "1s1s",
+                                        "30s1m",
+                                        "1 000",
+                                        "1GB 1MB",
+                                        "2weeks",
+                                        "5mm",
+                                        "1.0000001s",
                                         "9223372036854775807s",
+                                        "106751991167d 24h",
+                                        "8388608TB",
                                         "99999999999999999999ms"};
     uint64_t value;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_false(duration_parse(cases[i], &value));
         assert_false(size_parse(cases[i], &value));
     }
+    assert_false(duration_parse("30", &value));
+    assert_false(duration_parse("16MB", &value));
+    assert_false(size_parse("30s", &value));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_durations_and_sizes_read_what_they_write),
-        cmocka_unit_test(test_a_number_without_its_unit_is_refused),
+        cmocka_unit_test(test_common_spellings_are_read),
+        cmocka_unit_test(test_ambiguous_and_malformed_values_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
