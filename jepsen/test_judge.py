@@ -1,6 +1,7 @@
 """What judges a run besides the checkers."""
 import threading
 import time
+import types
 
 import pytest
 
@@ -134,6 +135,15 @@ class Server:
 
     def fetchone(self):
         return self.answer if self.answer[0] else None
+
+
+def test_lost_prepared_transaction_is_a_loss_whatever_postgresql_logged(tmp_path):
+    for name in ("append", "reads", "snapshots", "batches"):
+        (tmp_path / f"{name}.edn").touch()
+    judge.append_reads(types.SimpleNamespace(directory=tmp_path, start=0), "batches",
+                       [("prepare", [1, 9], [1, 9], {}), ("read", None, {}, {"prepared": set()})])
+    (tmp_path / "pg1-postgres.log").write_text('WARNING:  could not remove file "pg_twophase/FFFFFFFF000002F1"')
+    assert "prepared-and-lost" in judge.judge(tmp_path, {}, {})["batches"].anomalies
 
 
 def test_history_for_others_is_judged_by_itself_as_in_the_run(tmp_path, monkeypatch, capsys):

@@ -1,4 +1,5 @@
 """What `meson install` and the manual put on a host is in order."""
+import json
 import pathlib
 import re
 import subprocess
@@ -17,6 +18,21 @@ def test_systemd_has_nothing_to_say_about_the_unit(tmp_path):
     unit = tmp_path / "pgregentd.service"
     unit.write_text((BUILD / "packaging/pgregentd.service").read_text().replace("/usr/sbin/pgregentd", str(PROGRAMS["pgregentd"])))
     assert run("systemd-analyze", "verify", "--man=no", unit) == (0, "")
+
+
+def test_drop_in_for_local_mode_gives_the_hook_its_privileges(tmp_path):
+    unit = tmp_path / "pgregentd.service"
+    unit.write_text((BUILD / "packaging/pgregentd.service").read_text().replace("/usr/sbin/pgregentd", str(PROGRAMS["pgregentd"]))
+                    + (ROOT / "packaging/systemd/local-node.conf").read_text())
+    assert run("systemd-analyze", "verify", "--man=no", unit) == (0, "")
+    report = run("systemd-analyze", "security", "--offline=true", unit)[1]
+    assert "Service runs as root" in report and "Service may change UID/GID" in report, report
+
+
+def test_every_file_of_the_shipped_hooks_is_installed():
+    installed = json.loads(run("meson", "introspect", "--installed", BUILD)[1])
+    assert {path.name for path in (ROOT / "hooks/scripts").iterdir()} == {
+        pathlib.Path(target).name for target in installed.values() if "/lib/pgregent/hooks/" in target}
 
 
 def test_example_configuration_is_good_with_the_files_it_names(tmp_path):

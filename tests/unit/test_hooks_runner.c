@@ -337,6 +337,54 @@ static void test_environment_names_what_the_event_is_about(void **state)
     free(actual);
 }
 
+static bool has_variable(const char *const *variables, const char *expected)
+{
+    while (*variables != NULL && strcmp(*variables, expected) != 0) {
+        variables++;
+    }
+    return *variables != NULL;
+}
+
+static void test_environment_escapes_control_characters_in_news(void **state)
+{
+    (void)state;
+    const char **actual = hook_environment_new(&(struct hook_context){
+        .event = HOOK_NOTIFY,
+        .news = "paused: \x1b[2J\n\x7f\xc2\x9b \"caf\xc3\xa9\" \xc2",
+        .settings = &(struct settings){.cluster = "main"},
+    });
+    assert_true(has_variable(actual, "PGREGENT_NEWS=paused: \\x1b[2J\\x0a\\x7f\\x9b \"caf\xc3\xa9\" \xc2"));
+    free(actual);
+}
+
+static void test_environment_lists_the_nodes_and_their_replication_addresses(void **state)
+{
+    (void)state;
+    const struct node_spec pg1 = {.name = "pg1", .host = "a", .port = 5432, .replication_host = "a-wal"};
+    const struct node_spec pg2 = {.name = "pg2", .host = "b", .port = 5433, .data_dir = "/data"};
+    const char **actual = hook_environment_new(&(struct hook_context){
+        .event = HOOK_CHECK,
+        .settings = &(struct settings){.cluster = "main"},
+        .primary = &pg1,
+        .nodes = (const struct node_spec *const[]){&pg1, &pg2},
+        .n_nodes = 2,
+        .system_identifier = UINT64_MAX,
+    });
+    const char *const expected[] = {
+        "PGREGENT_PRIMARY_HOST=a",
+        "PGREGENT_PRIMARY_REPLICATION_HOST=a-wal",
+        "PGREGENT_PRIMARY_REPLICATION_PORT=5432",
+        "PGREGENT_NODES=2",
+        "PGREGENT_NODE_2_PORT=5433",
+        "PGREGENT_NODE_2_DATA_DIR=/data",
+        "PGREGENT_SYSTEM_IDENTIFIER=18446744073709551615",
+    };
+    for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {
+        assert_true(has_variable(actual, expected[i]));
+    }
+    free(actual);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, setup, teardown)
 
 int main(void)
@@ -345,6 +393,8 @@ int main(void)
         TEST(test_gives_environment_and_input_and_takes_output_in_order),
         TEST(test_input_that_is_not_read_is_no_error),
         TEST(test_keeps_the_tail_of_a_flood),
+        cmocka_unit_test(test_environment_escapes_control_characters_in_news),
+        cmocka_unit_test(test_environment_lists_the_nodes_and_their_replication_addresses),
         TEST(test_output_is_made_printable),
         TEST(test_says_why_it_cannot_run),
         TEST(test_refuses_a_command_without_a_path),

@@ -206,20 +206,23 @@ def test_r9_rejoin_rewinds_who_has_the_first_part_of_a_record(servers):
         assert_follows(server, pg2, 2)
 
 
+@pytest.mark.versions
 def test_rejoin_waits_for_the_checkpoint_of_the_new_primary(servers):
-    """Before it pg_rewind would say that there is nothing to do."""
+    """Before it pg_rewind would say that there is nothing to do. From PostgreSQL 16 on it needs none."""
     pg1, pg2, pg3 = servers
     diverge(pg1, pg2, pg3)
     checkpointer = pg2.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
     pg2.configure(synchronous_standby_names="")
     os.kill(checkpointer, signal.SIGSTOP)
     pg2.sql("SELECT pg_promote()")
-    assert act(pg1, "rejoin", 2, pg2) == 1
-    os.kill(checkpointer, signal.SIGCONT)
-    pg2.sql("CHECKPOINT")
-    pg2.sql("CREATE TABLE later AS SELECT 1")
+    if int(postgres.version()) < 16:
+        assert act(pg1, "rejoin", 2, pg2) == 1
+        os.kill(checkpointer, signal.SIGCONT)
+        pg2.sql("CHECKPOINT")
+    pg2.sql("SET synchronous_commit = local; CREATE TABLE later AS SELECT 1")
     assert act(pg1, "rejoin", 2, pg2, PGREGENT_REWIND_USER="replicator") == 1  # It may not read files.
     assert act(pg1, "rejoin", 2, pg2) == 0
+    os.kill(checkpointer, signal.SIGCONT)
     assert_follows(pg1, pg2, 2)
 
 
