@@ -7,7 +7,8 @@ hooksdir = prefix / 'lib/pgregent/hooks'
 install_data('../hooks/scripts/fence-agents', '../hooks/scripts/haproxy', '../hooks/scripts/notify-webhook',
   '../hooks/scripts/pgbouncer', '../hooks/scripts/ssh-node', '../hooks/scripts/vip',
   install_dir: hooksdir, install_mode: 'rwxr-xr-x')
-install_data('../hooks/scripts/common.sh', install_dir: hooksdir)
+install_data('../hooks/scripts/common.sh', '../hooks/scripts/pgbouncer-console.sh',
+  '../hooks/scripts/pgbouncer-databases.sh', install_dir: hooksdir)
 foreach part : ['check', 'clone', 'files', 'identity', 'primary', 'rewind', 'server']
   install_data('../hooks/scripts/node-' + part + '.sh', install_dir: hooksdir)
 endforeach

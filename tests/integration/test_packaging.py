@@ -43,7 +43,8 @@ def test_example_configuration_is_good_with_the_files_it_names(tmp_path):
     (tmp_path / "pgpass").touch(0o600)
     assert run(*check) == (2, f"pgregentd: {file}:13: tls.ca: {tmp_path}/tls/ca.crt: No such file or directory\n")
     assert run(PROGRAMS["pgregent"], "tls", "init", tmp_path / "tls", "--controllers", "c1=10.0.0.11,c2=10.0.0.12")[0] == 0
-    assert run(*check) == (0, f"{file}: good\n")
+    status, output = run(*check)  # With warnings: the example's addresses are not this machine's.
+    assert status == 0 and f"{file}: good\n" in output
     file.write_text(example.replace("tls/c1", "tls/c2"))
     assert run(*check) == (2, f'pgregentd: {tmp_path}/tls/c2.crt: is for controller "c2", not for controller "c1"\n')
 
