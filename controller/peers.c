@@ -25,9 +25,11 @@ enum {
     TELL_CLOCK_EVERY_MS = 1000,
 };
 
-/* A leader of release 0.1.0 silently truncates a longer path or query. */
-_Static_assert(FIELD_SIZE(struct api_call, path) <= 256 && FIELD_SIZE(struct api_call, query) <= 512,
-               "peers_forward() must refuse to send more than this to a format 1 leader");
+/* The answer to a call that the leader would not understand in full. */
+enum { TOO_NEW_STATUS = 409 };
+static const char too_new[] =
+    "{\"code\":\"REFUSED\",\"message\":\"the leader runs an older release and cannot read the whole "
+    "request; nothing was done\",\"node\":null,\"hint\":\"finish upgrading the controllers\"}";
 
 struct peers {
     struct daemon *daemon;
