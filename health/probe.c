@@ -32,7 +32,8 @@ static const char question[] =
     " CASE WHEN NOT standby THEN pg_current_wal_flush_lsn() END,"
     " CASE WHEN NOT standby THEN EXISTS (SELECT FROM pg_stat_get_activity(NULL)"
     "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR application_name = 'pg_rewind')"
-    "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END "
+    "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END,"
+    " CASE WHEN standby THEN (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint END "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     /* R2: any session or role may override a setting of its own; the file's last line is what was written. */
@@ -80,6 +81,7 @@ enum column {
     SENDER_REPLAY_LSN,
     FLUSH_LSN,
     IS_LOADED,
+    APPLY_DELAY_MS,
     COLUMN_NR
 };
 
@@ -178,6 +180,7 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     find_receiver_name(text(result, 0, RECEIVER_CONNINFO), ret->receiver_name, sizeof ret->receiver_name);
     ret->receiver_has_slot = truth(result, 0, RECEIVER_HAS_SLOT);
     ret->replay_paused = truth(result, 0, REPLAY_PAUSED);
+    ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);
     read_settings(memory, result, ret);
     memory->flush_lsn = lsn(result, 0, FLUSH_LSN);
     memory->is_loaded = truth(result, 0, IS_LOADED);
