@@ -147,9 +147,10 @@ class Production:
         self.group.apply(*self.servers, **{**self.specification(), **settings})
 
     def dsn(self, dbname="app"):
-        """How an application connects: to whichever PgBouncer answers."""
+        """How an application connects: to whichever PgBouncer answers. Keepalives tell it when that host is gone."""
         addresses = ",".join(pooler.host.address for pooler in self.poolers)
-        return postgres.dsn(addresses, PgBouncer.port, "app", dbname, connect_timeout=2)
+        return postgres.dsn(addresses, PgBouncer.port, "app", dbname, connect_timeout=2, keepalives_idle=1,
+                            keepalives_interval=1, tcp_user_timeout=3000)
 
     def power_off(self, server):
         self.lab.isolate(server.host)
