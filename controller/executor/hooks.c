@@ -171,6 +171,11 @@ void hooks_report(struct action *action, const char *name, enum hook_event event
     struct hook_result *result = &action->result.hooks[action->result.n_hooks++];
     const struct hook_result *last = last_run(action, name, event);
     size_t length = strlen(output), room = sizeof result->output - 1;
+    if (length > room) { /* Keep the end, from the start of a line if there is one. */
+        output += length - room;
+        const char *line_end = strchr(output, '\n');
+        output = line_end != NULL && line_end[1] != '\0' ? line_end + 1 : output;
+    }
     *result = (struct hook_result){
         .event = event,
         .epoch = action->command.epoch,
@@ -183,7 +188,7 @@ void hooks_report(struct action *action, const char *name, enum hook_event event
     };
     (void)snprintf(result->name, sizeof result->name, "%s", name);
     (void)snprintf(result->node, sizeof result->node, "%s", node == NULL ? "" : node->name);
-    (void)snprintf(result->output, sizeof result->output, "%s", output + (length > room ? length - room : 0));
+    (void)snprintf(result->output, sizeof result->output, "%s", output);
 }
 
 static bool is_required(const struct action *action, const char *name)

@@ -3,7 +3,7 @@
 # Part of ssh-node: the event `check`. Verifies every node's host_ops on its host, and changes nothing.
 
 warn_node() { # TEXT...
-    echo "warning: $PGREGENT_NODE_NAME: $*"
+    warn "$PGREGENT_NODE_NAME: $*"
 }
 
 check_access() {
@@ -29,6 +29,7 @@ check_host() {
     verify_programs
     verify_node
     as_owner check_access
+    [[ ! -d $node_beside ]] || check_epoch_file "$node_beside/epoch"
     [[ -z $node_service ]] || ((EUID == 0)) ||
         warn_node "$node_owner needs permission to start and stop $node_service. Log in as root, or add a polkit rule"
 }

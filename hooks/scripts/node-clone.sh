@@ -90,5 +90,6 @@ reclone() {
         start_server
     fi
     remove_old
+    as_owner discard_saved_files
     rm -rf "$node_beside/places"
 }

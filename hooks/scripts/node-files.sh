@@ -162,10 +162,14 @@ restore_own_files() { # DIRECTORY
     done < <(list_saved_files)
 }
 
-# Put NAME in the place of the data directory. The saved links would keep rotated logs and old keys on disk.
+# Put NAME in the place of the data directory.
 move_back() { # NAME
     mv -T "$node_beside/$1" "$node_data"
     sync "${node_data%/*}" "$node_beside"
+}
+
+# The saved links would keep rotated logs and old keys on disk.
+discard_saved_files() {
     remove_tree "$node_beside/own"
     mkdir "$node_beside/own"
 }

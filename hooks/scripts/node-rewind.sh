@@ -175,6 +175,7 @@ rewind() {
     make_standby "$node_beside/rewinding"
     sync_server "$node_beside/rewinding"
     move_back rewinding
+    discard_saved_files
 }
 
 # Its output goes to a file: there may be nobody left to read it.

@@ -27,13 +27,19 @@ is_server() { # PROCESS
 }
 
 # A server that was started in the moment before its directory was moved away lives on there, and keeps the port.
-# SIGQUIT is an immediate shutdown. A process that is stopped or blocks signals gets SIGKILL a second later.
+# SIGQUIT is an immediate shutdown. A process that is stopped or blocks signals gets SIGKILL a second later;
+# the postmaster has another second to remove its lock files.
 end_processes() { # [DIRECTORY]...
-    local processes now begin signal=QUIT
+    local processes now begin signal=QUIT postmaster process
+    read_postmaster
     read_clock
     begin=$now
     while processes=$(list_processes "$node_beside/old" "$node_beside/rewinding" "$@") && [[ -n $processes ]]; do
-        xargs kill "-$signal" <<<"$processes" 2>/dev/null || : # They may be gone by now.
+        for process in $processes; do
+            if [[ $signal == QUIT || $process != "${postmaster[0]:-}" ]] || ((now - begin >= 2000)); then
+                kill "-$signal" "$process" 2>/dev/null || : # It may be gone by now.
+            fi
+        done
         check_deadline "PostgreSQL processes ${processes//$'\n'/ } did not exit after SIG$signal"
         sleep 0.02
         read_clock
