@@ -165,6 +165,8 @@ rewind() {
     move_away rewinding
     remove_own_files "$node_beside/rewinding" ||
         give_up "$PGREGENT_NODE_NAME has files that $node_owner cannot replace: it needs a clone"
+    # pg_rewind may run postgres there, which needs a configuration. These copies are writable.
+    find -L "$node_beside/own" -maxdepth 1 -name '*.conf' -type f -exec install -m 600 -t "$node_beside/rewinding" {} +
     "${command[@]}" --target-pgdata "$node_beside/rewinding" --no-sync ||
         give_up "$PGREGENT_NODE_NAME: pg_rewind failed part-way: it needs a clone"
     ! lacks_wal "$node_beside/rewinding" "${parted[@]}" ||
