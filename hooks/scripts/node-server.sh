@@ -70,7 +70,8 @@ shutdown_phase() {
 list_children() {
     local process title
     for process in $(list_processes "$node_data"); do
-        if read -rd '' title 2>/dev/null <"/proc/$process/cmdline" && [[ $title == 'postgres: '* ]]; then
+        if read -rd '' title 2>/dev/null <"/proc/$process/cmdline" && [[ $title == 'postgres: '* &&
+            $title != *:\ @(logger|io\ worker|stats\ collector)* ]]; then # These end last.
             echo "$process ${title#postgres: }"
         fi
     done
@@ -104,7 +105,7 @@ await_shutdown() { # PROCESS BUDGET_MS
                 limit=$((done_at + 1500 < limit ? done_at + 1500 : limit))
             fi
             if ((now - begin >= limit)); then
-                held_by=$(list_children | cut -d ' ' -f 2- | sed 's/ *$//' | paste -sd ,)
+                held_by=$(list_children | cut -d ' ' -f 2- | sed -E 's/^[^ ]*: //; s/ *$//' | paste -sd ,)
                 held_by=${held_by:-the postmaster}
                 is_postmaster "$1" || held_by=
                 return 0

@@ -281,7 +281,7 @@ def test_demote_ends_whatever_holds_up_the_shutdown(servers, lab, capsys):
         consumer.start([sys.executable, "-c", CONSUMER, pg1.dsn("replicator")], log="consumer")
         wait_for(lambda: pg1.value("SELECT flush_lsn FROM pg_stat_replication JOIN pg_replication_slots"
                                    " ON pid = active_pid"), "the consumer streams")
-        pg1.sql("SELECT pg_logical_emit_message(true, '', 'x'), pg_switch_wal()")
+        pg1.sql("SELECT pg_logical_emit_message(true, '', 'x'), pg_switch_wal()", dbname="app")
 
     def stop_worker():
         os.kill(pg1.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'logical replication launcher'"),
