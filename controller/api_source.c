@@ -1,7 +1,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "controller/daemon.h"
+#include "controller/executor/rollout.h"
 #include "controller/preflight.h"
 #include "controller/peers.h"
 
@@ -76,8 +78,45 @@ static bool has_hook(void *data, const char *cluster, const char *name, enum hoo
     return false;
 }
 
+/* A specification whose replication settings are being tried. */
+struct application {
+    struct daemon *daemon;
+    struct request request;
+    api_reply_cb done;
+    void *ctx;
+};
+
+static void on_rolled_out(void *data, int code, const char *text)
+{
+    struct application *it = data;
+    if (code == ERR_OK) {
+        daemon_request(it->daemon, &it->request, it->done, it->ctx);
+    } else {
+        it->done(it->ctx, code, text);
+    }
+    free(it);
+}
+
+/* Returns false if this controller does not lead; daemon_request() then says so. */
+static bool roll_out(struct daemon *daemon, const struct request *asked, api_reply_cb done, void *ctx)
+{
+    struct raftlog_status status;
+    get_raft(daemon, &status);
+    if (!status.is_leader) {
+        return false;
+    }
+    struct application *it = allocate(sizeof *it);
+    *it = (struct application){.daemon = daemon, .request = *asked, .done = done, .ctx = ctx};
+    executor_roll_out(daemon->executor, find_cluster(daemon, asked->cluster), status.term, &asked->spec,
+                      on_rolled_out, it);
+    return true;
+}
+
 static void request(void *data, const struct request *asked, api_reply_cb done, void *ctx)
 {
+    if (asked->kind == REQUEST_APPLY && roll_out(data, asked, done, ctx)) {
+        return;
+    }
     daemon_request(data, asked, done, ctx);
 }
 

@@ -20,6 +20,7 @@
 #include <stdio.h>
 
 #include "base/pg_session.h"
+#include "base/resolve.h"
 #include "controller/executor/executor.h"
 
 enum {
@@ -53,6 +54,9 @@ enum setting { SETTING_MAP(X) SETTING_NR };
 #undef X
 extern const char *const setting_names[];
 
+/* See conninfo_park(). */
+enum parking { PARK_DETACHED, PARK_ASKING };
+
 struct setting_value {
     bool is_set;                /* Somewhere in the files. */
     bool is_ours;               /* In postgresql.auto.conf. */
@@ -72,6 +76,19 @@ struct server {
     struct pg_session *session; /* On the way there until @is_claimed. */
     bool is_claimed;
     uint64_t attended_ms; /* uv_now() of the last executor_attend() that did something there. */
+    /* Where nodes.replication_host leads, as far as this controller can tell; see impostor.c. */
+    struct addresses replicates_from;
+    struct resolve resolve;
+    bool is_resolving;
+};
+
+/* What delayed.c has found out about its standby. */
+struct delayed {
+    bool is_attached;   /* It streams from its upstream. */
+    bool is_idle;       /* It has replayed all that it holds. */
+    bool is_loaded;     /* The primary_conninfo in its files is in force. */
+    bool needs_archive; /* Its upstream has removed the WAL that it needs next. */
+    char why[128];      /* How it diverged. */
 };
 
 struct action;
@@ -97,7 +114,7 @@ struct action {
     void (*conclude)(struct action *action, int code);
 
     /* action.c */
-    struct frame stack[5];
+    struct frame stack[7];
     unsigned depth;
     bool is_started;
     bool is_ready;     /* The next step may run at once. */
@@ -129,6 +146,9 @@ struct action {
     uint32_t timeline; /* The source's; its ancestors are in record.timelines then. */
     uint64_t end;      /* Of what the source had on disk when it was asked for its timelines. */
     struct result result;
+    bool has_superuser_login; /* See run_examine_login(). */
+    struct delayed delayed;
+    struct rollout *rollout; /* trial.h; NULL: it is no part of one. */
 
     struct inspection *inspection; /* check.c; owned */
 };
@@ -146,6 +166,11 @@ struct executor {
 /* The claimed session to a node; NULL: there is none now. To read over it, which disturbs nobody, no claim is
  * needed. */
 struct pg_session *executor_session(const struct executor *executor, const char *cluster, const char *node);
+
+/* The node's place in line and its session, made on first use. */
+struct server *executor_server(struct executor *executor, const char *cluster, const struct node_spec *spec);
+/* Ends what was begun in another term. */
+void executor_enter_term(struct executor *executor, uint64_t term);
 
 /* Put it in line. */
 void executor_enter(struct action *action);
@@ -235,6 +260,13 @@ void want_reset(struct action *action, enum setting setting);
 /* The same, where we wrote @ours over it. An operator's own value stays. */
 void want_back(struct action *action, enum setting setting, const char *ours);
 
+/* A primary_conninfo that leads to no server and keeps the node's login. */
+void want_parked(struct action *action, enum parking parking);
+void want_detached(struct action *action);
+
+/* Whether the files lack something that is wanted. */
+bool settings_need_writing(const struct action *action);
+
 /* For people: what run_write() would change besides the stamp, a line for each setting. */
 void settings_show_changes(const struct action *action, FILE *out);
 
@@ -254,17 +286,69 @@ void run_lineage(struct action *action, int step);
 
 /* --- follow.c */
 
+/* Does the node's own login name a superuser? The controllers could not end its walsenders (R9). */
+void run_examine_login(struct action *action, int step);
+/* For conninfo_compose(): @before, or settings that make the specification's role replace such a login. */
+const struct settings *login_replaces(const struct action *action, const struct settings *before);
+
+/* An SQL expression: does the node get WAL from @upstream? */
+enum { STREAMING_SQL_SIZE = 512 };
+char *streaming_format(const struct record *record, uint32_t upstream, char *ret_sql, size_t size);
+/* Asks the source whether it has removed the WAL that follows @lsn. */
+void ask_for_gap(struct action *action, uint64_t lsn, int next);
+/* Fails, with result.diverged, if a standby that has replayed all it holds would skip WAL. */
+void run_examine_end(struct action *action, int step);
+
+/* Point the node at @upstream under @name, with its own login. */
+void want_upstream(struct action *action, uint32_t upstream, const char *name);
+
 /* What a standby needs to follow @upstream under @name, through @slot ("": none). */
 void want_following(struct action *action, uint32_t upstream, const char *name, const char *slot);
 
+/* --- delayed.c */
+
+/* FOLLOW for a claimed bystander that delays its replay. */
+void run_follow_delayed(struct action *action, int step);
+
 /* --- conninfo.c */
 
-/* A standby that looks for a primary there finds none. */
-#define CONNINFO_NOBODY "host=/pgregent_nobody"
+/* Socket directories in which a standby finds no primary. */
+#define HOST_DETACHED   "/pgregent_detached"
+#define HOST_NOBODY     "/pgregent_nobody"
+#define CONNINFO_NOBODY "host=" HOST_NOBODY
 
-/* How a standby called @name logs in to @upstream. */
+/* Below, @own is a node's present primary_conninfo, and @before is NULL or the settings that record->settings
+ * are about to replace. */
+
+/* How that node reaches @upstream under @name ("": libpq's choice). False: it does not fit. */
+bool conninfo_compose(const struct record *record, const struct settings *before, const char *own,
+                      uint32_t upstream, const char *name, char *ret_text, size_t size);
+/* The same from the specification alone; it has no secrets. */
 char *conninfo_format(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
                       size_t size);
+/* What a hook appends to a node's own primary_conninfo to point it at @upstream; it has no secrets. */
+char *conninfo_route(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
+                     size_t size);
+
+/* Two values that lead to no server and keep the node's login. A change from one to the other restarts the WAL
+ * receiver. Where the specification has the whole login they are "" and CONNINFO_NOBODY. */
+char *conninfo_park(const struct record *record, const struct settings *before, const char *own,
+                    enum parking parking, char *ret_text, size_t size);
+bool conninfo_is_parked(const char *conninfo, enum parking parking);
+
+/* Whether the node's login has options that the specification could not restore. */
+bool conninfo_has_own_login(const struct record *record, const char *own);
+/* The role that the node will log in as; "": libpq or a service file decides. */
+char *conninfo_user(const struct record *record, const char *own, char *ret_user, size_t size);
+bool conninfo_has_password(const char *conninfo);
+
+/* A value that works like @new, and that every function here reads as @old. False: it does not fit. */
+bool conninfo_trial(const char *old, const char *new, char *ret_text, size_t size);
+char *conninfo_without_trial(const char *conninfo, char *ret_text, size_t size);
+/* For people: the options in which @new differs from @old, names aside; "": none. */
+char *conninfo_changes(const char *old, const char *new, char *ret_text, size_t size);
+/* For people: a value that we composed, with *** for secrets. */
+char *conninfo_hide(const char *conninfo, char *ret_text, size_t size);
 /* For people: without passwords, and cut where it does not fit. */
 char *conninfo_show(const char *conninfo, char *ret_text, size_t size);
 /* Which options of @old are missing in @new: "password, sslcert"; "": none that says anything. */
@@ -289,7 +373,10 @@ void run_admit(struct action *action, int step);
 /* --- impostor.c */
 
 /* Process id of a walsender that counts as a standby of the steady cluster and is none; 0: there is none. */
-uint32_t impostor_find(const struct core *core);
+uint32_t impostor_find(struct executor *executor, const struct core *core);
+
+/* Brings server->replicates_from up to date, at once or later. */
+void impostor_learn_address(struct executor *executor, struct server *server, const struct node_spec *node);
 
 /* End the walsender whose process id is action->count. */
 void run_expel(struct action *action, int step);

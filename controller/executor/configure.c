@@ -35,6 +35,19 @@ void want_back(struct action *action, enum setting setting, const char *ours)
     it->is_wanted = it->is_reset = it->is_ours && strcmp(it->value, ours) == 0;
 }
 
+void want_parked(struct action *action, enum parking parking)
+{
+    char conninfo[CONNINFO_SIZE];
+    want(action, SETTING_PRIMARY_CONNINFO,
+         conninfo_park(&action->record, NULL, action->settings[SETTING_PRIMARY_CONNINFO].value, parking,
+                       conninfo, sizeof conninfo));
+}
+
+void want_detached(struct action *action)
+{
+    want_parked(action, PARK_DETACHED);
+}
+
 static bool is_in_files(const struct setting_value *it)
 {
     if (!it->is_wanted) {
@@ -43,6 +56,15 @@ static bool is_in_files(const struct setting_value *it)
     /* Where no file names it, an empty setting is empty. */
     return it->is_reset ? !it->is_ours
                         : (it->is_set || it->wanted[0] == '\0') && strcmp(it->value, it->wanted) == 0;
+}
+
+bool settings_need_writing(const struct action *action)
+{
+    bool differ = false;
+    for (unsigned i = 0; i < SETTING_NR; i++) {
+        differ |= !is_in_files(&action->settings[i]);
+    }
+    return differ;
 }
 
 void settings_show_changes(const struct action *action, FILE *out)
@@ -63,7 +85,10 @@ void settings_show_changes(const struct action *action, FILE *out)
         if (it->is_reset) {
             (void)fprintf(out, " to what postgresql.conf says\n");
         } else {
-            (void)fprintf(out, " to %c%.700s%c\n", quote, it->wanted, quote);
+            (void)fprintf(out, " to %c%.700s%c\n", quote,
+                          i == SETTING_PRIMARY_CONNINFO ? conninfo_hide(it->wanted, shown, sizeof shown)
+                                                        : it->wanted,
+                          quote);
         }
     }
 }
@@ -103,7 +128,7 @@ static bool write_next(struct action *action, int next)
         it->is_ours = false;
         return true;
     }
-    char literal[2 * CONNINFO_SIZE];
+    char literal[2 * CONNINFO_SIZE + 4];
     bool fits = pg_literal_format(it->wanted, literal, sizeof literal);
     assert(fits);
     action_ask(action, session, next, "ALTER SYSTEM SET %s = %s", setting_names[i], literal);

@@ -3,127 +3,399 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/pg_conninfo.h"
 #include "controller/executor/action.h"
 
-/* How standbys log in to their primary. An adoption writes this over what an operator had there. */
+/* What a node's primary_conninfo says.
+ *
+ * It has two parts. The route (host, port, application_name) belongs to the controllers. The login (all other
+ * options) belongs to the node: it may hold secrets, so it is stored nowhere else, and every change carries
+ * it over. The specification overrides an option only with a value other than its default, and supplies the
+ * whole login to a node that has none. */
 
-/* To the end of @text, as much as fits. */
-static void add(char *text, size_t size, const char *more)
+/* In a trial (rollout.c) the options after this mark override those before it. Everything here reads only
+ * the part before, so any later change undoes a trial that was cut off. The WAL receiver ignores the option. */
+#define TRIAL_MARK " fallback_application_name='pgregent_trial'"
+
+static const char *const route_keywords[] = {
+    "host", "hostaddr", "port", "application_name", "fallback_application_name", NULL};
+
+/* libpq's defaults, which pg_basebackup -R spells out. */
+static const char *const usual_options[][2] = {
+    {"channel_binding", "prefer"},
+    {"gssdelegation", "0"},
+    {"gssencmode", "prefer"},
+    {"krbsrvname", "postgres"},
+    {"load_balance_hosts", "disable"},
+    {"ssl_min_protocol_version", "TLSv1.2"},
+    {"sslcertmode", "allow"},
+    {"sslcompression", "0"},
+    {"sslmode", "prefer"},
+    {"sslnegotiation", "postgres"},
+    {"sslsni", "1"},
+    {"target_session_attrs", "any"},
+    {NULL, NULL},
+};
+
+static const struct login_key {
+    const char *keyword;
+    size_t offset;       /* In struct settings. */
+    const char *initial; /* The specification's default. */
+} login_keys[] = {
+    {"user", offsetof(struct settings, replication_user), "replicator"},
+    {"passfile", offsetof(struct settings, replication_passfile), "/var/lib/postgresql/.pgpass"},
+    {"sslmode", offsetof(struct settings, replication_sslmode), "prefer"},
+    {NULL, 0, NULL},
+};
+
+static const char *specified(const struct settings *settings, const struct login_key *key)
 {
-    size_t used = strlen(text);
-    (void)snprintf(text + used, size - used, "%s", more);
+    return (const char *)settings + key->offset;
 }
 
-/* keyword='value', with libpq's escapes. */
-static void add_option(char *text, size_t size, const char *keyword, const char *value)
+static const char *get(const struct pg_conninfo *conninfo, const char *keyword)
 {
-    if (value[0] == '\0') {
-        return;
+    const char *value = pg_conninfo_get(conninfo, keyword);
+    return value != NULL ? value : "";
+}
+
+/* All inputs together are far smaller than a struct pg_conninfo. */
+static void set(struct pg_conninfo *conninfo, const char *keyword, const char *value)
+{
+    (void)pg_conninfo_set(conninfo, keyword, value);
+}
+
+static void set_all(struct pg_conninfo *conninfo, const struct pg_conninfo *more)
+{
+    for (unsigned i = 0; i < more->n; i++) {
+        set(conninfo, pg_conninfo_keyword(more, i), pg_conninfo_value(more, i));
     }
-    add(text, size, text[0] != '\0' ? " " : "");
-    add(text, size, keyword);
-    add(text, size, "='");
-    for (; *value != '\0'; value++) {
-        const char escaped[] = {'\\', *value, '\0'};
-        add(text, size, *value == '\'' || *value == '\\' ? escaped : escaped + 1);
+}
+
+char *conninfo_without_trial(const char *conninfo, char *ret_text, size_t size)
+{
+    const char *mark = strstr(conninfo, TRIAL_MARK);
+    size_t length = mark != NULL ? (size_t)(mark - conninfo) : strlen(conninfo);
+    (void)snprintf(ret_text, size, "%.*s", (int)length, conninfo);
+    return ret_text;
+}
+
+/* Returns false, and no options, for a string that could not work anyway. */
+static bool parse(const char *text, struct pg_conninfo *ret_conninfo)
+{
+    char kept[CONNINFO_SIZE];
+    bool is_valid = pg_conninfo_parse(conninfo_without_trial(text, kept, sizeof kept), ret_conninfo);
+    ret_conninfo->n = is_valid ? ret_conninfo->n : 0;
+    return is_valid;
+}
+
+/* --- The login */
+
+/* A service file may say otherwise, and then a default has to be spelled out. */
+static void drop_usual(struct pg_conninfo *conninfo)
+{
+    for (unsigned i = 0; usual_options[i][0] != NULL && pg_conninfo_get(conninfo, "service") == NULL; i++) {
+        if (strcmp(get(conninfo, usual_options[i][0]), usual_options[i][1]) == 0) {
+            pg_conninfo_remove(conninfo, usual_options[i][0]);
+        }
     }
-    add(text, size, "'");
+}
+
+static bool is_same_login(struct pg_conninfo a, struct pg_conninfo b)
+{
+    drop_usual(&a);
+    drop_usual(&b);
+    bool is_same = a.n == b.n;
+    for (unsigned i = 0; i < a.n; i++) {
+        const char *other = pg_conninfo_get(&b, pg_conninfo_keyword(&a, i));
+        is_same &= other != NULL && strcmp(pg_conninfo_value(&a, i), other) == 0;
+    }
+    return is_same;
+}
+
+static void drop_route(struct pg_conninfo *conninfo)
+{
+    for (const char *const *keyword = route_keywords; *keyword != NULL; keyword++) {
+        pg_conninfo_remove(conninfo, *keyword);
+    }
+}
+
+static void specified_login(const struct settings *settings, struct pg_conninfo *ret_login)
+{
+    ret_login->n = 0;
+    ret_login->used = 0;
+    for (const struct login_key *key = login_keys; key->keyword != NULL; key++) {
+        if (specified(settings, key)[0] != '\0') {
+            set(ret_login, key->keyword, specified(settings, key));
+        }
+    }
+}
+
+/* @before: NULL, or the settings that these replace; a key that goes back to its default overrides too. */
+static bool overrides(const struct settings *settings, const struct settings *before,
+                      const struct login_key *key)
+{
+    const char *value = specified(settings, key);
+    return value[0] != '\0' && (strcmp(value, key->initial) != 0 ||
+                                (before != NULL && strcmp(value, specified(before, key)) != 0));
+}
+
+/* The login of a node whose primary_conninfo is @own. Returns whether it differs from the specification's. */
+static bool find_login(const struct settings *settings, const struct settings *before, const char *own,
+                       struct pg_conninfo *ret_login)
+{
+    struct pg_conninfo plain;
+    specified_login(settings, &plain);
+    (void)parse(own, ret_login);
+    if (ret_login->n == 0 || strcmp(own, CONNINFO_NOBODY) == 0) {
+        *ret_login = plain;
+        return false;
+    }
+    drop_route(ret_login);
+    for (const struct login_key *key = login_keys; key->keyword != NULL; key++) {
+        if (!overrides(settings, before, key)) {
+            continue;
+        }
+        const char *user = pg_conninfo_get(ret_login, "user");
+        bool is_another = user != NULL ? strcmp(user, specified(settings, key)) != 0
+                                       : pg_conninfo_get(ret_login, "service") == NULL;
+        if (strcmp(key->keyword, "user") == 0 && is_another) {
+            pg_conninfo_remove(ret_login, "password"); /* It is the other role's. */
+        }
+        set(ret_login, key->keyword, specified(settings, key));
+    }
+    if (is_same_login(*ret_login, plain)) {
+        *ret_login = plain;
+        return false;
+    }
+    return true;
+}
+
+bool conninfo_has_own_login(const struct record *record, const char *own)
+{
+    struct pg_conninfo login;
+    return find_login(&record->settings, NULL, own, &login);
+}
+
+char *conninfo_user(const struct record *record, const char *own, char *ret_user, size_t size)
+{
+    struct pg_conninfo login;
+    (void)find_login(&record->settings, NULL, own, &login);
+    (void)snprintf(ret_user, size, "%s", get(&login, "user"));
+    return ret_user;
+}
+
+bool conninfo_has_password(const char *conninfo)
+{
+    struct pg_conninfo options;
+    (void)parse(conninfo, &options);
+    return get(&options, "password")[0] != '\0';
+}
+
+/* --- Whole connection strings */
+
+static void set_address(struct pg_conninfo *conninfo, const struct node_spec *node)
+{
+    char port[16];
+    (void)snprintf(port, sizeof port, "%" PRIu32, node_replication_port(node));
+    set(conninfo, "host", node_replication_host(node));
+    set(conninfo, "port", port);
+}
+
+/* Completes @conninfo, which has the address. */
+static bool format_with_login(struct pg_conninfo *conninfo, const struct pg_conninfo *login, const char *name,
+                              char *ret_text, size_t size)
+{
+    if (pg_conninfo_get(login, "service") != NULL) {
+        set(conninfo, "hostaddr", ""); /* One in the service file would take precedence over our host. */
+    }
+    set_all(conninfo, login);
+    if (name[0] != '\0') {
+        set(conninfo, "application_name", name);
+    }
+    return pg_conninfo_format(conninfo, ret_text, size);
+}
+
+bool conninfo_compose(const struct record *record, const struct settings *before, const char *own,
+                      uint32_t upstream, const char *name, char *ret_text, size_t size)
+{
+    struct pg_conninfo conninfo = {0}, login;
+    (void)find_login(&record->settings, before, own, &login);
+    set_address(&conninfo, &record->nodes[upstream].spec);
+    return format_with_login(&conninfo, &login, name, ret_text, size);
 }
 
 char *conninfo_format(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
                       size_t size)
 {
-    const struct settings *settings = &record->settings;
-    const struct node_spec *node = &record->nodes[upstream].spec;
-    char port[16];
-    (void)snprintf(port, sizeof port, "%" PRIu32, node->port);
-    ret_text[0] = '\0';
-    add_option(ret_text, size, "host", node->host);
-    add_option(ret_text, size, "port", port);
-    add_option(ret_text, size, "user", settings->replication_user);
-    add_option(ret_text, size, "passfile", settings->replication_passfile);
-    add_option(ret_text, size, "sslmode", settings->replication_sslmode);
-    add_option(ret_text, size, "application_name", name);
+    (void)conninfo_compose(record, NULL, "", upstream, name, ret_text, size);
     return ret_text;
 }
 
-#define BLANKS " \t\n\r\f\v"
-
-/* The end of the option that begins at @at; @ret_length: of its keyword. As conninfo_parse() in fe-connect.c reads it. */
-static const char *end_option(const char *at, size_t *ret_length)
+char *conninfo_route(const struct record *record, uint32_t upstream, const char *name, char *ret_text,
+                     size_t size)
 {
-    *ret_length = strcspn(at, "=" BLANKS);
-    at += *ret_length;
-    at += strspn(at, BLANKS);
-    at += *at == '=';
-    at += strspn(at, BLANKS);
-    bool is_quoted = *at == '\'';
-    at += is_quoted;
-    while (*at != '\0' && (is_quoted ? *at != '\'' : strchr(BLANKS, *at) == NULL)) {
-        at += *at == '\\' && at[1] != '\0' ? 2 : 1;
-    }
-    return at + (is_quoted && *at == '\'');
-}
-
-static bool is_known(const PQconninfoOption *options, const char *keyword, size_t length)
-{
-    for (; options != NULL && options->keyword != NULL; options++) {
-        if (strlen(options->keyword) == length && strncmp(options->keyword, keyword, length) == 0) {
-            return true;
+    struct pg_conninfo conninfo = {0};
+    set_address(&conninfo, &record->nodes[upstream].spec);
+    set(&conninfo, "hostaddr", "");
+    for (const struct login_key *key = login_keys; key->keyword != NULL; key++) {
+        if (overrides(&record->settings, NULL, key)) {
+            set(&conninfo, key->keyword, specified(&record->settings, key));
         }
     }
-    return false;
+    set(&conninfo, "application_name", name);
+    (void)pg_conninfo_format(&conninfo, ret_text, size);
+    return ret_text;
 }
 
-/* pg_basebackup writes down every option that it knows. A newer one knows some that our libpq would refuse, and all the
- * others with them. */
-static PQconninfoOption *parse(const char *conninfo)
+char *conninfo_park(const struct record *record, const struct settings *before, const char *own,
+                    enum parking parking, char *ret_text, size_t size)
 {
-    PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-    if (options != NULL) {
-        return options;
+    struct pg_conninfo conninfo = {0}, login;
+    bool has_own = find_login(&record->settings, before, own, &login);
+    set(&conninfo, "host", parking == PARK_DETACHED ? HOST_DETACHED : HOST_NOBODY);
+    /* A freeze matters more than a login that does not fit. */
+    if (!has_own || !format_with_login(&conninfo, &login, "", ret_text, size)) {
+        (void)snprintf(ret_text, size, "%s", parking == PARK_DETACHED ? "" : CONNINFO_NOBODY);
     }
-    PQconninfoOption *all = PQconninfoParse("", NULL);
-    char known[CONNINFO_SIZE] = "";
-    size_t used = 0, length;
-    for (const char *at = conninfo + strspn(conninfo, BLANKS), *end; *at != '\0';
-         at = end + strspn(end, BLANKS)) {
-        end = end_option(at, &length);
-        if (is_known(all, at, length) && used + (size_t)(end - at) + 2 < sizeof known) {
-            used += (size_t)snprintf(known + used, sizeof known - used, "%.*s ", (int)(end - at), at);
+    return ret_text;
+}
+
+bool conninfo_is_parked(const char *conninfo, enum parking parking)
+{
+    struct pg_conninfo options;
+    (void)pg_conninfo_parse(conninfo, &options);
+    if (parking == PARK_DETACHED) {
+        return conninfo[0] == '\0' || strcmp(get(&options, "host"), HOST_DETACHED) == 0;
+    }
+    return strcmp(get(&options, "host"), HOST_NOBODY) == 0;
+}
+
+/* --- Trials */
+
+static bool is_listed(const char *const *keywords, const char *keyword)
+{
+    while (*keywords != NULL && strcmp(*keywords, keyword) != 0) {
+        keywords++;
+    }
+    return *keywords != NULL;
+}
+
+/* What an option means where it is not given. */
+static const char *implied(const char *keyword)
+{
+    for (unsigned i = 0; usual_options[i][0] != NULL; i++) {
+        if (strcmp(usual_options[i][0], keyword) == 0) {
+            return usual_options[i][1];
         }
     }
-    PQconninfoFree(all);
-    return PQconninfoParse(known, NULL);
+    return strcmp(keyword, "port") == 0 ? "5432" : "";
 }
 
+static const char *effective(const struct pg_conninfo *conninfo, const char *keyword)
+{
+    const char *value = pg_conninfo_get(conninfo, keyword);
+    return value != NULL ? value : implied(keyword);
+}
+
+/* The options that, appended to @old, make it mean what @new means. Names are left out. */
+static void find_changes(const struct pg_conninfo *old, const struct pg_conninfo *new,
+                         struct pg_conninfo *ret_changes)
+{
+    static const char *const names[] = {"application_name", "fallback_application_name", NULL};
+    struct pg_conninfo both = *new;
+    bool has_service = pg_conninfo_get(old, "service") != NULL;
+    set_all(&both, old);
+    ret_changes->n = 0;
+    ret_changes->used = 0;
+    for (unsigned i = 0; i < both.n; i++) {
+        const char *keyword = pg_conninfo_keyword(&both, i);
+        bool was_in_service = has_service && pg_conninfo_get(old, keyword) == NULL;
+        if (!is_listed(names, keyword) &&
+            (was_in_service || strcmp(effective(old, keyword), effective(new, keyword)) != 0)) {
+            set(ret_changes, keyword, effective(new, keyword));
+        }
+    }
+}
+
+static void hide_secrets(struct pg_conninfo *conninfo)
+{
+    for (unsigned i = 0; i < conninfo->n; i++) {
+        if (pg_conninfo_is_secret(pg_conninfo_keyword(conninfo, i)) &&
+            pg_conninfo_value(conninfo, i)[0] != '\0') {
+            set(conninfo, pg_conninfo_keyword(conninfo, i), "***");
+        }
+    }
+}
+
+char *conninfo_changes(const char *old, const char *new, char *ret_text, size_t size)
+{
+    struct pg_conninfo before, after, changes;
+    (void)parse(old, &before);
+    (void)parse(new, &after);
+    find_changes(&before, &after, &changes);
+    hide_secrets(&changes);
+    (void)pg_conninfo_format(&changes, ret_text, size);
+    return ret_text;
+}
+
+bool conninfo_trial(const char *old, const char *new, char *ret_text, size_t size)
+{
+    struct pg_conninfo before, after, changes;
+    char head[CONNINFO_SIZE], tail[CONNINFO_SIZE];
+    bool is_valid = parse(old, &before) && parse(new, &after);
+    if (!is_valid) {
+        return false;
+    }
+    find_changes(&before, &after, &changes);
+    return pg_conninfo_format(&before, head, sizeof head) &&
+           pg_conninfo_format(&changes, tail, sizeof tail) &&
+           (size_t)snprintf(ret_text, size, "%s" TRIAL_MARK " %s", head, tail) < size;
+}
+
+/* --- For people */
+
+char *conninfo_hide(const char *conninfo, char *ret_text, size_t size)
+{
+    struct pg_conninfo options;
+    (void)parse(conninfo, &options);
+    hide_secrets(&options);
+    (void)pg_conninfo_format(&options, ret_text, size);
+    return ret_text;
+}
+
+/* An option that our libpq does not know may be a secret, or a piece of a badly quoted one. */
 char *conninfo_show(const char *conninfo, char *ret_text, size_t size)
 {
-    PQconninfoOption *options = parse(conninfo);
-    ret_text[0] = '\0';
-    for (const PQconninfoOption *it = options; it != NULL && it->keyword != NULL; it++) {
-        if (it->val != NULL) {
-            add_option(ret_text, size, it->keyword, strchr(it->dispchar, '*') != NULL ? "***" : it->val);
+    struct pg_conninfo options, shown = {0};
+    PQconninfoOption *known = PQconninfoParse("", NULL);
+    (void)parse(conninfo, &options);
+    for (const PQconninfoOption *it = known; it != NULL && it->keyword != NULL; it++) {
+        if (get(&options, it->keyword)[0] != '\0') {
+            set(&shown, it->keyword, get(&options, it->keyword));
         }
     }
-    PQconninfoFree(options);
+    PQconninfoFree(known);
+    hide_secrets(&shown);
+    (void)pg_conninfo_format(&shown, ret_text, size);
     return ret_text;
 }
 
 char *conninfo_lost(const char *old, const char *new, char *ret_text, size_t size)
 {
-    PQconninfoOption *before = parse(old), *after = parse(new);
+    struct pg_conninfo before, after;
+    PQconninfoOption *known = PQconninfoParse("", NULL);
+    (void)parse(old, &before);
+    (void)parse(new, &after);
+    drop_usual(&before);
+    drop_route(&before);
     ret_text[0] = '\0';
-    /* Both have all that libpq knows, in its order. */
-    for (unsigned i = 0; before != NULL && after != NULL && before[i].keyword != NULL; i++) {
-        const char *value = before[i].val, *usual = before[i].compiled;
-        bool says_something = value != NULL && (usual == NULL || strcmp(value, usual) != 0);
-        if (says_something && after[i].val == NULL && strcmp(before[i].keyword, "hostaddr") != 0) {
-            add(ret_text, size, ret_text[0] != '\0' ? ", " : "");
-            add(ret_text, size, before[i].keyword);
+    for (const PQconninfoOption *it = known; it != NULL && it->keyword != NULL; it++) {
+        if (pg_conninfo_get(&before, it->keyword) != NULL && pg_conninfo_get(&after, it->keyword) == NULL) {
+            size_t used = strlen(ret_text);
+            (void)snprintf(ret_text + used, size - used, "%s%s", used > 0 ? ", " : "", it->keyword);
         }
     }
-    PQconninfoFree(before);
-    PQconninfoFree(after);
+    PQconninfoFree(known);
     return ret_text;
 }

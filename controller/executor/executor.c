@@ -111,6 +111,9 @@ static void on_close(uv_handle_t *handle)
         struct server *server = executor->servers;
         executor->servers = server->next;
         server_release(server);
+        if (server->is_resolving) {
+            resolve_cancel(&server->resolve);
+        }
         free(server);
     }
     free(executor);
@@ -187,7 +190,7 @@ struct pg_session *executor_session(const struct executor *executor, const char 
     return server != NULL && server->is_claimed ? server->session : NULL;
 }
 
-static struct server *get_server(struct executor *executor, const char *cluster, const struct node_spec *spec)
+struct server *executor_server(struct executor *executor, const char *cluster, const struct node_spec *spec)
 {
     struct server *server = find_server(executor, cluster, spec->name);
     if (server == NULL) {
@@ -213,7 +216,9 @@ static void supersede(const struct action *by)
         bool is_superseded = operations[action->command.kind].is_superseded && is_same_cluster(action, by) &&
                              (is_repeated || action->command.epoch < by->command.epoch) &&
                              !(MUTANT("r1-older-hooks-go-on") && action->command.kind == COMMAND_HOOKS);
-        if (is_superseded || must_end(action, by)) {
+        if (action->rollout != NULL && is_same_cluster(action, by) && action->command.epoch < by->command.epoch) {
+            action_cancel(action, ERR_CANCELED, "a failover or switchover began; apply it again afterwards");
+        } else if (is_superseded || must_end(action, by)) {
             action_cancel(action, ERR_CANCELED, "a newer command took its place");
         }
     }
@@ -230,7 +235,7 @@ static nodeset find_replicas(const struct core *core)
     return replicas;
 }
 
-static void enter_term(struct executor *executor, uint64_t term)
+void executor_enter_term(struct executor *executor, uint64_t term)
 {
     if (executor->term != term) {
         executor_deposed(executor);
@@ -238,12 +243,21 @@ static void enter_term(struct executor *executor, uint64_t term)
     }
 }
 
-/* Nodes that have left the specification are not ours any more. */
+static bool is_in_use(const struct executor *executor, const struct server *server)
+{
+    const struct action *action = executor->actions;
+    while (action != NULL && (action->server != server || action->rollout == NULL)) {
+        action = action->next;
+    }
+    return action != NULL;
+}
+
+/* Nodes that have left the specification are not ours any more. One that is about to join may be in a trial. */
 static void let_go(struct executor *executor, const struct core *core)
 {
     for (struct server *server = executor->servers; server != NULL; server = server->next) {
         if (strcmp(server->cluster, core->cluster) == 0 &&
-            record_find(&core->record, server->name) == NO_NODE) {
+            record_find(&core->record, server->name) == NO_NODE && !is_in_use(executor, server)) {
             server_release(server);
         }
     }
@@ -267,21 +281,22 @@ void executor_attend(struct executor *executor, const struct core *core)
     if (!core->leads || !record->adopted || record_is_unsettled(record)) {
         return; /* A server that is being stopped is not to be held. */
     }
-    enter_term(executor, core->term);
+    executor_enter_term(executor, core->term);
     let_go(executor, core);
     uint64_t now = uv_now(executor->options.loop);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (record->nodes[i].spec.name[0] == '\0') {
             continue;
         }
-        struct server *server = get_server(executor, record->settings.cluster, &record->nodes[i].spec);
+        struct server *server = executor_server(executor, record->settings.cluster, &record->nodes[i].spec);
         if (now - server->attended_ms < ATTEND_EVERY_MS) {
             continue;
         }
         server->attended_ms = now;
+        impostor_learn_address(executor, server, &record->nodes[i].spec);
         struct node_status status;
         core_node_status(core, i, &status);
-        uint32_t impostor = i == record->primary ? impostor_find(core) : 0;
+        uint32_t impostor = i == record->primary ? impostor_find(executor, core) : 0;
         if (status.verdict != VERDICT_UP || (server->session != NULL && impostor == 0)) {
             continue;
         }
@@ -303,13 +318,13 @@ void executor_run(struct executor *executor, const struct core *core, const stru
     const struct operation *operation = &operations[command->kind];
     assert(operation->run != NULL && (core->leads || command->kind == COMMAND_HOOKS));
     if (core->leads) {
-        enter_term(executor, core->term);
+        executor_enter_term(executor, core->term);
     }
     struct action *action = action_new(executor, &core->record, command, operation->run);
     action->conclude = conclude_command;
     action->is_leading = core->leads;
     if (operation->line == LINE_OF_NODE) {
-        action->server = get_server(executor, core->record.settings.cluster, action->spec);
+        action->server = executor_server(executor, core->record.settings.cluster, action->spec);
     }
     if (operation->has_hooks) {
         action->replicas = find_replicas(core);

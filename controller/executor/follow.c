@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "base/pg_conninfo.h"
 #include "controller/executor/action.h"
 
 /* A standby gets its name of this epoch, and with it the right to acknowledge, after it was verified (R9).
@@ -13,11 +14,72 @@
  * nobody holds. So it is frozen first, which makes its position final, and the upstream's own history has to
  * contain that position. What follows already is left alone. */
 
-void want_following(struct action *action, uint32_t upstream, const char *name, const char *slot)
+static void ask_about_role(struct action *action, const char *role, int next)
+{
+    char literal[2 * CONNINFO_SIZE + 4];
+    (void)pg_literal_format(role, literal, sizeof literal);
+    action_ask(action, action->server->session, next, "SELECT rolsuper FROM pg_roles WHERE rolname = %s", literal);
+}
+
+void run_examine_login(struct action *action, int step)
+{
+    enum { START, RECEIVER, SEEN };
+    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value, *user;
+    char role[64];
+    struct pg_conninfo used;
+    switch (step) {
+    case START:
+        if (!conninfo_has_own_login(&action->record, own)) {
+            action_return(action);
+        } else if (conninfo_user(&action->record, own, role, sizeof role)[0] != '\0') {
+            ask_about_role(action, role, SEEN);
+        } else { /* The receiver shows what libpq chose. */
+            action_ask(action, action->server->session, RECEIVER, "SELECT conninfo FROM pg_stat_wal_receiver");
+        }
+        return;
+    case RECEIVER:
+        (void)pg_conninfo_parse(action_text(action, 0, 0), &used);
+        user = pg_conninfo_get(&used, "user");
+        if (user != NULL) {
+            ask_about_role(action, user, SEEN);
+        } else if (pg_conninfo_parse(own, &used) && pg_conninfo_get(&used, "service") != NULL) {
+            action_return(action);
+        } else {
+            ask_about_role(action, "postgres", SEEN); /* libpq takes the name of the server's account. */
+        }
+        return;
+    case SEEN:
+        action->has_superuser_login = action_true(action, 0, 0);
+        action_return(action);
+        return;
+    default: return;
+    }
+}
+
+const struct settings *login_replaces(const struct action *action, const struct settings *before)
+{
+    static const struct settings another_role = {.replication_sslmode = "prefer"};
+    return action->has_superuser_login ? &another_role : before;
+}
+
+static char *upstream_format(const struct action *action, uint32_t upstream, const char *name, char *ret_text,
+                             size_t size)
+{
+    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value;
+    /* PostgreSQL would cut a longer value. The specification's login may still work. */
+    bool fits = conninfo_compose(&action->record, login_replaces(action, NULL), own, upstream, name, ret_text, size);
+    return fits ? ret_text : conninfo_format(&action->record, upstream, name, ret_text, size);
+}
+
+void want_upstream(struct action *action, uint32_t upstream, const char *name)
 {
     char conninfo[CONNINFO_SIZE];
-    want(action, SETTING_PRIMARY_CONNINFO,
-         conninfo_format(&action->record, upstream, name, conninfo, sizeof conninfo));
+    want(action, SETTING_PRIMARY_CONNINFO, upstream_format(action, upstream, name, conninfo, sizeof conninfo));
+}
+
+void want_following(struct action *action, uint32_t upstream, const char *name, const char *slot)
+{
+    want_upstream(action, upstream, name);
     want(action, SETTING_PRIMARY_SLOT_NAME, slot);
     /* Never empty, so that commits wait from the first moment should it be promoted (R13). */
     want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);
@@ -75,7 +137,7 @@ static const char would_skip_sql[] =
     " (pg_last_wal_receive_lsn() - '0/0') % pg_size_bytes(current_setting('wal_segment_size')) = 0";
 
 /* The standby is frozen. Will it go on where its WAL ends? */
-static void run_examine_end(struct action *action, int step)
+void run_examine_end(struct action *action, int step)
 {
     enum { START, SEEN, DETACHED };
     const struct setting_value *source = &action->settings[SETTING_PRIMARY_CONNINFO];
@@ -83,12 +145,12 @@ static void run_examine_end(struct action *action, int step)
     case START: action_ask(action, action->server->session, SEEN, "%s", would_skip_sql); return;
     case SEEN:
         if (action_true(action, 0, 0)) {
-            want(action, SETTING_PRIMARY_CONNINFO, "");
+            want_detached(action);
             action_call(action, run_write, DETACHED);
         } else if (action_text(action, 0, 0)[0] != '\0') {
             action_return(action);
-        } else if (strcmp(source->value, CONNINFO_NOBODY) != 0) {
-            want(action, SETTING_PRIMARY_CONNINFO, CONNINFO_NOBODY);
+        } else if (!conninfo_is_parked(source->value, PARK_ASKING)) {
+            want_parked(action, PARK_ASKING);
             action_call(action, run_write, START);
         } else {
             action_wait(action, POLL_MS, START, "it does not say where its WAL ends");
@@ -110,7 +172,7 @@ static void refuse_without_a_clone(struct action *action, const char *what)
 
 /* Has the source removed the WAL that a standby needs next that has replayed up to @lsn? Segments of all timelines are
  * numbered alike, and removed in that order. */
-static void ask_for_gap(struct action *action, uint64_t lsn, int next)
+void ask_for_gap(struct action *action, uint64_t lsn, int next)
 {
     char text[LSN_TEXT_SIZE];
     action_ask(action, action_source(action), next,
@@ -228,16 +290,16 @@ static void run_open_archive(struct action *action, int step)
 }
 
 /* An expression: does it get WAL from @upstream? What is set says little: see freeze.c on receivers that wait. */
-static char *streaming_format(const struct record *record, uint32_t upstream, char *ret_sql, size_t size)
+char *streaming_format(const struct record *record, uint32_t upstream, char *ret_sql, size_t size)
 {
     const struct node_spec *node = &record->nodes[upstream].spec;
     char host[2 * HOST_SIZE];
-    bool fits = pg_literal_format(node->host, host, sizeof host);
+    bool fits = pg_literal_format(node_replication_host(node), host, sizeof host);
     assert(fits);
     (void)snprintf(ret_sql, size,
                    "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND sender_host = %s"
                    " AND sender_port = %" PRIu32 ")",
-                   host, node->port);
+                   host, node_replication_port(node));
     return ret_sql;
 }
 
@@ -246,6 +308,7 @@ void run_follow(struct action *action, int step)
     enum {
         START,
         CLAIMED,
+        VET,
         LOOK,
         SEEN,
         ASK,
@@ -265,7 +328,7 @@ void run_follow(struct action *action, int step)
     bool needs_slot = record_needs_slots(&action->record) && !MUTANT("r9-no-slots");
     const struct command *command = &action->command;
     struct record *record = &action->record;
-    char name[64], slot[64] = "", conninfo[CONNINFO_SIZE], is_streaming[512];
+    char name[64], slot[64] = "", conninfo[CONNINFO_SIZE], is_streaming[STREAMING_SQL_SIZE];
     (void)standby_name_format(record, command->node, command->epoch, name, sizeof name);
     (void)streaming_format(record, command->upstream, is_streaming, sizeof is_streaming);
     if (needs_slot) {
@@ -275,19 +338,20 @@ void run_follow(struct action *action, int step)
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED:
         if (has_stamp_of_another(action)) {
-            action_call(action, run_tell_apart, LOOK);
+            action_call(action, run_tell_apart, VET);
         } else {
-            action_go(action, LOOK);
+            action_go(action, VET);
         }
         return;
+    case VET: action_call(action, run_examine_login, LOOK); return;
     case LOOK:
         action_ask(action, action->server->session, SEEN,
                    "SELECT pg_is_in_recovery(), %s, CASE WHEN pg_is_in_recovery() THEN %s = 0 END,"
-                   " pg_last_wal_replay_lsn()",
+                   " pg_last_wal_replay_lsn(), current_setting('recovery_min_apply_delay') <> '0'",
                    is_streaming, slots_of_its_own_sql);
         return;
     case SEEN: {
-        (void)conninfo_format(record, command->upstream, name, conninfo, sizeof conninfo);
+        (void)upstream_format(action, command->upstream, name, conninfo, sizeof conninfo);
         bool is_set_up = strcmp(action->settings[SETTING_PRIMARY_CONNINFO].value, conninfo) == 0 &&
                          strcmp(action->settings[SETTING_PRIMARY_SLOT_NAME].value, slot) == 0;
         action->result.position.lsn = action_lsn(action, 0, 3);
@@ -295,6 +359,8 @@ void run_follow(struct action *action, int step)
             refuse_diverged(action, "it is out of recovery");
         } else if (!action_true(action, 0, 2)) {
             action_wait(action, POLL_MS, LOOK, "others still stream from it");
+        } else if (record_is_bystander(record, command->node) && action_true(action, 0, 4)) {
+            action_call(action, run_follow_delayed, DONE);
         } else if (is_set_up && action_true(action, 0, 1)) {
             action_reach(action, command->upstream, ASK);
         } else if (is_set_up && action->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {

@@ -19,7 +19,10 @@
  * primary_conninfo by then, it leaves the receiver alone, and when it is sent to another primary later, asks
  * this receiver, which goes on over the connection it has (seen in 15.18; WaitForWALToBecomeAvailable() in
  * xlogrecovery.c, RequestXLogStreaming()). So replay is sent to nobody first: it asks the receiver, and from
- * then on ends it like any other. */
+ * then on ends it like any other.
+ *
+ * A standby with a login of its own keeps that in a primary_conninfo that leads nowhere (conninfo.c). It then
+ * starts a receiver now and again, which fails at once; a look that sees one is repeated. */
 
 enum {
     /* A receiver that was being started when the reload came shows itself within this time. */
@@ -35,7 +38,7 @@ enum {
 static const char look_sql[] =
     "SELECT pg_is_in_recovery(), pg_last_wal_%s_lsn(), wait_event,"
     " CASE WHEN EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') THEN coalesce("
-    "(SELECT CASE WHEN status <> 'waiting' THEN 'attached' WHEN conninfo = '" CONNINFO_NOBODY "'"
+    "(SELECT CASE WHEN status <> 'waiting' THEN 'attached' WHEN strpos(conninfo, '" HOST_NOBODY "') > 0"
     " OR clock_timestamp() > pg_conf_load_time() + '100ms' + current_setting('wal_retrieve_retry_interval')::interval"
     " THEN 'asked' ELSE 'waiting' END FROM pg_stat_wal_receiver), 'attached') END,"
     " wait_event IN ('RecoveryPause', 'RecoveryApplyDelay')"
@@ -168,17 +171,17 @@ static void run_set_free(struct action *action, int step)
 static bool wake_receiver(struct action *action, const char *receiver, bool is_idle, int next)
 {
     bool was_asked = strcmp(receiver, "asked") == 0, waits = was_asked || strcmp(receiver, "waiting") == 0;
-    if (strcmp(action->settings[SETTING_PRIMARY_CONNINFO].value, CONNINFO_NOBODY) != 0) {
+    if (!conninfo_is_parked(action->settings[SETTING_PRIMARY_CONNINFO].value, PARK_ASKING)) {
         if (!is_idle || !waits || action->is_spent || MUTANT("r3-waiting-is-detached")) {
             return false;
         }
-        want(action, SETTING_PRIMARY_CONNINFO, CONNINFO_NOBODY);
+        want_parked(action, PARK_ASKING);
     } else if (waits && (!was_asked || !is_idle || ++action->count < 2)) {
         action_wait(action, SAMPLES_APART_MS, next, "its WAL receiver waits for another timeline");
         return true;
     } else {
         action->is_spent = waits;
-        want(action, SETTING_PRIMARY_CONNINFO, "");
+        want_detached(action);
     }
     action->count = 0;
     action_call(action, run_configure, next);
@@ -187,23 +190,37 @@ static bool wake_receiver(struct action *action, const char *receiver, bool is_i
 
 void run_freeze(struct action *action, int step)
 {
-    enum { START, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
+    enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
     struct pg_session *session = action->server->session;
     enum { IN_RECOVERY, REPLAY_LSN, STARTUP, RECEIVER, IS_PARKED }; /* Columns of look_sql. */
     uint64_t now = uv_now(action->executor->options.loop);
     switch (step) {
-    case START: action_call(action, run_claim, IDENTIFY); return;
+    case START: action_call(action, run_claim, CLAIMED); return;
+    case CLAIMED:
+        if (action->command.kind == COMMAND_FREEZE && record_is_bystander(&action->record, action->command.node)) {
+            action_ask(action, session, DELAY, "SELECT current_setting('recovery_min_apply_delay') <> '0'");
+        } else {
+            action_go(action, IDENTIFY);
+        }
+        return;
+    case DELAY:
+        if (action_true(action, 0, 0)) {
+            action_fail(action, ERR_REFUSED, "it is a delayed standby, and a freeze would end its delay");
+        } else {
+            action_go(action, IDENTIFY);
+        }
+        return;
     case IDENTIFY: action_call(action, run_identify, DETACH); return;
     case DETACH:
         action->since = now;
         if (action->record.nodes[action->command.node].frozen_epoch == action->command.epoch &&
-            action->settings[SETTING_PRIMARY_CONNINFO].value[0] == '\0') {
+            conninfo_is_parked(action->settings[SETTING_PRIMARY_CONNINFO].value, PARK_DETACHED)) {
             action->count = 1; /* Proven before, and not touched since: one look will do. */
             action_go(action, LOOK);
             return;
         }
         action->count = 0;
-        want(action, SETTING_PRIMARY_CONNINFO, "");
+        want_detached(action);
         want(action, SETTING_RESTORE_COMMAND, ""); /* Replay would go on from an archive. */
         /* Should somebody start it as a primary: its old list must not serve again. */
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);

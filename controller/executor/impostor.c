@@ -1,3 +1,4 @@
+#include <arpa/inet.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -9,9 +10,40 @@
  *
  * An address by itself proves nothing. A host has several, and may be reached at another than it sends from.
  * So a stranger is who comes from elsewhere than where the standby answers, unless the standby says that it
- * streams, and this is the only walsender under its name. */
+ * streams, and this is the only walsender under its name.
+ *
+ * A standby with a replication address comes from there. If that is a name which the controllers cannot
+ * resolve, its silence proves nothing either: it may be cut off from them and stream on its own network. */
 
-static bool is_impostor(const struct core *core, const struct observation *primary,
+static void on_resolved(struct resolve *resolve, const struct addresses *addresses, const struct error *err)
+{
+    struct server *server = resolve->data;
+    server->is_resolving = false;
+    server->replicates_from = err == NULL ? *addresses : (struct addresses){0};
+}
+
+void impostor_learn_address(struct executor *executor, struct server *server, const struct node_spec *node)
+{
+    if (node->replication_host[0] == '\0') {
+        server->replicates_from.n = 0;
+    } else if (!resolve_is_address(node->replication_host, &server->replicates_from) &&
+               !server->is_resolving) {
+        server->resolve.data = server;
+        server->is_resolving = resolve_start(&server->resolve, executor->options.loop, node->replication_host,
+                                             on_resolved) == ERR_OK;
+    }
+}
+
+/* An IPv6 address has many spellings. */
+static bool is_same_address(const char *a, const char *b)
+{
+    struct in6_addr first, second;
+    return strcmp(a, b) == 0 ||
+           (inet_pton(AF_INET6, a, &first) == 1 && inet_pton(AF_INET6, b, &second) == 1 &&
+            memcmp(&first, &second, sizeof first) == 0);
+}
+
+static bool is_impostor(struct executor *executor, const struct core *core, const struct observation *primary,
                         const struct sender *sender, uint32_t node)
 {
     struct node_status status;
@@ -19,15 +51,23 @@ static bool is_impostor(const struct core *core, const struct observation *prima
     if (status.latest == NULL || strcmp(status.latest->observation.address, sender->address) == 0) {
         return false;
     }
+    const struct node_spec *spec = &core->record.nodes[node].spec;
+    const struct addresses *own = &executor_server(executor, core->cluster, spec)->replicates_from;
+    for (unsigned i = 0; i < own->n; i++) {
+        if (is_same_address(own->list[i], sender->address)) {
+            return false;
+        }
+    }
     unsigned n_namesakes = 0;
     for (unsigned i = 0; i < primary->n_senders; i++) {
         n_namesakes += strcmp(primary->senders[i].name, sender->name) == 0;
     }
     bool streams = status.verdict == VERDICT_UP && status.latest->observation.receiver_streaming;
-    return !streams || n_namesakes > 1;
+    bool is_in_doubt = spec->replication_host[0] != '\0' && own->n == 0 && status.verdict != VERDICT_UP;
+    return (!streams && !is_in_doubt) || n_namesakes > 1;
 }
 
-uint32_t impostor_find(const struct core *core)
+uint32_t impostor_find(struct executor *executor, const struct core *core)
 {
     const struct record *record = &core->record;
     const struct rule *rule = &record->rules[record->n_rules - 1];
@@ -39,7 +79,8 @@ uint32_t impostor_find(const struct core *core)
         for (unsigned n = 0; n < rule->n_names; n++) {
             char name[64];
             (void)standby_name_format(record, rule->names[n], rule->epoch, name, sizeof name);
-            if (strcmp(name, sender->name) == 0 && is_impostor(core, primary, sender, rule->names[n])) {
+            if (strcmp(name, sender->name) == 0 &&
+                is_impostor(executor, core, primary, sender, rule->names[n])) {
                 log_error("node.impostor",
                           "cluster=%s node=%s address=%s message=\"acknowledges commits as %s\"",
                           core->cluster, record->nodes[rule->names[n]].spec.name, sender->address, name);

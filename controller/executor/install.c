@@ -61,9 +61,10 @@ static nodeset slot_owners(const struct action *action)
     for (unsigned i = 0; i < record->n_rules; i++) {
         owners |= rule_members(&record->rules[i]);
     }
-    for (uint32_t i = 0; i < NODES_MAX && record_needs_slots(record); i++) {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *node = &record->nodes[i];
-        owners |= node->spec.name[0] != '\0' && !node->leaving ? NODE_BIT(i) : 0;
+        bool has_slot = record_needs_slots(record) || record_is_bystander(record, i); /* See delayed.c. */
+        owners |= has_slot && node->spec.name[0] != '\0' && !node->leaving ? NODE_BIT(i) : 0;
     }
     return owners;
 }

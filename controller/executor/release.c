@@ -29,8 +29,8 @@ void run_release(struct action *action, int step)
     case WRITE:
         if (record->released) {
             want_reset(action, SETTING_STAMP);
+            want_reset(action, SETTING_PRIMARY_CONNINFO); /* Until now a primary may need its login again. */
         }
-        want_reset(action, SETTING_PRIMARY_CONNINFO);
         want_reset(action, SETTING_PRIMARY_SLOT_NAME);
         want_reset(action, SETTING_SYNCHRONOUS_STANDBY_NAMES);
         want_reset(action, SETTING_WAL_RECEIVER_TIMEOUT);
@@ -40,8 +40,7 @@ void run_release(struct action *action, int step)
         if (command->node == command->upstream) {
             want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, plain_list_format(action, text, sizeof text));
         } else {
-            want(action, SETTING_PRIMARY_CONNINFO,
-                 conninfo_format(record, command->upstream, action->spec->name, text, sizeof text));
+            want_upstream(action, command->upstream, action->spec->name);
         }
         action_call(action, run_configure, DROP);
         return;

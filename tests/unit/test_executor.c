@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "base/pg_conninfo.h"
 #include "controller/executor/action.h"
 
 static void test_history_parse_tells_where_each_timeline_began(void **state)
@@ -107,6 +108,101 @@ static void test_conninfo_show_cuts_what_does_not_fit(void **state)
         assert_int_equal(text[size - 1], '\0');
         assert_null(memchr(text + size, '\0', sizeof text - size));
     }
+}
+
+static void test_pg_conninfo_keeps_options_of_a_newer_libpq(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {" host = a invented='it\\'s' host=b\\ c empty=''", "host='b c' invented='it\\'s' empty=''"},
+        {"postgresql://me:p%40s?s@[::1]:5433?invented=a%26b&ssl=true",
+         "user='me' password='p@s?s' host='::1' port='5433' invented='a&b' sslmode='require'"},
+    };
+    struct pg_conninfo conninfo;
+    char text[CONNINFO_SIZE];
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_true(pg_conninfo_parse(cases[i][0], &conninfo));
+        assert_true(pg_conninfo_format(&conninfo, text, sizeof text));
+        assert_string_equal(text, cases[i][1]);
+    }
+    assert_false(pg_conninfo_parse("host='open", &conninfo));
+    assert_false(pg_conninfo_parse("postgres://h?a=%0", &conninfo));
+    assert_string_equal(pg_conninfo_application_name("options=-c x application_name=pg2_e3 sslnegotiation=postgres"
+                                                     " fallback_application_name=pg2",
+                                                     text, sizeof text),
+                        "pg2_e3");
+}
+
+static void init_with_defaults(struct record *record)
+{
+    record_init(record);
+    record->nodes[0].spec =
+        (struct node_spec){.name = "pg1", .host = "db1", .port = 5432, .replication_host = "wal1"};
+    (void)strcpy(record->settings.replication_user, "replicator");
+    (void)strcpy(record->settings.replication_passfile, "/var/lib/postgresql/.pgpass");
+    (void)strcpy(record->settings.replication_sslmode, "prefer");
+}
+
+static void test_a_login_survives_a_freeze(void **state)
+{
+    (void)state;
+    struct record record;
+    char parked[CONNINFO_SIZE], text[CONNINFO_SIZE];
+    init_with_defaults(&record);
+    (void)conninfo_park(&record, NULL,
+                        "host=old hostaddr=10.0.0.9 user=rep password=x sslmode=verify-full invented=1"
+                        " application_name=pg2_e1",
+                        PARK_DETACHED, parked, sizeof parked);
+    assert_true(conninfo_is_parked(parked, PARK_DETACHED));
+    assert_false(conninfo_is_parked(parked, PARK_ASKING));
+    assert_null(strstr(parked, "pg2_e1"));
+    assert_true(conninfo_compose(&record, NULL, parked, 0, "pg2_e2", text, sizeof text));
+    assert_string_equal(text, "host='wal1' port='5432' user='rep' password='x' sslmode='verify-full' invented='1'"
+                              " application_name='pg2_e2'");
+    /* What the specification can restore is not kept. */
+    assert_string_equal(conninfo_park(&record, NULL,
+                                      "user=replicator passfile=/var/lib/postgresql/.pgpass host=old sslsni=1",
+                                      PARK_DETACHED, parked, sizeof parked),
+                        "");
+    /* The service's own hostaddr must not attach it again. */
+    assert_string_equal(conninfo_park(&record, NULL, "service=wal", PARK_DETACHED, parked, sizeof parked),
+                        "host='" HOST_DETACHED "' hostaddr='' service='wal'");
+}
+
+static void test_the_specification_overrides_what_it_sets(void **state)
+{
+    (void)state;
+    struct record record;
+    char text[CONNINFO_SIZE];
+    const char *own = "host=old user=rep password=x sslmode=require";
+    init_with_defaults(&record);
+    struct settings before = record.settings;
+    (void)strcpy(before.replication_sslmode, "require");
+    (void)strcpy(record.settings.replication_user, "other");
+    assert_true(conninfo_compose(&record, NULL, own, 0, "", text, sizeof text));
+    assert_string_equal(text, "host='wal1' port='5432' user='other' sslmode='require'");
+    assert_true(conninfo_compose(&record, &before, own, 0, "", text, sizeof text));
+    assert_string_equal(text, "host='wal1' port='5432' user='other' sslmode='prefer'");
+    assert_string_equal(conninfo_route(&record, 0, "pg2", text, sizeof text),
+                        "host='wal1' port='5432' hostaddr='' user='other' application_name='pg2'");
+}
+
+static void test_a_trial_that_was_cut_off_reads_as_the_old_value(void **state)
+{
+    (void)state;
+    struct record record;
+    struct pg_conninfo as_libpq;
+    char trial[CONNINFO_SIZE], text[CONNINFO_SIZE];
+    const char *old = "host=db1 user=rep password=x application_name=pg2", *new = "host=wal1 user=wrong";
+    init_with_defaults(&record);
+    assert_true(conninfo_trial(old, new, trial, sizeof trial));
+    assert_true(pg_conninfo_parse(trial, &as_libpq));
+    assert_string_equal(pg_conninfo_get(&as_libpq, "user"), "wrong");
+    assert_string_equal(pg_conninfo_get(&as_libpq, "password"), "");
+    assert_string_equal(pg_conninfo_get(&as_libpq, "application_name"), "pg2");
+    assert_string_equal(conninfo_park(&record, NULL, trial, PARK_DETACHED, text, sizeof text),
+                        "host='" HOST_DETACHED "' user='rep' password='x'");
+    assert_string_equal(conninfo_changes(new, old, text, sizeof text), "host='db1' user='rep' password='***'");
 }
 
 /* --- Hooks. */
@@ -230,6 +326,10 @@ int main(void)
         cmocka_unit_test(test_conninfo_format_quotes_for_libpq),
         cmocka_unit_test(test_conninfo_lost_names_what_an_adoption_drops),
         cmocka_unit_test(test_conninfo_show_cuts_what_does_not_fit),
+        cmocka_unit_test(test_pg_conninfo_keeps_options_of_a_newer_libpq),
+        cmocka_unit_test(test_a_login_survives_a_freeze),
+        cmocka_unit_test(test_the_specification_overrides_what_it_sets),
+        cmocka_unit_test(test_a_trial_that_was_cut_off_reads_as_the_old_value),
         cmocka_unit_test(test_hooks_with_long_names_are_told_apart),
         cmocka_unit_test(test_hooks_of_an_earlier_epoch_are_ended),
     };
