@@ -189,7 +189,7 @@ void action_fail(struct action *action, int code, const char *format, ...)
 
 static void fail_late(struct action *action)
 {
-    action_fail(action, ERR_TIMEOUT, "deadline passed%s%s", action->until[0] == '\0' ? "" : ": ",
+    action_fail(action, ERR_TIMEOUT, "timed out%s%s", action->until[0] == '\0' ? "" : ": ",
                 action->until);
 }
 

@@ -143,7 +143,7 @@ static void refuse_another(struct action *action, const char *why)
     const struct stamp *stamp = &action->stamp;
     char own[STAMP_SIZE];
     action_fail(action, ERR_REFUSED,
-                "it has the stamp of %s%s. If it is a copy of that: ALTER SYSTEM SET pgregent.stamp = '%s'",
+                "it has the stamp of %s%s. If it is a copy of that node, run on it: ALTER SYSTEM SET pgregent.stamp = '%s'",
                 stamp->node, why,
                 stamp_format(stamp->group, &action->record, action->command.node, stamp->epoch,
                              stamp->rule_number, own, sizeof own));
@@ -156,24 +156,26 @@ static void check_stamp(struct action *action)
     const struct command *command = &action->command;
     struct stamp *stamp = &action->stamp;
     if (!setting->is_set) {
-        action_fail(action, ERR_REFUSED, "postgresql.conf lacks the line pgregent.stamp = 'none'");
+        action_fail(action, ERR_REFUSED, 
+                    "pgregent.stamp is not set: add pgregent.stamp = 'none' to its postgresql.conf and reload");
     } else if (!stamp_parse(setting->value, stamp)) {
-        action_fail(action, ERR_REFUSED, "pgregent.stamp is \"%s\", which no controller wrote",
+        action_fail(action, ERR_REFUSED, "pgregent.stamp is \"%s\", which is not a valid stamp: restore its previous value",
                     setting->value);
     } else if (is_foreign(action, stamp) || is_of_another_cluster(action, stamp)) {
-        action_fail(action, ERR_REFUSED, "it belongs to cluster %s of controller group %s", stamp->cluster,
-                    stamp->group);
+        action_fail(action, ERR_REFUSED, 
+                    "it belongs to cluster %s of controller group %s: check its address in the specification",
+                    stamp->cluster, stamp->group);
     } else if ((stamp->epoch > command->epoch || stamp->rule_number > command->rule_number) &&
                !MUTANT("r8-stamp-ignored")) {
         /* Whoever leads knows every decision. So it is deposed, and learns that soon; or its group was
          * recovered from a controller that lagged. */
         action_fail(action, ERR_DEPOSED,
-                    "it obeys epoch %" PRIu32 ", rule %" PRIu64 " already; this is epoch %" PRIu32
-                    ", rule %" PRIu64 ". If no other controller leads, the record lacks decisions:"
-                    " `pgregent forget`, then apply the specification again",
+                    "it obeys epoch %" PRIu32 ", rule %" PRIu64 ", but this controller is at epoch %" PRIu32
+                    ", rule %" PRIu64 ". If no other controller leads, the Raft log is outdated:"
+                    " run `pgregent forget`, then apply the specification again",
                     stamp->epoch, stamp->rule_number, command->epoch, command->rule_number);
     } else if (is_another_server(action)) {
-        refuse_another(action, ": its address leads there");
+        refuse_another(action, ": both addresses lead to one server");
     } else {
         action_return(action);
     }
@@ -212,18 +214,19 @@ void run_claim(struct action *action, int step)
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {
-            action_fail(action, ERR_DEPOSED, "a newer leader is at work there");
+            action_fail(action, ERR_DEPOSED, "a newer leader has a session on it");
         } else if (action_true(action, 0, 3)) {
             server->is_claimed = true;
             action_go(action, READ);
         } else {
-            action_wait(action, POLL_MS, END_OTHERS, "the session of another controller does not end");
+            action_wait(action, POLL_MS, END_OTHERS, "another controller's session on it has not ended");
         }
         return;
     case READ: action_ask(action, server->session, CHECK, "%s", settings_sql); return;
     case CHECK:
         if (!settings_read(action, action->settings)) {
-            action_fail(action, ERR_REFUSED, "its configuration has an error, so that it takes no change: %s",
+            action_fail(action, ERR_REFUSED, 
+                        "it cannot reload its configuration until you fix this error: %s",
                         find_damage(action));
         } else {
             check_stamp(action);
@@ -255,10 +258,10 @@ void run_tell_apart(struct action *action, int step)
     case REACHED: action_ask(action, action->look, SEEN, "%s", start_sql); return;
     case SEEN:
         if (strtoull(action_text(action, 0, 0), NULL, 10) == action->started_us) {
-            refuse_another(action, ": its address leads there");
+            refuse_another(action, ": both addresses lead to one server");
         } else if (!stamp_parse(action_text(action, 0, 1), &stamp) ||
                    strcmp(stamp.node, action->stamp.node) != 0) {
-            refuse_another(action, ", whose address leads elsewhere");
+            refuse_another(action, ", but another server answers at that node's address");
         } else {
             action_return(action);
         }

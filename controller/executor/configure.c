@@ -205,7 +205,7 @@ void run_configure(struct action *action, int step)
         return;
     case SEEN:
         if (!is_in_force(action)) {
-            action_wait(action, POLL_MS, ASK, "the settings were written, but are not in force");
+            action_wait(action, POLL_MS, ASK, "its new settings are not in force after a reload");
             return;
         }
         for (unsigned i = 0; i < SETTING_NR; i++) {

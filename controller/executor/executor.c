@@ -219,7 +219,7 @@ static void supersede(const struct action *by)
         if (action->rollout != NULL && is_same_cluster(action, by) && action->command.epoch < by->command.epoch) {
             action_cancel(action, ERR_CANCELED, "a failover or switchover began; apply it again afterwards");
         } else if (is_superseded || must_end(action, by)) {
-            action_cancel(action, ERR_CANCELED, "a newer command took its place");
+            action_cancel(action, ERR_CANCELED, "superseded by a newer command");
         }
     }
 }
@@ -346,7 +346,7 @@ void executor_deposed(struct executor *executor)
 {
     for (struct action *action = executor->actions; action != NULL; action = action->next) {
         if (action->is_leading) { /* Looking at nodes, and a follower's own hooks, need no office. */
-            action_cancel(action, ERR_DEPOSED, "leadership was lost");
+            action_cancel(action, ERR_DEPOSED, "this controller is no longer the leader");
         }
     }
     for (struct server *server = executor->servers; server != NULL; server = server->next) {
@@ -358,7 +358,7 @@ void executor_forget(struct executor *executor, const char *cluster)
 {
     for (struct action *action = executor->actions; action != NULL; action = action->next) {
         if (strcmp(action->record.settings.cluster, cluster) == 0) {
-            action_cancel(action, ERR_CANCELED, "the cluster was forgotten");
+            action_cancel(action, ERR_CANCELED, "the cluster is no longer managed");
         }
     }
     for (struct server *server = executor->servers; server != NULL; server = server->next) {
@@ -372,7 +372,7 @@ void executor_close(struct executor *executor, void (*closed)(void *data))
 {
     executor->closed = closed;
     for (struct action *action = executor->actions; action != NULL; action = action->next) {
-        action_cancel(action, ERR_CANCELED, "this controller stops");
+        action_cancel(action, ERR_CANCELED, "this controller is shutting down");
     }
     executor_deposed(executor);
     close_if_idle(executor);

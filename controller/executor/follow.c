@@ -119,10 +119,9 @@ static void refuse_loser(struct action *action)
     const char *upstream = record->nodes[action->command.upstream].spec.name;
     char held[LSN_TEXT_SIZE];
     action_fail(action, ERR_DAMAGED,
-                "it holds WAL up to %s, and its primary %s does not: was %s restored from a backup? To keep "
-                "what %s holds: pgregent failover; to give it up: pgregent node reclone",
-                lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream,
-                action->spec->name);
+                "it has WAL up to %s that the primary %s lacks. Was %s restored from a backup? Run "
+                "`pgregent failover` to keep that WAL, or `pgregent node reclone` to discard it",
+                lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream);
 }
 
 /* A primary that dies while it writes a record across the end of a segment may leave its standbys with
@@ -153,12 +152,12 @@ void run_examine_end(struct action *action, int step)
             want_parked(action, PARK_ASKING);
             action_call(action, run_write, START);
         } else {
-            action_wait(action, POLL_MS, START, "it does not say where its WAL ends");
+            action_wait(action, POLL_MS, START, "it has not reported the end of its WAL");
         }
         return;
     case DETACHED:
         refuse_diverged(action,
-                        "its WAL ends within a record, where a segment ends: it would skip the rest of it");
+                        "its WAL ends with an incomplete record at a segment boundary, so it would skip WAL");
         return;
     default: return;
     }
@@ -223,7 +222,7 @@ static void run_examine_supply(struct action *action, int step)
     case SEEN:
         newest = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
         if (newest > action->timeline) {
-            refuse_without_a_clone(action, "never had the last timeline that it knows of");
+            refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
         } else if (newest == action->timeline && !is_there) {
             action_ask(action, action->server->session, COMPARE, "TIMELINE_HISTORY %" PRIu32, newest);
         } else if (newest > action->result.position.timeline &&
@@ -238,21 +237,21 @@ static void run_examine_supply(struct action *action, int step)
     case COMPARE:
         if (has_another_history(action)) {
             refuse_without_a_clone(action,
-                                   "began its timeline elsewhere than one of that number that it knows of");
+                                   "has another timeline history than this standby");
         } else {
             ask_for_gap(action, action->result.position.lsn, ASKED);
         }
         return;
     case PASSED_OVER:
         if (waits_for_a_lost_one(action)) {
-            refuse_without_a_clone(action, "never had the last timeline that it knows of");
+            refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
         } else {
             ask_for_gap(action, action->result.position.lsn, ASKED);
         }
         return;
     case ASKED:
         if (action_true(action, 0, 0)) {
-            refuse_without_a_clone(action, "no longer has the WAL that it needs next");
+            refuse_without_a_clone(action, "has already removed WAL that this standby needs");
         } else {
             action_return(action);
         }
@@ -281,7 +280,7 @@ static void run_open_archive(struct action *action, int step)
             action_call(action, run_unfreeze_archive, DONE);
         } else {
             action_wait(action, POLL_MS, START,
-                        "it does not get onto the timeline of its new primary; its log says why");
+                        "it has not reached the primary's timeline; see its PostgreSQL log");
         }
         return;
     case DONE: action_return(action); return;
@@ -356,9 +355,9 @@ void run_follow(struct action *action, int step)
                          strcmp(action->settings[SETTING_PRIMARY_SLOT_NAME].value, slot) == 0;
         action->result.position.lsn = action_lsn(action, 0, 3);
         if (!action_true(action, 0, 0)) {
-            refuse_diverged(action, "it is out of recovery");
+            refuse_diverged(action, "it is running as a primary");
         } else if (!action_true(action, 0, 2)) {
-            action_wait(action, POLL_MS, LOOK, "others still stream from it");
+            action_wait(action, POLL_MS, LOOK, "other standbys still stream from it");
         } else if (record_is_bystander(record, command->node) && action_true(action, 0, 4)) {
             action_call(action, run_follow_delayed, DONE);
         } else if (is_set_up && action_true(action, 0, 1)) {
@@ -399,14 +398,14 @@ void run_follow(struct action *action, int step)
                    !MUTANT("r9-history-unread")) {
             char lsn[LSN_TEXT_SIZE], why[TEXT_SIZE];
             (void)snprintf(
-                why, sizeof why, "it holds %s on timeline %" PRIu32 ", which its new primary never had",
+                why, sizeof why, "it has diverged: the primary lacks its WAL up to %s on timeline %" PRIu32,
                 lsn_format(action->result.position.lsn, lsn, sizeof lsn), action->result.position.timeline);
             refuse_diverged(action, why);
         } else if (!action->is_known) {
             action->result.needs_clone = true;
-            refuse_diverged(action, "it is on a timeline that began with an unknown promotion");
+            refuse_diverged(action, "it is on a timeline from a promotion that pgregent did not make");
         } else if (action->is_spent) {
-            refuse_diverged(action, "its WAL receiver would go on over the connection to an earlier primary");
+            refuse_diverged(action, "its WAL receiver is stuck on a connection to a former primary");
         } else {
             action_call(action, run_examine_supply, SUPPLIED);
         }
@@ -427,7 +426,7 @@ void run_follow(struct action *action, int step)
     case WAIT: action_ask(action, action->server->session, WAITED, "SELECT %s", is_streaming); return;
     case WAITED:
         if (!action_true(action, 0, 0)) {
-            action_wait(action, POLL_MS, WAIT, "it does not get WAL from its new primary; its log says why");
+            action_wait(action, POLL_MS, WAIT, "it does not stream from the primary; see its PostgreSQL log");
         } else if (action->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value[0] == ' ') {
             /* The checkpoint after its first list: a failover shall not wait for that. */
             action_call(action, run_configure, DONE);
@@ -467,7 +466,7 @@ void run_forward(struct action *action, int step)
         if (action_lsn(action, 0, 0) >= action->command.position.lsn) {
             action_call(action, run_freeze, DONE);
         } else {
-            action_wait(action, POLL_MS, LOOK, "it has not fetched what the most advanced standby holds");
+            action_wait(action, POLL_MS, LOOK, "it has not caught up with the most advanced standby");
         }
         return;
     case DONE: action_return(action); return;

@@ -81,7 +81,7 @@ static bool came_by_another_promotion(const struct action *action, uint32_t time
 static void refuse_other_promotion(struct action *action)
 {
     action->result.diverged = true;
-    action_fail(action, ERR_REFUSED, "its timeline %" PRIu32 " began with another promotion than ours",
+    action_fail(action, ERR_REFUSED, "its timeline %" PRIu32 " comes from another promotion than the primary's",
                 action->result.position.timeline);
 }
 
@@ -95,7 +95,7 @@ void run_identify(struct action *action, int step)
         action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, TIMELINE), NULL, 10);
         action->is_standby = action_true(action, 0, IN_RECOVERY);
         if (strtoull(action_text(action, 0, IDENTIFIER), NULL, 10) != action->record.system_identifier) {
-            action_fail(action, ERR_REFUSED, "its system identifier is %s: it is no copy of this cluster",
+            action_fail(action, ERR_REFUSED, "its system identifier %s is not this cluster's: check its address",
                         action_text(action, 0, IDENTIFIER));
         } else if (action->is_standby &&
                    came_by_another_promotion(action, action->result.position.timeline)) {
@@ -160,7 +160,7 @@ static void run_set_free(struct action *action, int step)
             action_ask(action, session, WOKEN, "SELECT pg_reload_conf()");
         }
         return;
-    case WOKEN: action_wait(action, CHANCE_MS, MAKE_WAY, "readers hold up its replay"); return;
+    case WOKEN: action_wait(action, CHANCE_MS, MAKE_WAY, "queries block its WAL replay"); return;
     default: return;
     }
 }
@@ -239,14 +239,14 @@ void run_freeze(struct action *action, int step)
         bool is_parked = action_true(action, 0, IS_PARKED);
         bool is_idle = strcmp(action_text(action, 0, STARTUP), "RecoveryRetrieveRetryInterval") == 0;
         if (!action_true(action, 0, IN_RECOVERY)) {
-            action_fail(action, ERR_REFUSED, "it is out of recovery");
+            action_fail(action, ERR_REFUSED, "it is running as a primary");
         } else if (wake_receiver(action, receiver, is_idle, LOOK)) {
             return;
         } else if ((!is_attached && is_idle) || MUTANT("r3-told-is-frozen")) {
             action->is_spent = action->is_spent && receiver[0] != '\0';
             action->result.position.lsn = action_lsn(action, 0, REPLAY_LSN);
             if (++action->count < 2) {
-                action_wait(action, SAMPLES_APART_MS, LOOK, "it was looked at once only");
+                action_wait(action, SAMPLES_APART_MS, LOOK, "its final WAL position is not confirmed yet");
             } else {
                 action_ask(action, session, IDENTIFIED, "IDENTIFY_SYSTEM");
             }
@@ -261,8 +261,8 @@ void run_freeze(struct action *action, int step)
         } else {
             action->count = 0;
             action_wait(action, POLL_MS, LOOK,
-                        is_attached ? "it is still attached to its primary"
-                                    : "it still replays what it has received");
+                        is_attached ? "its WAL receiver is still running"
+                                    : "it is still replaying WAL");
         }
         return;
     }

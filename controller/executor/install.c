@@ -99,8 +99,8 @@ static void run_examine_candidate(struct action *action, int step)
         if (action_true(action, 0, 1)) {
             action->result.needs_clone = true;
             action_fail(action, ERR_REFUSED,
-                        "it would not survive a promotion, for it has only a part of what the last candidate "
-                        "sent: start the servers that are down");
+                        "it would crash if promoted, because it has an incomplete WAL segment from the "
+                        "previous candidate. Start the nodes that are down");
         } else if (action_true(action, 0, 0)) {
             action_call(action, run_freeze, FROZEN);
         } else {
@@ -112,7 +112,7 @@ static void run_examine_candidate(struct action *action, int step)
             action_return(action);
         } else {
             action->result.diverged = true;
-            action_fail(action, ERR_REFUSED, "its WAL no longer ends where it was frozen");
+            action_fail(action, ERR_REFUSED, "its WAL position has changed since it was chosen");
         }
         return;
     default: return;
@@ -140,7 +140,7 @@ void run_install(struct action *action, int step)
     case TOLD: /* A rewind that began for an earlier primary may have ended since it was chosen (R6). */
         if (action_true(action, 0, 0)) {
             action->result.diverged = true;
-            action_fail(action, ERR_REFUSED, "it was out of recovery, and is a standby by now");
+            action_fail(action, ERR_REFUSED, "it has become a standby since it was chosen");
         } else {
             action_go(action, WRITE);
         }
@@ -181,7 +181,7 @@ void run_install(struct action *action, int step)
         if (walsenders_agree(action)) {
             action_return(action);
         } else {
-            action_wait(action, POLL_MS, LOOK, "a walsender does not take the new list");
+            action_wait(action, POLL_MS, LOOK, "a WAL sender has not loaded the new synchronous_standby_names");
         }
         return;
     default: return;

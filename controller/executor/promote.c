@@ -30,12 +30,13 @@ static void run_ending(struct action *action, int step)
     case SEEN:
         if (action_text(action, 0, 1)[0] != '\0') {
             action_fail(action, ERR_REFUSED,
-                        "a superuser's session streams from it as %s and would count as that standby: end it",
+                        "a superuser's WAL sender on it is named %s and would count as that standby: "
+                        "end it with pg_terminate_backend()",
                         action_text(action, 0, 1));
         } else if (action_true(action, 0, 0)) {
             action_return(action);
         } else {
-            action_wait(action, POLL_MS, START, "its walsenders do not end");
+            action_wait(action, POLL_MS, START, "its WAL senders have not exited");
         }
         return;
     default: return;
@@ -55,7 +56,7 @@ void run_promote(struct action *action, int step)
     case LOOK: action_ask(action, session, SEEN, "SELECT pg_is_in_recovery()"); return;
     case SEEN:
         if (action_true(action, 0, 0)) {
-            action_wait(action, POLL_MS, LOOK, "it was promoted and is still in recovery");
+            action_wait(action, POLL_MS, LOOK, "its promotion has not finished; see its PostgreSQL log");
         } else {
             action_call(action, run_ending, REACH);
         }

@@ -73,8 +73,7 @@ void run_prove(struct action *action, int step)
     case MARKED:
         action->marker = action_lsn(action, 0, 0);
         if (strcmp(action_text(action, 0, 1), rule_format(&action->record, rule, list, sizeof list)) != 0) {
-            action_fail(action, ERR_REFUSED, "synchronous_standby_names is not what rule %" PRIu64 " says",
-                        rule->number);
+            action_fail(action, ERR_REFUSED, "synchronous_standby_names differs from what pgregent set: %s", list);
         } else {
             action_ask(action, action_source(action), IDENTIFIED, "IDENTIFY_SYSTEM");
         }
@@ -94,12 +93,12 @@ void run_prove(struct action *action, int step)
         const char *liar = count_holders(action);
         unsigned needed = record_proof_size(&action->record, &action->command.rule);
         if (liar != NULL) {
-            action_fail(action, ERR_REFUSED, "%s reports more than was ever written: it diverged", liar);
+            action_fail(action, ERR_REFUSED, "%s has diverged: it reports WAL that the primary never wrote", liar);
         } else if (action->result.n_frozen >= needed || MUTANT("r7-marker-unheld")) {
             action_return(action);
         } else {
             char text[96];
-            (void)snprintf(text, sizeof text, "%u of %u standbys hold what is written",
+            (void)snprintf(text, sizeof text, "%u of %u required standbys have caught up",
                            action->result.n_frozen, needed);
             action_wait(action, POLL_MS, LOOK, text);
         }

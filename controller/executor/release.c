@@ -52,7 +52,7 @@ void run_release(struct action *action, int step)
             server_release(action->server);
             action_return(action);
         } else {
-            action_wait(action, POLL_MS, DROP, "others still stream from it through slots");
+            action_wait(action, POLL_MS, DROP, "standbys still use pgregent's replication slots on it");
         }
         return;
     default: return;

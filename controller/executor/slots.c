@@ -68,7 +68,7 @@ void run_admit(struct action *action, int step)
         return;
     case ENDED:
         if (!action_true(action, 0, 0)) {
-            action_wait(action, POLL_MS, START, "its former walsender does not end");
+            action_wait(action, POLL_MS, START, "its previous WAL sender on the primary has not exited");
             return;
         }
         /* One that held back more than it may is of no use any more. */
