@@ -82,7 +82,9 @@ uint32_t impostor_find(struct executor *executor, const struct core *core)
             if (strcmp(name, sender->name) == 0 &&
                 is_impostor(executor, core, primary, sender, rule->names[n])) {
                 log_error("node.impostor",
-                          "cluster=%s node=%s address=%s message=\"acknowledges commits as %s\"",
+                          "cluster=%s node=%s address=%s message=\"acknowledges commits as %s\" msg=\"another server"
+                          " streams under this standby's name and is being disconnected; stop it or change"
+                          " its application_name\"",
                           core->cluster, record->nodes[rule->names[n]].spec.name, sender->address, name);
                 return sender->pid;
             }

@@ -116,9 +116,10 @@ def test_apply_goes_back_when_a_standby_does_not_stream(lab, servers):
     wait_primary(group, pg1)
     expect_refusal(group, servers, "missing", replication=wrong)
     assert "missing" not in group.run("spec", CLUSTER).stdout
-    # The address of a standby is needed only after a failover. This one leads to another standby.
+    # The address of a standby is needed only after a failover. This one leads to the wrong server.
     nodes = group.specification(*servers)["nodes"]
-    nodes[2]["replication_host"] = pg1.address
+    pg1.host.run(["ip", "address", "add", "10.0.1.9/32", "dev", "eth0"]).check_returncode()
+    nodes[2]["replication_host"] = "10.0.1.9"
     expect_refusal(group, servers, "did not stream from pg3", nodes=nodes)
 
     moved = lab.directory / "moved-pgpass"
