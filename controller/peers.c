@@ -138,9 +138,30 @@ void peers_note_leader(struct peers *peers)
     }
 }
 
+/* A leader of release 0.1.0 silently truncates a long path or query. */
+static bool would_be_truncated(const struct peers *peers, const struct api_call *call)
+{
+    enum { FIRST_PATH_SIZE = 256, FIRST_QUERY_SIZE = 512 };
+    if (strlen(call->path) < FIRST_PATH_SIZE && strlen(call->query) < FIRST_QUERY_SIZE) {
+        return false;
+    }
+    struct raftlog_status status;
+    raftlog_status(peers->daemon->raftlog, &status);
+    for (unsigned i = 0; i < status.n_peers; i++) {
+        if (status.peers[i].member.id == peers->daemon->leader_id) {
+            return status.peers[i].release.format <= 1;
+        }
+    }
+    return false;
+}
+
 bool peers_forward(struct peers *peers, const struct api_call *call,
                    void (*done)(void *ctx, int status, const char *body), void *ctx)
 {
+    if (would_be_truncated(peers, call)) {
+        done(ctx, TOO_NEW_STATUS, too_new);
+        return true;
+    }
     uint32_t leader_id = peers->daemon->leader_id;
     struct call *waiting = leader_id == 0 ? NULL : calloc(1, sizeof *waiting);
     if (waiting == NULL) {
@@ -209,10 +230,7 @@ static void take_call(struct peers *peers, uint32_t from_id, const json_t *json)
         api_handle(peers->daemon->api, &call, on_answered, visit);
         return;
     }
-    on_answered(
-        visit, 409,
-        "{\"code\":\"REFUSED\",\"message\":\"the leader runs an older release and cannot read the whole "
-        "request; nothing was done\",\"node\":null,\"hint\":\"finish upgrading the controllers\"}");
+    on_answered(visit, TOO_NEW_STATUS, too_new);
 }
 
 static uint64_t clock_in(const json_t *json)

@@ -120,11 +120,34 @@ static void test_r8_who_leads_reports_to_nobody(void **state)
     end(daemon);
 }
 
+/* A later release may add to a call, or allow longer arguments. */
+static void test_call_that_cannot_be_read_in_full_is_refused(void **state)
+{
+    (void)state;
+    static char query[sizeof((struct api_call *)0)->query + 1];
+    struct daemon *leader = start(LEADER);
+    for (int is_long = 0; is_long <= 1; is_long++) {
+        (void)memset(query, 'x', is_long ? sizeof query - 1 : 0);
+        json_t *call =
+            json_pack("{s:s, s:i, s:s, s:s, s:s, s:s, s:s, s:s, s:s*}", "kind", "call", "id", 7, "method",
+                      "POST", "path", "/v1/clusters/main/switchover", "query", query, "role", "operator",
+                      "caller", "ann", "body", "", "headers", is_long ? NULL : "dry-run");
+        char *text = json_dumps(call, 0);
+        (void)memset(message, 0, sizeof message);
+        peers_take(leader->peers, FOLLOWER, text, strlen(text));
+        assert_non_null(strstr(message, "\"id\":7,\"status\":409"));
+        free(text);
+        json_decref(call);
+    }
+    end(leader);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_observation_is_as_late_as_the_way_there_and_back_took),
         cmocka_unit_test(test_r8_who_leads_reports_to_nobody),
+        cmocka_unit_test(test_call_that_cannot_be_read_in_full_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
