@@ -1,0 +1,137 @@
+"""A group of release 0.1.0 is upgraded one controller at a time, while clients write."""
+import json
+import pathlib
+import subprocess
+
+import pytest
+import yaml
+
+from lab import postgres
+from lab.cluster import SETTINGS
+from lab.controllers import BUILD, CLUSTER, ROOT, Controllers, node_hooks
+from lab.hosts import wait_for
+from lab.writer import Writer, check
+
+FIRST_RELEASE = "48df57e"
+NO_HISTORY = 3  # Exit status of tools/release.
+CURRENT = BUILD / "controller/pgregentd"
+
+
+@pytest.fixture(name="released", scope="module")
+def fixture_released():
+    """The daemon of release 0.1.0."""
+    done = subprocess.run([ROOT / "tools/release", FIRST_RELEASE], capture_output=True, text=True, check=False)
+    if done.returncode == NO_HISTORY:
+        pytest.skip(f"the Git history does not have commit {FIRST_RELEASE}")
+    assert done.returncode == 0, done.stderr
+    return pathlib.Path(done.stdout.strip()) / "controller/pgregentd"
+
+
+def restart(member, program):
+    starts = member.log.count(" daemon.started ")
+    member.stop()
+    member.program = program
+    member.start()
+    wait_for(lambda: member.log.count(" daemon.started ") > starts, f"{member.name} has started")
+
+
+def hand_over(group, member):
+    wait_for(lambda: group.leader() is member or group.run("controller", "transfer", member.name).returncode == 0,
+             f"{member.name} takes over", every=0.1)
+    wait_for(lambda: group.leader() is member, f"{member.name} leads", every=0.1)
+
+
+def fail_over(group, servers, writer):
+    """Kill the primary, and wait until it is a standby of its successor."""
+    name = group.status()["primary"]
+    next(server for server in servers if server.name == name).kill()
+    wait_for(lambda: group.status()["primary"] != name, f"a successor of {name}", every=0.1)
+    writer.wait_write()
+    wait_for(group.is_whole, f"{name} has rejoined", timeout=120, every=0.1)
+
+
+def apply_new_key(group, servers):
+    specification = group.specification(*servers, **SETTINGS)
+    specification["nodes"][0]["replication_port"] = 5432
+    path = group.operator.directory / "new.yaml"
+    path.write_text(yaml.safe_dump(specification))
+    return group.run("apply", "-f", path)
+
+
+def test_rolling_upgrade_under_writes(lab, released):
+    servers = postgres.cluster(lab)
+    group = Controllers(lab, hooks=node_hooks(lab), keeps_journal=False)
+    c1, c2, c3 = group
+    for member in group:
+        member.program = released
+    group.start()
+    group.apply(*servers, **SETTINGS)
+    writer = Writer(lab.host("client", "10.0.3.1"), *(server.dsn("writer") for server in servers), interval=0.02)
+
+    # An old leader with a new follower. Downgrading is still possible.
+    for program in CURRENT, released, CURRENT:
+        restart(c1, program)
+    hand_over(group, c3)
+    through_c1 = ("--endpoints", c1.config["api"]["listen"])
+    wait_for(lambda: group.run(*through_c1, "switchover", CLUSTER, "--dry-run").returncode == 0, "a dry run passes")
+    assert group.run(*through_c1, "switchover", CLUSTER, "--skip-hook", "server").returncode != 0
+    assert group.ask("history", CLUSTER) == []
+    fail_over(group, servers, writer)
+
+    # A new leader with an old follower.
+    restart(c2, CURRENT)
+    hand_over(group, c1)
+    fail_over(group, servers, writer)
+    refused = apply_new_key(group, servers)
+    assert refused.returncode != 0 and "c3 runs 0.1.0" in refused.stdout + refused.stderr
+    hand_over(group, c3)
+    assert len(group.ask("history", CLUSTER)) == 2
+
+    # The format waits for a member that is down.
+    c3.stop()
+    wait_for(lambda: (done := apply_new_key(group, servers)).returncode != 0 and
+             "c3 is unreachable" in done.stdout + done.stderr, "the new key is refused")
+    assert not any(" format.raised " in member.log for member in group)
+    restart(c3, CURRENT)
+    wait_for(lambda: all(" format.raised format=2 " in member.log for member in group), "the format is raised")
+
+    # It stays raised under a leader that has never heard from c3.
+    c3.stop()
+    restart(c1, CURRENT)
+    restart(c2, CURRENT)
+    wait_for(lambda: apply_new_key(group, servers).returncode == 0, "the new key is accepted", every=0.2)
+
+    # Release 0.1.0 now refuses the directory, which the current one still opens.
+    done = c3.host.run([released, "--config", c3.configure()], timeout=30)
+    assert done.returncode != 0 and " snapshot.unreadable " in done.stderr
+    restart(c3, CURRENT)
+    hand_over(group, c3)
+
+    wait_for(group.is_whole, "all servers stream", timeout=120, every=0.1)
+    writer.wait_write()
+    primary = group.status()["primary"]
+    verdict = check(writer.stop(), next(server for server in servers if server.name == primary))
+    assert verdict.sound, verdict
+    assert len(group.ask("history", CLUSTER)) == 2
+    group.stop()
+    assert not any(" record.incomplete " in member.log or " entry.withheld " in member.log for member in group)
+
+
+def test_old_release_cannot_join_a_group_that_has_moved_on(lab, released):
+    group = Controllers(lab, count=2, keeps_journal=False)
+    c1, c2 = group
+    c1.config["controllers"], members = c1.config["controllers"][:1], c1.config["controllers"]
+    c1.bootstrap()
+    c1.start()
+    wait_for(lambda: " format.raised " in c1.log, "the format is raised")
+    c2.program = released
+    c2.start()
+    wait_for(lambda: " daemon.started " in c2.log, "c2 has started")
+    done = group.run("--endpoints", members[0]["api"], "controller", "add", "c2",
+                     "--peer", members[1]["peer"], "--api", members[1]["api"])
+    assert done.returncode != 0 and "c2 runs pgregent 0.1.0" in done.stderr and "upgrade" in done.stderr
+    restart(c2, CURRENT)
+    group.add(c2)
+    listed = json.dumps(group.ask("controller", "list"))
+    assert listed.count('"version": "0.') == 2
+    group.stop()
