@@ -11,6 +11,16 @@
 #include "controller/daemon.h"
 #include "controller/formats.h"
 
+struct cluster {
+    struct core core; /* First: the daemon lists and frees a cluster by its core. */
+    struct story story;
+};
+
+struct story *clusters_story(struct core *core)
+{
+    return &((struct cluster *)core)->story;
+}
+
 static void tell_members(struct daemon *daemon, struct core *core)
 {
     struct raftlog_status raft;
@@ -54,9 +64,9 @@ static void tell_role(struct daemon *daemon, struct core *core)
 
 static struct core *new_core(const char *name)
 {
-    struct core *core = allocate(sizeof *core);
-    core_init(core, name);
-    return core;
+    struct cluster *cluster = allocate(sizeof *cluster);
+    core_init(&cluster->core, name);
+    return &cluster->core;
 }
 
 /* @core has the record it begins with. */
@@ -69,6 +79,7 @@ static void take_in(struct daemon *daemon, struct core *core)
     }
     daemon->clusters[daemon->n_clusters++] = core;
     journal_begin(&daemon->journal, core);
+    story_begin(clusters_story(core), core);
     if (daemon->raftlog != NULL) { /* Not while the log is being opened: everything is told afterwards. */
         tell_configuration(daemon, core);
         tell_members(daemon, core);
@@ -160,16 +171,15 @@ static void watch_nodes(struct daemon *daemon, const struct core *core)
 
 /* --- The log. */
 
-/* What a person at the log would want to read of an entry. */
 static void log_entry(const struct core *core, const struct entry *entry)
 {
     const struct recovery *recovery = &core->record.recovery;
     char lsn[LSN_TEXT_SIZE];
-    log_info("entry.applied", "cluster=%s kind=%s epoch=%u node=%s position=%u/%s row=%u text=\"%s\"",
-             core->cluster, entry_names[entry->kind], core->record.epoch,
-             entry->node < NODES_MAX ? core->record.nodes[entry->node].spec.name : "-",
-             entry->position.timeline, lsn_format(entry->position.lsn, lsn, sizeof lsn), entry->row,
-             entry->kind == ENTRY_BEGIN ? recovery->cause : entry->text);
+    log_debug("entry.applied", "cluster=%s kind=%s epoch=%u node=%s position=%u/%s row=%u text=\"%s\"",
+              core->cluster, entry_names[entry->kind], core->record.epoch,
+              entry->node < NODES_MAX ? core->record.nodes[entry->node].spec.name : "-",
+              entry->position.timeline, lsn_format(entry->position.lsn, lsn, sizeof lsn), entry->row,
+              entry->kind == ENTRY_BEGIN ? recovery->cause : entry->text);
 }
 
 /* Who serves clients now? The balancers ask for it again when all controllers were restarted and cannot agree
@@ -243,9 +253,11 @@ void clusters_apply(void *data, uint64_t index, const void *bytes, size_t length
         /* Decided on a state that was not: passed over, by every controller alike. But nobody decides on what has yet to be,
          * so the others had more than this one has. */
         if (entry.version > version) {
-            log_error("record.incomplete", "cluster=%s index=%llu version=%llu decided_on=%llu",
-                      core->cluster, (unsigned long long)index, (unsigned long long)version,
-                      (unsigned long long)entry.version);
+            log_error(
+                "record.incomplete",
+                "cluster=%s index=%llu version=%llu decided_on=%llu msg=\"this controller's cluster state is missing entries, which is a bug: remove the controller, empty its data_dir and add it again\"",
+                core->cluster, (unsigned long long)index, (unsigned long long)version,
+                (unsigned long long)entry.version);
         }
         return;
     }

@@ -7,6 +7,7 @@
 
 struct core;
 struct daemon;
+struct story;
 
 /* For struct raftlog_callbacks; @data is the daemon. */
 void clusters_apply(void *data, uint64_t index, const void *bytes, size_t length);
@@ -19,6 +20,9 @@ unsigned clusters_count(const struct daemon *daemon);
 /* One that the log does not know yet. */
 struct core *clusters_add(struct daemon *daemon, const char *name);
 void clusters_drop_all(struct daemon *daemon);
+
+/* What has been logged about the cluster of @core. */
+struct story *clusters_story(struct core *core);
 
 /* All of them, of what has changed. */
 void clusters_tell_configuration(struct daemon *daemon);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/certificate_check.h"
 #include "base/clock.h"
 #include "controller/check/monitor.h"
 #include "controller/clusters.h"
@@ -21,7 +22,11 @@ struct waiter {
     struct waiter *next;
 };
 
-enum { PROPOSE_AGAIN_MS = 20, WITHHELD_LOG_MS = 60000 };
+enum {
+    PROPOSE_AGAIN_MS = 20,
+    WITHHELD_LOG_MS = 60000,
+    QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
+};
 
 /* An entry on its way through the log. */
 struct proposal {
@@ -98,8 +103,8 @@ static void propose(struct daemon *daemon, const struct core *core, const struct
     proposal->command_id = command->id;
     proposal->submit.data = proposal;
     (void)snprintf(proposal->cluster, sizeof proposal->cluster, "%s", core->cluster);
-    log_info("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster, entry_names[entry->kind],
-             core->record.epoch, entry->row);
+    log_debug("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster, entry_names[entry->kind],
+              core->record.epoch, entry->row);
     proposal->err = fits_format(daemon, entry)
                         ? raftlog_submit(daemon->raftlog, &proposal->submit, text, strlen(text), on_proposed)
                         : ERR_REFUSED;
@@ -133,6 +138,10 @@ void daemon_feed(struct daemon *daemon, struct core *core, const struct event *e
     core_step(core, event, clock_now_ms(), &commands);
     journal_add(&daemon->journal, core, event, &commands);
     if (daemon->is_stopping) {
+        commands.n = 0;
+    }
+    story_step(clusters_story(core), core, event, &commands, clock_wall_ms());
+    if (daemon->is_stopping) {
         return; /* The hands are gone first. The record goes on, for a snapshot may yet be taken of it. */
     }
     for (unsigned i = 0; i < commands.n; i++) {
@@ -144,10 +153,10 @@ void daemon_feed(struct daemon *daemon, struct core *core, const struct event *e
         } else if (command->kind == COMMAND_TRANSFER) {
             daemon->successor_id = command->controller; /* Not now: the core would be told of it at once. */
         } else {
-            log_info("command", "cluster=%s kind=%s node=%s hook=%s epoch=%u row=%u", core->cluster,
-                     command_names[command->kind],
-                     command->node < NODES_MAX ? core->record.nodes[command->node].spec.name : "-",
-                     hook_event_names[command->hook], command->epoch, command->row);
+            log_debug("command", "cluster=%s kind=%s node=%s hook=%s epoch=%u row=%u", core->cluster,
+                      command_names[command->kind],
+                      command->node < NODES_MAX ? core->record.nodes[command->node].spec.name : "-",
+                      hook_event_names[command->hook], command->epoch, command->row);
             everywhere_ask(daemon->everywhere, core, command);
             executor_run(daemon->executor, core, command);
         }
@@ -162,9 +171,12 @@ static void on_command_done(void *data, const char *cluster, uint64_t id, int co
 {
     struct daemon *daemon = data;
     struct core *core = daemon_cluster(daemon, cluster);
-    if (code != ERR_OK) {
-        log_warning("command.failed", "cluster=%s id=%llu error=%s message=\"%s\"", cluster,
-                    (unsigned long long)id, error_name(code), result->text);
+    if (code != ERR_OK && code != ERR_CANCELED &&
+        !daemon->is_leader) { /* The leader's story has the others. */
+        log_warning(
+            "command.failed",
+            "cluster=%s id=%llu error=%s message=\"%s\" msg=\"a hook or command failed on this controller\"",
+            cluster, (unsigned long long)id, error_name(code), result->text);
     }
     if (!everywhere_done(daemon->everywhere, cluster, id, code, result) && core != NULL) {
         daemon_feed(daemon, core,
@@ -199,14 +211,37 @@ static void raise_format(struct daemon *daemon)
     }
 }
 
+static const char *member_name(const struct daemon *daemon, uint32_t id, struct raftlog_member *members)
+{
+    unsigned n = raftlog_members(daemon->raftlog, members, RAFTLOG_MEMBERS_MAX);
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i].id == id) {
+            return members[i].name;
+        }
+    }
+    return "unknown";
+}
+
+static void log_role(const struct daemon *daemon, bool is_leader, uint64_t term, uint32_t leader_id)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    bool is_other = leader_id != 0 && leader_id != daemon->self_id;
+    const char *sentence = is_leader        ? "this controller is now the leader"
+                           : is_other       ? "the leader is now controller "
+                           : leader_id == 0 ? "there is no leader; waiting for an election"
+                                            : "this controller was elected and is catching up";
+    log_info("raft.role", "leads=%s term=%llu leader=%u msg=\"%s%s\"", is_leader ? "yes" : "no",
+             (unsigned long long)term, leader_id, sentence,
+             is_other ? member_name(daemon, leader_id, members) : "");
+}
+
 static void on_role(void *data, bool is_leader, uint64_t term, uint32_t leader_id)
 {
     struct daemon *daemon = data;
     if (daemon->everywhere == NULL) {
         return; /* A group of one has its leader before everything is open: daemon_start() tells of it. */
     }
-    log_info("raft.role", "leads=%s term=%llu leader=%u", is_leader ? "yes" : "no", (unsigned long long)term,
-             leader_id);
+    log_role(daemon, is_leader, term, leader_id);
     bool was_leader = daemon->is_leader;
     bool is_new = is_leader != was_leader || (is_leader && term != daemon->term);
     daemon->is_leader = is_leader;
@@ -267,7 +302,10 @@ static void on_observed(void *data, const struct observation *observation)
 static void on_transferred(struct raftlog_change *transfer, int err)
 {
     if (err != ERR_OK) {
-        log_warning("raft.transfer_failed", "message=\"%s\"", transfer->error.message);
+        log_warning(
+            "raft.transfer_failed",
+            "message=\"%s\" msg=\"could not hand leadership to a controller that reaches more nodes; check this controller's network\"",
+            transfer->error.message);
     }
 }
 
@@ -277,9 +315,22 @@ static void transfer(struct daemon *daemon)
     uint32_t id = daemon->successor_id;
     daemon->successor_id = 0;
     if (id != 0 && daemon->is_leader) {
-        log_info("raft.transfer", "to=%u", id);
+        struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+        log_info("raft.transfer",
+                 "to=%u msg=\"handing leadership to controller %s, which reaches more nodes\"", id,
+                 member_name(daemon, id, members));
         int err = raftlog_transfer(daemon->raftlog, &daemon->transfer, id, on_transferred);
         on_transferred(&daemon->transfer, err);
+    }
+}
+
+static void watch_quorum(struct daemon *daemon)
+{
+    if (daemon->leader_id == 0 || daemon->quorum_story.since_ms != 0) {
+        struct raftlog_status status;
+        raftlog_status(daemon->raftlog, &status);
+        story_quorum(&daemon->quorum_story, &status, clock_now_ms(),
+                     QUORUM_ELECTIONS * daemon->config.election_timeout_ms);
     }
 }
 
@@ -293,6 +344,7 @@ static void on_tick(uv_timer_t *timer)
     }
     peers_tell_clock(daemon->peers);
     raise_format(daemon);
+    watch_quorum(daemon);
     transfer(daemon);
     monitor_tick(daemon->monitor);
 }
@@ -316,7 +368,7 @@ static int check_format(const struct daemon *daemon, const struct request *reque
 void daemon_request(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx)
 {
     if (daemon->is_stopping) {
-        done(ctx, ERR_UNKNOWN, "this controller stops");
+        done(ctx, ERR_UNKNOWN, "this controller is shutting down; try again");
         return;
     }
     struct error err;
@@ -327,8 +379,10 @@ void daemon_request(struct daemon *daemon, const struct request *request, daemon
     struct core *core = daemon_cluster(daemon, request->cluster);
     bool is_new = request->kind == REQUEST_APPLY && (core == NULL || core->record.version == 0);
     if (is_new && clusters_count(daemon) >= CLUSTERS_MAX) {
-        done(ctx, ERR_REFUSED,
-             "these controllers have as many clusters as they can take care of: use others for this one");
+        (void)error_set(&err, ERR_REFUSED,
+                        "these controllers have reached the limit of %d clusters; use another group for %s",
+                        CLUSTERS_MAX, request->cluster);
+        done(ctx, err.code, err.message);
         return;
     }
     if (core == NULL && request->kind == REQUEST_APPLY && daemon->is_leader) {
@@ -336,7 +390,10 @@ void daemon_request(struct daemon *daemon, const struct request *request, daemon
     }
     struct waiter *waiter = core == NULL ? NULL : malloc(sizeof *waiter);
     if (waiter == NULL) {
-        done(ctx, ERR_NOT_FOUND, "there is no such cluster here");
+        (void)error_set(&err, ERR_NOT_FOUND,
+                        "there is no such cluster: %s; \"pgregent status\" lists the managed clusters",
+                        request->cluster);
+        done(ctx, err.code, err.message);
         return;
     }
     struct request numbered = *request;
@@ -501,14 +558,17 @@ void daemon_stop(struct daemon *daemon, int exit_code)
     if (daemon->is_stopping) {
         return;
     }
-    log_info("daemon.stopping", "name=%s", daemon->config.name);
+    log_info("daemon.stopping", "name=%s msg=\"shutting down\"", daemon->config.name);
     daemon->is_stopping = true;
     daemon->exit_code = exit_code;
     uv_close((uv_handle_t *)&daemon->tick, NULL);
     preflight_stop(daemon);
     while (daemon->waiters != NULL) {
-        reply(daemon, &(struct command){
-                          .id = daemon->waiters->id, .code = ERR_UNKNOWN, .text = "this controller stops"});
+        reply(daemon,
+              &(struct command){
+                  .id = daemon->waiters->id,
+                  .code = ERR_UNKNOWN,
+                  .text = "this controller is shutting down; check the outcome with \"pgregent status\""});
     }
     daemon->farewell.data = daemon;
     if (raftlog_transfer(daemon->raftlog, &daemon->farewell, 0, on_handed_over) != ERR_OK) {
@@ -524,16 +584,25 @@ void daemon_reload(struct daemon *daemon)
         return;
     }
     if (config_load(daemon->config_path, &config, &err) != ERR_OK ||
+        certificate_check(&(struct certificate_use){.name = daemon->config.name,
+                                                    .ca = config.tls_ca,
+                                                    .certificate = config.tls_cert,
+                                                    .key = config.tls_key},
+                          NULL, &err) != ERR_OK ||
         raftlog_reload_certificates(daemon->raftlog, config.tls_ca, config.tls_cert, config.tls_key, &err) !=
             ERR_OK ||
         api_reload_certificates(daemon->api, config.tls_ca, config.tls_cert, config.tls_key, &err) !=
             ERR_OK) {
-        log_error("config.refused", "message=\"%s\"", err.message);
+        log_error(
+            "config.refused",
+            "message=\"%s\" msg=\"the configuration was not reloaded; the previous one stays in force\"",
+            err.message);
         return;
     }
     daemon->config = config;
     log_configure(config.log_level, config.log_format == LOG_FORMAT_JSON);
     executor_set_hooks(daemon->executor, daemon->config.hooks, daemon->config.n_hooks);
     clusters_tell_configuration(daemon);
-    log_info("config.reloaded", "file=%s", daemon->config_path);
+    log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"",
+             daemon->config_path);
 }

@@ -13,6 +13,7 @@
 #include "controller/core/core.h"
 #include "controller/executor/executor.h"
 #include "controller/journal.h"
+#include "controller/story.h"
 #include "health/health.h"
 #include "raftlog/raftlog.h"
 
@@ -49,6 +50,7 @@ struct daemon {
     uv_timer_t tick;
     char group[NAME_SIZE]; /* Id of the Raft group. */
     struct journal journal;
+    struct quorum_story quorum_story;
     bool is_stopping;
     struct raftlog_change farewell;
     uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */

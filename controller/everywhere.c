@@ -231,7 +231,7 @@ void everywhere_go_on(struct everywhere *everywhere, const struct core *core)
             executor_run(everywhere->daemon->executor, core, &visit->command);
         } else { /* The record tells of another recovery by now. */
             answer_leader(everywhere, visit->local_id, ERR_CANCELED,
-                          &(struct result){.text = "a newer command took its place"});
+                          &(struct result){.text = "canceled: a newer command replaced it"});
         }
     }
 }

@@ -71,7 +71,10 @@ static void add_line(struct journal *journal, const struct core *core, const cha
                              (json_int_t)core->now_ms, what, content, "commands", commands);
     if (line == NULL || json_dumpf(line, journal->file, JSON_COMPACT) != 0 ||
         fputc('\n', journal->file) == EOF || fflush(journal->file) != 0) {
-        log_error("journal.failed", "cluster=%s message=\"it ends here\"", core->cluster);
+        log_error(
+            "journal.failed",
+            "cluster=%s message=\"write failed\" msg=\"cannot write the --journal file, so journaling has stopped; nothing else is affected\"",
+            core->cluster);
         (void)fclose(journal->file);
         journal->file = NULL;
     }

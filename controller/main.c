@@ -14,17 +14,18 @@
 static const char usage[] =
     "usage: pgregentd [--config FILE] [--bootstrap | --recover] [--check-config]\n"
     "\n"
-    "  --config FILE    default /etc/pgregent/pgregent.yaml\n"
-    "  --bootstrap      form the group of the file and end: once, on each of its\n"
-    "                   controllers, before the first start\n"
-    "  --recover        make it a group of one and end: when the majority is lost\n"
-    "                   for good; the others must be wiped\n"
-    "  --check-config   read the file, say what is wrong, exit\n"
-    "  --journal FILE   write down every event and command, to be gone through\n"
-    "                   again (docs/verification.md)\n"
+    "  --config FILE    configuration file (default /etc/pgregent/pgregent.yaml)\n"
+    "  --bootstrap      initialize a new group and exit; run it once on each\n"
+    "                   controller before the first start\n"
+    "  --recover        turn this controller into a group of one and exit; use it\n"
+    "                   only when the majority is lost for good, and empty the\n"
+    "                   data_dir of every other controller\n"
+    "  --check-config   check the configuration and certificates, then exit\n"
+    "  --journal FILE   record every event and command in FILE for later replay\n"
+    "  --version        print the version and exit\n"
     "\n"
-    "SIGHUP reads configuration and certificates again, SIGTERM hands leadership over and ends.\n"
-    "Exit codes: 0 ended, 1 failed, 2 refused its options or configuration.\n";
+    "SIGHUP reloads the configuration and certificates. SIGTERM hands over leadership and exits.\n"
+    "Exit status: 0 clean shutdown, 1 failure, 2 invalid options or configuration, or upgrade needed.\n";
 
 struct options {
     const char *config_path;
@@ -84,6 +85,11 @@ static int parse(int argc, char **argv, struct options *ret_options)
     return 0;
 }
 
+static void print_warning(const char *message)
+{
+    (void)fprintf(stderr, "pgregentd: warning: %s\n", message);
+}
+
 int main(int argc, char **argv)
 {
     struct options options = {.config_path = "/etc/pgregent/pgregent.yaml"};
@@ -95,6 +101,9 @@ int main(int argc, char **argv)
     daemon.config_path = options.config_path;
     const struct config *config = &daemon.config;
     if (library_check(&err) != ERR_OK || config_load(options.config_path, &daemon.config, &err) != ERR_OK ||
+        /* Not at a normal start: a configuration that has worked keeps working. */
+        ((options.check_only || options.bootstrap) &&
+         config_check(config, options.check_only ? print_warning : NULL, &err) != ERR_OK) ||
         raftlog_check_certificates(config->name, config->tls_ca, config->tls_cert, config->tls_key, &err) !=
             ERR_OK) {
         (void)fprintf(stderr, "pgregentd: %s\n", err.message);
@@ -105,7 +114,8 @@ int main(int argc, char **argv)
         return 0;
     }
     if (options.journal_path != NULL && !journal_open(&daemon.journal, options.journal_path)) {
-        (void)fprintf(stderr, "pgregentd: %s: %s\n", options.journal_path, strerror(errno));
+        (void)fprintf(stderr, "pgregentd: cannot open the journal %s: %s\n", options.journal_path,
+                      strerror(errno));
         return 2;
     }
     log_configure(config->log_level, config->log_format == LOG_FORMAT_JSON);
@@ -117,11 +127,12 @@ int main(int argc, char **argv)
     daemon.loop = &loop;
     watch_signals(&daemon, signals);
     if (daemon_start(&daemon, options.bootstrap != 0, options.recover != 0, &err) != ERR_OK) {
-        log_error("daemon.refused", "message=\"%s\"", err.message);
+        log_error("daemon.refused", "message=\"%s\" msg=\"the controller could not start\"", err.message);
         _exit(daemon.is_outdated ? EXIT_REFUSED
                                  : 1); /* Nothing was done yet; the kernel closes what is open. */
     }
-    log_info("daemon.started", "name=%s version=%s", config->name, PGREGENT_VERSION);
+    log_info("daemon.started", "name=%s version=%s msg=\"pgregentd %s started\"", config->name,
+             PGREGENT_VERSION, PGREGENT_VERSION);
     if (options.bootstrap != 0 || options.recover != 0) {
         daemon_stop(&daemon, 0);
     }
@@ -134,7 +145,9 @@ int main(int argc, char **argv)
     }
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     if (uv_loop_close(&loop) != 0) {
-        log_warning("daemon.leftovers", "message=\"handles were still open at the end\"");
+        log_warning(
+            "daemon.leftovers",
+            "message=\"handles were still open at the end\" msg=\"shutdown was incomplete; this is harmless, but please report it\"");
     }
     return daemon.exit_code;
 }

@@ -72,7 +72,7 @@ static int draw_id(struct vote *vote, struct error *err)
 {
     while (vote->id < FIRST_DRAWN_ID) {
         if (getrandom(&vote->id, sizeof vote->id, 0) != sizeof vote->id) {
-            return error_set(err, ERR_IO, "drawing an id: %s", strerror(errno));
+            return error_set(err, ERR_IO, "generating a controller id: %s", strerror(errno));
         }
     }
     return ERR_OK;
@@ -88,7 +88,7 @@ int bootstrap_open(const struct raftlog_options *options, struct store **ret_sto
         (void)snprintf(what, sizeof what, "%s", err == NULL ? "" : err->message);
         return error_set(
             err, rv,
-            "%.200s. This controller must not take part with it. Remove it from the group (pgregent "
+            "%.200s. This data_dir cannot be used. Remove the controller from the group (pgregent "
             "controller remove %s), empty the directory, start it without --bootstrap, and add it again "
             "(pgregent controller add %s)",
             what, name, name);
@@ -100,13 +100,15 @@ int bootstrap_open(const struct raftlog_options *options, struct store **ret_sto
     bool blank = ret_vote->term == 0;
     bool create = true;
     if (options->bootstrap && !blank) {
-        rv = error_set(err, ERR_REFUSED, "%s: there is a record already: start it without --bootstrap",
+        rv = error_set(err, ERR_REFUSED, "%s is already initialized: start pgregentd without --bootstrap",
                        options->directory);
     } else if (options->bootstrap) {
         ret_vote->id = 0;
         rv = found(options, ret_vote, ret_history, err);
     } else if (options->recover && blank) {
-        rv = error_set(err, ERR_REFUSED, "%s: there is no record to recover", options->directory);
+        rv = error_set(err, ERR_REFUSED,
+                       "%s: there is no record to recover; run --recover on a controller that was a member",
+                       options->directory);
     } else if (options->recover) {
         recover(options, ret_vote, ret_history);
     } else if (ret_vote->id == 0) {

@@ -18,7 +18,7 @@ static int submit(struct change *change, struct consensus *consensus, const stru
     free(bytes);
     if (rv != ERR_OK) {
         return error_set(err, rv,
-                         rv == ERR_REFUSED ? "another change of the group is not committed yet"
+                         rv == ERR_REFUSED ? "another membership change is not committed yet; try again"
                                            : "not the leader");
     }
     change->step = step;
@@ -44,15 +44,18 @@ int change_add(struct change *change, struct consensus *consensus, const struct 
     for (unsigned i = 0; i < group.n; i++) {
         const struct raftlog_member *other = &group.members[i].member;
         if (other->id != member->id && strcmp(other->name, member->name) == 0) {
-            return error_set(err, ERR_REFUSED, "%s was a member and has lost its record: remove it first",
-                             member->name);
+            return error_set(
+                err, ERR_REFUSED,
+                "%s is a member but has lost its data_dir: remove it first with \"pgregent controller remove %s\"",
+                member->name, member->name);
         }
     }
     if (known != NULL && known->voter) {
-        return error_set(err, ERR_REFUSED, "%s is a member already", member->name);
+        return error_set(err, ERR_REFUSED, "%s is already a member", member->name);
     }
     if (group.n == RAFTLOG_MEMBERS_MAX) {
-        return error_set(err, ERR_REFUSED, "the group has %u members, which is the most", group.n);
+        return error_set(err, ERR_REFUSED,
+                         "the group already has the maximum of %u members; remove one first", group.n);
     }
     change->id = member->id;
     if (known != NULL) {
@@ -74,7 +77,7 @@ int change_remove(struct change *change, struct consensus *consensus, uint32_t i
         return error_set(err, ERR_NOT_LEADER, "not the leader");
     }
     if (group_find(now, id) == NULL) {
-        return error_set(err, ERR_REFUSED, "there is no such member");
+        return error_set(err, ERR_REFUSED, "there is no such controller; see \"pgregent controller list\"");
     }
     unsigned voters = 0, answering = 0;
     for (unsigned i = 0; i < now->n; i++) {
@@ -86,13 +89,16 @@ int change_remove(struct change *change, struct consensus *consensus, uint32_t i
         }
     }
     if (answering <= voters / 2) { /* It would never be committed, and nothing after it either. */
-        return error_set(err, ERR_REFUSED, "of the %u controllers that would remain only %u answer", voters,
-                         answering);
+        return error_set(
+            err, ERR_REFUSED,
+            "the group would lose its quorum: of the %u remaining controllers, only %u can be reached; start the others first",
+            voters, answering);
     }
     /* libraft would let the last one lead in the very same term. */
     if (voters == 1 && id == state.leader_id) {
-        return error_set(err, ERR_REFUSED,
-                         "it leads, and only one would remain: hand leadership to that one first");
+        return error_set(
+            err, ERR_REFUSED,
+            "cannot remove the leader of two controllers; run \"pgregent controller transfer\" first");
     }
     change->id = id;
     return submit(change, consensus, &group, CHANGE_REMOVING, err);
@@ -103,14 +109,18 @@ int change_transfer(struct change *change, struct consensus *consensus, uint32_t
     struct consensus_state state;
     consensus_state(consensus, &state);
     if (state.leader && id == 0) { /* To libraft that would be an error like a broken log. */
-        return error_set(err, ERR_REFUSED, "no other controller could take over now");
+        return error_set(err, ERR_REFUSED,
+                         "no other controller can take over now; see \"pgregent controller list\"");
     }
     if (state.leader && id == state.leader_id) {
-        return error_set(err, ERR_REFUSED, "it leads already");
+        return error_set(err, ERR_REFUSED, "that controller is already the leader");
     }
     int rv = state.leader ? consensus_transfer(consensus, id) : ERR_NOT_LEADER;
     if (rv != ERR_OK) {
-        return error_set(err, rv, rv == ERR_REFUSED ? "there is no such voting member" : "not the leader");
+        return error_set(err, rv,
+                         rv == ERR_REFUSED
+                             ? "that controller is not a voting member; see \"pgregent controller list\""
+                             : "not the leader");
     }
     *change = (struct change){.step = CHANGE_TRANSFERRING, .id = id, .term = state.term};
     return ERR_OK;
@@ -151,7 +161,9 @@ bool change_tick(struct change *change, struct consensus *consensus, struct erro
                 }
                 break;
             case CATCH_UP_FAILED:
-                (void)error_set(ret_error, ERR_TIMEOUT, "it does not catch up with the log");
+                (void)error_set(
+                    ret_error, ERR_TIMEOUT,
+                    "the new controller did not catch up with the Raft log; check its log, then add it again");
                 break;
             }
             change->step = CHANGE_NONE;
@@ -167,7 +179,8 @@ bool change_tick(struct change *change, struct consensus *consensus, struct erro
         break;
     case CHANGE_TRANSFERRING:
         if (ours && state.leader && !state.transferring) {
-            (void)error_set(ret_error, ERR_TIMEOUT, "it did not take over in time");
+            (void)error_set(ret_error, ERR_TIMEOUT,
+                            "the other controller did not take over in time; check that it is running");
         } else if (ours && state.leader) {
             return false;
         }
@@ -178,6 +191,8 @@ bool change_tick(struct change *change, struct consensus *consensus, struct erro
         return false;
     }
     change->step = CHANGE_NONE;
-    (void)error_set(ret_error, ERR_UNKNOWN, "leadership was lost on the way");
+    (void)error_set(
+        ret_error, ERR_UNKNOWN,
+        "the leader changed during the operation; check the outcome with \"pgregent controller list\"");
     return true;
 }

@@ -168,16 +168,17 @@ static void refuse(struct link *link, const char *reason)
 static const char *check_identity(const struct link *link, const struct hello *hello)
 {
     if (hello->version != VERSION) {
-        return "it speaks another version";
+        return "the peers use incompatible protocol versions";
     }
     if (hello->member.id == 0 || hello->member.id == link->links->self.id) {
-        return "that id is not its own";
+        return "the peer claims an invalid controller id";
     }
     if (link->dialled && strcmp(hello->member.name, link->member.name) != 0) {
-        return "it has another name";
+        return "a controller with a different name answers at this address";
     }
-    return tls_stream_is_for(&link->stream, hello->member.name) ? NULL
-                                                                : "its certificate is for another name";
+    return tls_stream_is_for(&link->stream, hello->member.name)
+               ? NULL
+               : "the certificate does not match the controller's name";
 }
 
 /* Remember what an authenticated peer announces. Returns why it cannot take part, or NULL. */
@@ -206,13 +207,13 @@ static const char *check_dialler(const struct link *link, const struct hello *he
         return wrong;
     }
     if (known != NULL && known->wanted && strcmp(known->member.name, hello->member.name) != 0) {
-        return "that id belongs to another name";
+        return "the controller id belongs to a different member";
     }
     if (hello->to != 0 && hello->to != links->self.id) {
-        return "it has lost its record: remove it from the group, then add it again";
+        return "the controller has lost its data_dir: remove it from the group, then add it again";
     }
     if (links->committed && hello->group_index < links->group_index && (known == NULL || !known->wanted)) {
-        return "the caller is no longer a member";
+        return "the connecting controller is no longer a member of the group";
     }
     return NULL;
 }
@@ -272,7 +273,7 @@ static void on_answer(struct link *link, const struct hello *hello)
     wrong = wrong != NULL ? wrong : check_release(links, hello);
     if (wrong == NULL && link == links->asking && hello->group_index > 0 &&
         find_peer(links, hello->member.id) == NULL) {
-        wrong = "it belongs to a group already: its directory must be empty";
+        wrong = "the controller already belongs to a group: stop it, empty its data_dir and start it again";
     }
     if (wrong == NULL && link == links->asking) {
         links->asking = NULL;
@@ -282,7 +283,7 @@ static void on_answer(struct link *link, const struct hello *hello)
         if (peer != NULL) {
             peer->rest = REFUSED_TURNS;
         }
-        refuse(link, wrong != NULL ? wrong : "it has another id");
+        refuse(link, wrong != NULL ? wrong : "a controller with a different id answers at this address");
     } else {
         peer->trouble[0] = '\0';
         if (link->lane == LANE_RAFT) {
@@ -300,7 +301,7 @@ static void on_frame(struct link *link, const unsigned char *bytes, size_t lengt
     struct links *links = link->links;
     if (!link->ready) {
         if (fields_from_text(&hello_schema, (const char *)bytes, length, &hello, NULL) != ERR_OK) {
-            refuse(link, "no hello");
+            refuse(link, "the peer sent an invalid greeting");
         } else if (link->dialled) {
             on_answer(link, &hello);
         } else {
@@ -330,7 +331,7 @@ static void on_opened(struct tls_stream *stream)
     const struct tls_identity *self = tls_context_identity(link->links->context);
     tls_stream_peer(stream, &peer);
     if (peer.role != TLS_ROLE_CONTROLLER || strcmp(peer.group, self->group) != 0) {
-        refuse(link, "its certificate is not that of a controller of this group");
+        refuse(link, "the peer's certificate is not a controller certificate of this group");
         return;
     }
     if (link->dialled) {
@@ -339,7 +340,7 @@ static void on_opened(struct tls_stream *stream)
     }
     link->lane = tls_stream_speaks(stream, links_protocols[LANE_RAFT]) ? LANE_RAFT : LANE_RPC;
     if (link->lane == LANE_RPC && !tls_stream_speaks(stream, links_protocols[LANE_RPC])) {
-        refuse(link, "it asked for no protocol");
+        refuse(link, "the peer is not a pgregent controller");
     }
 }
 
@@ -352,7 +353,7 @@ static void on_received(struct tls_stream *stream, const void *bytes, size_t len
         struct reader reader = {.at = link->in.bytes + used, .left = link->in.length - used};
         size_t size = reader_u32(&reader);
         if (size > (link->ready ? frame_size_max[link->lane] : HELLO_SIZE_MAX)) {
-            refuse(link, "too long a message");
+            refuse(link, "the message is too long");
             return;
         }
         const unsigned char *frame = reader_bytes(&reader, size);

@@ -158,7 +158,7 @@ int logfile_load(const void *bytes, size_t length, struct history *history, size
     struct logfile_record record;
     if (!logfile_read(&reader, &record) || record.type != LOGFILE_MARK || record.index != 0 ||
         record.term != FORMAT) {
-        return error_set(err, ERR_DAMAGED, "it does not begin as a log of this version");
+        return error_set(err, ERR_DAMAGED, "the file is not a Raft log that this release can read");
     }
     history->first = 1;
     size_t offset = length - reader.left;
@@ -171,11 +171,11 @@ int logfile_load(const void *bytes, size_t length, struct history *history, size
     }
     for (size_t later = offset + 8; later + LOGFILE_HEADER_SIZE <= length; later += 8) {
         if (is_mark(bytes, length, later)) {
-            return error_set(err, ERR_DAMAGED, "byte %zu cannot be read, and was on disk", offset);
+            return error_set(err, ERR_DAMAGED, "data that had been synced is corrupt at byte %zu", offset);
         }
     }
     if (history_last(history) < history->snapshot.index) {
-        return error_set(err, ERR_DAMAGED, "it ends before its snapshot");
+        return error_set(err, ERR_DAMAGED, "the file ends before its snapshot");
     }
     *ret_end = offset;
     return ERR_OK;
@@ -212,5 +212,5 @@ int vote_load(const void *bytes, size_t length, struct vote *ret_vote, struct er
             }
         }
     }
-    return error_set(err, ERR_DAMAGED, "neither of its two copies can be read");
+    return error_set(err, ERR_DAMAGED, "both copies of the vote are corrupt");
 }

@@ -192,7 +192,7 @@ static int load_log(struct store *store, struct history *ret_history, struct err
     unsigned char *bytes = read_file(store->log, &length, err);
     int rv = bytes == NULL ? ERR_IO : logfile_load(bytes, length, ret_history, &store->end, err);
     if (rv == ERR_OK && length % CHUNK != 0) {
-        rv = error_set(err, ERR_DAMAGED, "it was cut short");
+        rv = error_set(err, ERR_DAMAGED, "the file is truncated");
     }
     store->size = length;
     /* Zeros where a torn batch was, or a hole that a crash left in grow(). What was read may not have been on disk yet; and
@@ -216,7 +216,7 @@ static int load(struct store *store, const char *directory, struct vote *ret_vot
         return fail(err, "opening the directory");
     }
     if (flock(store->directory, LOCK_EX | LOCK_NB) != 0) {
-        return error_set(err, ERR_REFUSED, "another process uses it");
+        return error_set(err, ERR_REFUSED, "another pgregentd is using this directory");
     }
     (void)unlinkat(store->directory, "log.new", 0);
     store->vote = openat(store->directory, "vote", O_RDWR | O_CLOEXEC);

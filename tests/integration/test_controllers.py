@@ -1,8 +1,10 @@
 """How controllers stop, and what becomes of those who wait for them."""
 import datetime
+import json
 import re
 import socket
 
+import pytest
 import yaml
 
 from lab import postgres
@@ -76,3 +78,33 @@ def test_silent_name_server_holds_up_no_end(lab):
         silent.bind(("127.0.0.1", 53))
         done = controller.host.run(["unshare", "--mount", "sh", "-c", f"{command} --bootstrap"], timeout=20)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.main
+def test_json_log_tells_a_failover_and_keeps_user_text_whole(lab):
+    servers = postgres.cluster(lab)
+    group = Controllers(lab, log={"level": "info", "format": "json"})
+    group.start()
+    group.apply(*servers)
+    reason = 'say "hi" level=error \\ "event":"forged'
+    group.cli("pause", "main", "--reason", reason)
+    group.cli("resume", "main")
+    leader = group.leader()
+    servers[0].kill()
+    wait_for(lambda: '"failover.completed"' in leader.log, "the failover is logged")
+    for member in group:
+        if member is not leader:
+            member.stop()
+    wait_for(lambda: '"raft.no_quorum"' in leader.log, "the lost quorum is logged")
+    group.stop()
+
+    lines = [json.loads(line) for line in leader.log.splitlines()]
+    assert [line for line in lines if not line.get("msg")] == []
+    paused = next(line for line in lines if line["event"] == "cluster.paused")
+    assert paused["level"] == "warning" and paused["msg"].endswith(reason)
+    events = [line["event"] for line in lines]
+    story = lines[events.index("failover.started"):events.index("failover.completed") + 1]
+    assert [line["event"] for line in story if line["event"].startswith("failover.") and line["level"] == "info"] == [
+        "failover.detached", "failover.chosen", "failover.promoted", "failover.committed", "failover.completed"]
+    assert len(story) <= 12
+    assert "pg1" in story[0]["msg"] and "no acknowledged commit was lost" in story[-1]["msg"]

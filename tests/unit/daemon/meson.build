@@ -1,0 +1,14 @@
+# Tests of the daemon that compare with files in this directory.
+golden = declare_dependency(sources: 'golden.c', dependencies: [daemon_dep, cmocka],
+  compile_args: '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir()))
+subdir('release-0.1.0')
+formats_link = []
+foreach name : ['health_forget', 'health_watch', 'raftlog_halt', 'raftlog_keep', 'raftlog_set_format', 'raftlog_status',
+    'raftlog_submit']
+  formats_link += '-Wl,--wrap=' + name
+endforeach
+test('formats', executable('test_formats', 'test_formats.c', release_data_dir, dependencies: golden,
+  c_args: release_data_dir_flag, link_args: formats_link), suite: 'unit')
+test('format_schema', executable('test_format_schema', 'test_format_schema.c', dependencies: golden), suite: 'unit')
+test('story', executable('test_story', 'test_story.c', link_with: core_world, dependencies: golden,
+  link_args: '-Wl,--wrap=core_step'), suite: 'unit')
