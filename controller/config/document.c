@@ -38,12 +38,31 @@ static bool has_bare_ipv6(const char *line)
     return false;
 }
 
+static bool line_has(const char *line, const char *text)
+{
+    const char *found = strstr(line, text);
+    return found != NULL && (size_t)(found - line) < strcspn(line, "\r\n");
+}
+
+/* Causes that are hard to see. Most come with text pasted from a web page or a chat. */
+static const char *advise(const char *line)
+{
+    if (has_bare_ipv6(line)) {
+        return "; an IPv6 address in brackets needs quotes, as in \"[fd00::11]:7431\"";
+    }
+    if (line_has(line, "\u00a0")) {
+        return "; replace the no-break space in this line by an ordinary one";
+    }
+    if (line_has(line, "\u201c") || line_has(line, "\u2018")) {
+        return "; replace the curly quotes in this line by straight ones";
+    }
+    return strncmp(line, "```", 3) == 0 ? "; remove the Markdown fence" : "";
+}
+
 static int refuse_line(const struct document *document, size_t line, struct error *err, const char *what)
 {
     return error_set(err, ERR_INVALID, "%s:%zu: %s%s", document->name, line + 1, what,
-                     has_bare_ipv6(find_line(document, line))
-                         ? "; an IPv6 address in brackets needs quotes, as in \"[fd00::11]:7431\""
-                         : "");
+                     advise(find_line(document, line)));
 }
 
 int document_refuse(const struct document *document, const yaml_node_t *node, struct error *err,
@@ -75,6 +94,9 @@ static int refuse_syntax(const struct document *document, const yaml_parser_t *p
     const char *text = find_line(document, line);
     if (text[strspn(text, " -")] == '\t') {
         return refuse_line(document, line, err, "not YAML: the line is indented with a tab; use spaces");
+    }
+    if (line > 0 && line_has(find_line(document, line - 1), "\u00a0")) { /* libyaml stumbles a line later. */
+        return refuse_line(document, line - 1, err, "not YAML");
     }
     size_t used = (size_t)snprintf(what, sizeof what, "not YAML: %s", parser->problem);
     if (parser->context != NULL && parser->context_mark.line != line && used < sizeof what) {

@@ -198,8 +198,6 @@ char *value_advise(const struct value_type *type, const char *text, char *ret_te
     const char *advice = "";
     if (strstr(text, FILE_BAD_BYTE) != NULL) {
         advice = "save the file as UTF-8";
-    } else if (strstr(text, "\xc2\xa0") != NULL) {
-        advice = "replace the no-break space by an ordinary one";
     } else if (is_kept_as_text(type) && strlen(text) >= type->size) {
         (void)snprintf(ret_text, size, "it has %zu bytes, and the limit is %zu", strlen(text),
                        type->size - 1);
