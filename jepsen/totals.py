@@ -1,12 +1,18 @@
-"""What the ledger says in all, as a table for people. It stands in docs/fault-tests.md, between two marks."""
+"""The results section of docs/fault-tests.md, computed from the ledger. It details the runs of the newest code
+that was tested, says whether that is still the current code, and counts all earlier runs."""
 import collections
+import functools
 import re
+import subprocess
+import textwrap
 
 from jepsen import ROOT
 from jepsen.campaigns import CAMPAIGNS
 
 PAGE = ROOT / "docs/fault-tests.md"
 BEGIN, END = "<!-- ./dev jepsen totals -->\n", "<!-- end of totals -->\n"
+PRODUCT = ("base", "cli", "controller", "health", "hooks", "raftlog", "meson.build", ":!*.md")  # Git pathspecs.
+REASON_WIDTH = 160
 FAMILIES = {  # By how a fault's name begins; the first that fits.
     "power cuts": "D1[a-d]?$", "disks that fail": "D[2-6]", "files damaged": "D", "processes and hosts": "P", "clocks": "K",
     "failpoints": ".*/", "networks": "N|.*[→↔]", "sessions and operators": "[GO]", "two at once": "F",
@@ -35,26 +41,82 @@ def table(head, rows):
     return "".join(f"| {' | '.join(map(str, row))} |\n" for row in [head, ["---"] * len(head), *rows])
 
 
-def describe(ledger):
-    """@ledger: its lines."""
+@functools.cache
+def is_same_product(*commits):
+    """Compares two commits, or one with the working tree. A commit that Git does not know differs from all others."""
+    done = subprocess.run(["git", "-C", ROOT, "diff", "--quiet", *commits, "--", *PRODUCT], capture_output=True, check=False)
+    return done.returncode == 0
+
+
+def is_control(line):
+    return CAMPAIGNS[line["campaign"]].is_control
+
+
+def verdicts(lines):
+    total = add_up(lines)
+    return f"{total['valid']} valid, {total['invalid']} invalid, {total['unknown']} unknown"
+
+
+def paragraph(text):
+    return textwrap.fill(text, 110) + "\n"
+
+
+def campaign_table(lines):
     groups = collections.defaultdict(list)
-    for line in ledger:
+    for line in lines:
         groups[line["campaign"], line["postgres"]].append(line)
-    real = [line for line in ledger if not CAMPAIGNS[line["campaign"]].is_control]
-    rows = [(f"{campaign}, PostgreSQL {postgres}", add_up(lines)) for (campaign, postgres), lines in sorted(groups.items())]
-    rows.append(("**in all**, without the controls", add_up(real)))
+    rows = [(f"{campaign}, PostgreSQL {postgres}", add_up(runs)) for (campaign, postgres), runs in sorted(groups.items())]
+    rows.append(("**total**", add_up(lines)))
+    return table(["campaign", "runs", "valid", "invalid", "unknown", "minutes", "acknowledged", "failovers", "switchovers",
+                  "faults", "longest write outage", "longest recovery"], [
+        [name, total["runs"], total["valid"], total["invalid"], total["unknown"], f"{total['seconds'] / 60:.0f}",
+         f"{total['operations']:,}", total["failovers"], total["switchovers"], total["faults"],
+         *(f"{total[name]:.0f} s" if total[name] else "" for name in ("silence_s", "healing_s"))] for name, total in rows])
+
+
+def coverage(lines):
     faults = collections.Counter()
-    for line in real:
+    for line in lines:
         for fault, count in line["faults"].items():
             faults[family(fault)] += count
     points = set(CAMPAIGNS["failpoints"].kinds)
-    return table(["", "runs", "valid", "invalid", "unknown", "hours", "acknowledged", "failovers", "switchovers", "faults",
-                   "longest without a write", "well again after, at most"], [
-        [name, total["runs"], total["valid"], total["invalid"], total["unknown"], f"{total['seconds'] / 3600:.1f}",
-         f"{total['operations']:,}", total["failovers"], total["switchovers"], total["faults"],
-         *(f"{total[name]:.0f} s" if total[name] else "" for name in ("silence_s", "healing_s"))] for name, total in rows
-    ]) + "\nFaults that took effect: " + "; ".join(f"{name} {count}" for name, count in faults.most_common()) + (
-        f".\nOf {len(points)} failpoints {len(points & {fault for line in real for fault in line['faults']})} were gone through.\n")
+    reached = points & {fault for line in lines for fault in line["faults"]}
+    missing = [name for name, plan in CAMPAIGNS.items()
+               if not plan.is_control and all(line["campaign"] != name for line in lines)]
+    counts = "; ".join(f"{name} {count}" for name, count in faults.most_common()) or "none"
+    return paragraph(f"Faults that took effect: {counts}. Failpoints reached: {len(reached)} of {len(points)}."
+                     + (f" Campaigns not run on this code: {', '.join(missing)}." if missing else ""))
+
+
+def failure_table(lines):
+    def first_reason(line):
+        return textwrap.shorten("".join(line["reasons"][:1]), REASON_WIDTH, placeholder=" …").replace("|", "/")
+
+    return table(["run", "verdict", "first reason"], [
+        [f"{line['campaign']}, PostgreSQL {line['postgres']}, seed {line['seed']}", line["verdict"], first_reason(line)]
+        for line in lines])
+
+
+def describe(ledger):
+    """@ledger: its lines, oldest first."""
+    if not ledger:
+        return "The ledger has no runs.\n"
+    newest = ledger[-1]["commit"]
+    latest = [line for line in ledger if line["commit"] == newest or is_same_product(line["commit"], newest)]
+    real = [line for line in latest if not is_control(line)]
+    controls = [line for line in latest if is_control(line)]
+    failed = [line for line in real if line["verdict"] != "valid"]
+    earlier = [line for line in ledger if line not in latest and not is_control(line)]
+    parts = [paragraph("These runs tested the current code." if is_same_product(newest) else
+                       "**The current code has no run in the ledger.** These runs tested the last version that has any."),
+             campaign_table(real), coverage(real)]
+    if failed:
+        parts.append(failure_table(failed))
+    if controls:
+        parts.append(paragraph(f"Control runs, which must be invalid: {verdicts(controls)}."))
+    if earlier:
+        parts.append(paragraph(f"The ledger also has {len(earlier)} runs of earlier code: {verdicts(earlier)}."))
+    return "\n".join(parts)
 
 
 def write(ledger):

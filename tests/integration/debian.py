@@ -7,7 +7,6 @@ from lab.controllers import ROOT, Controllers, node_hooks
 from lab.hosts import wait_for
 from test_manual import blocks
 
-OPERATIONS = (ROOT / "docs/operations.md").read_text()
 # Debian's own commands: older ones do not know a newer release.
 COMMANDS = ("usr/share/perl5/PgCommon.pm", "usr/share/postgresql-common", "etc/postgresql-common/pg_upgradecluster.d",
             *(f"usr/bin/pg_{name}" for name in ("createcluster", "ctlcluster", "dropcluster", "lsclusters", "upgradecluster")))
@@ -121,8 +120,8 @@ def follow(group, names, script, *places):
             run(place, pgregent + script)
 
 
-def steps(heading):
-    """The commands of each step in a section of docs/operations.md."""
-    guide = re.search(rf"^### {heading}$([\s\S]*?)^##", OPERATIONS, re.MULTILINE)[1]
+def steps(page, heading):
+    """The commands of each step in a section of a page in docs/."""
+    guide = re.search(rf"^## {heading}$([\s\S]*?)(?:^##|\Z)", (ROOT / "docs" / page).read_text(), re.MULTILINE)[1]
     return [re.sub("^ {7}", "", "".join(re.findall(r"^ {7}.*\n", step, re.MULTILINE)), flags=re.MULTILINE)
             for step in re.split(r"^\d\. ", guide, flags=re.MULTILINE)[1:]]

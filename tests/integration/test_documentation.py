@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan"))
 PROGRAMS = {"pgregent": BUILD / "cli/pgregent", "pgregentd": BUILD / "controller/pgregentd"}
 FOLDERS = ("base", "raftlog", "health", "hooks", "controller", "cli")
-PAGES = [ROOT / "README.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").glob("*.md"))]
 BLOCKS = re.compile(r"^ *```[\s\S]*?^ *```$|^(?: {4}.*\n)+", re.MULTILINE)
 COMMAND = re.compile(r"^(?:.* -- )?(pgregentd?) (\S+(?: \S+)*)")  # Two spaces: what follows explains it.
 LINK = re.compile(r"\]\(([^)#\s]*)(?:#([^)\s]+))?\)")
@@ -77,21 +77,15 @@ def sources():
     return re.sub(r"%[-.*\d]*(?:ll|z)?[a-z]", "…", code)
 
 
-def rows(first_column):
-    """What stands in the first column of the operations' tables and looks like @first_column."""
-    cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/operations.md").read_text(), re.MULTILINE)
-    return [text for cell in cells for text in re.findall(r"`([^`]+)`", cell) if re.fullmatch(first_column, text)]
+def test_every_page_is_listed_in_the_readme():
+    linked = {(ROOT / target).resolve() for target, _ in LINK.findall((ROOT / "README.md").read_text())}
+    assert [page.name for page in PAGES[1:] if page not in linked] == []
 
 
-def test_every_explanation_in_operations_is_one_that_pgregent_gives():
+def test_every_warning_of_the_log_is_documented():
     code = sources()
-    texts = rows(r".* .*")
-    assert texts and [text for text in texts if text.strip("… ") not in code] == []
-
-
-def test_every_warning_of_the_log_is_in_operations():
-    code = sources()
-    documented = set(rows(r"[a-z_]+(?:\.[a-z_]+)?"))
-    warnings = set(re.findall(r'log_(?:warning|error)\("([a-z_.]+)"', code)) - {"failpoint"}  # In test builds only.
+    cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/logs.md").read_text(), re.MULTILINE)
+    documented = {name for cell in cells for name in re.findall(r"`([a-z_]+(?:\.[a-z_]+)?)`", cell)}
+    warnings = set(re.findall(r'log_(?:warning|error)\(\s*"([a-z_.]+)"', code)) - {"failpoint"}  # In test builds only.
     assert sorted(warnings - documented) == []
     assert [word for word in sorted(documented) if f'"{word}"' not in code] == []

@@ -1,4 +1,4 @@
-"""PostgreSQL goes from one major release to another, step by step as docs/operations.md has it."""
+"""PostgreSQL goes from one major release to another, step by step as docs/major-upgrade.md has it."""
 import functools
 import time
 
@@ -34,7 +34,7 @@ def test_upgrade_loses_nothing_and_tells_clients_no_errors(lab):
         "10.0.0.11": primary.address, "/etc/pgregent/pgpass": str(postgres.passfile(lab)),
         "pg_upgradecluster": "pg_upgradecluster --force-packages", "apt install": "true"})  # Nothing is installed.
     you = group.operator
-    install, release, pause, *others = steps("A major release of PostgreSQL")
+    install, release, pause, *others = steps("major-upgrade.md", "Steps")
     follow(install, *servers)
     follow(release, you)
     follow(pause, pooler.host)
