@@ -119,6 +119,7 @@ static void put_all(FILE *out, const struct hook_context *context)
         put_host_ops(out, "NODE", context->node);
     }
     put_text(out, "PRIMARY_CONNINFO", context->primary_conninfo);
+    put_text(out, "PRIMARY_ROUTE", context->primary_route);
     put_text(out, "STAMP", context->stamp);
     if (context->n_timelines > 0) {
         put_timelines(out, context->timelines, context->n_timelines);

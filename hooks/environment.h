@@ -24,6 +24,7 @@ struct hook_context {
     unsigned n_replicas;
     /* `rejoin` and `reclone`: what the node gets before it starts as a standby. */
     const char *primary_conninfo; /* Complete, application_name included (R9). */
+    const char *primary_route;    /* What replaces options of the node's own primary_conninfo. */
     const char *stamp; /* With other events about a node, too: a later one means that they come late. */
     const struct timeline *timelines; /* As of record_list_first_rules() (R10). */
     unsigned n_timelines;

@@ -21,7 +21,6 @@ struct hook_job {
     const struct node_spec *node;
     enum hook_event event;
     char name[HOOK_NAME_SIZE]; /* In the ledger. */
-    const char *checkpoint;    /* For PGREGENT_CHECKPOINT. */
     bool is_running;
     struct hook_run run;
 };
@@ -317,7 +316,7 @@ static bool is_asynchronous(const struct record *record)
 }
 
 static const char **compose_environment(const struct hook_job *job, const struct hook_config *hook,
-                                        uint64_t timeout_ms, const char *conninfo)
+                                        uint64_t timeout_ms, const struct repair *repair)
 {
     const struct action *action = job->action;
     const struct record *record = &action->record;
@@ -339,6 +338,7 @@ static const char **compose_environment(const struct hook_job *job, const struct
     struct timeline timelines[FIRST_RULES_MAX];
     const struct node_spec *nodes[NODES_MAX];
     unsigned n_nodes = list_nodes(job, nodes);
+    const char *checkpoint = repair->is_spread ? "spread" : "fast";
     return hook_environment_new(&(struct hook_context){
         .event = job->event,
         .news = action->command.kind == COMMAND_HOOKS ? action->command.text : NULL,
@@ -353,14 +353,15 @@ static const char **compose_environment(const struct hook_job *job, const struct
         .node = job->node,
         .replicas = replicas,
         .n_replicas = n_replicas,
-        .primary_conninfo = conninfo,
+        .primary_conninfo = repair->conninfo,
+        .primary_route = repair->route,
         .stamp = job->node == NULL ? NULL
                                    : stamp_format(action->executor->options.group, record,
                                                   record_find(record, job->node->name), action->command.epoch,
                                                   action->command.rule_number, stamp, sizeof stamp),
         .timelines = timelines,
         .n_timelines = record_list_first_rules(record, timelines),
-        .checkpoint = job->checkpoint,
+        .checkpoint = job->event == HOOK_RECLONE ? checkpoint : NULL,
         .nodes = nodes,
         .n_nodes = n_nodes,
         .system_identifier = record->system_identifier,
@@ -371,12 +372,12 @@ static const char **compose_environment(const struct hook_job *job, const struct
     });
 }
 
-static int start_run(struct hook_job *job, const struct hook_config *hook, const char *conninfo)
+static int start_run(struct hook_job *job, const struct hook_config *hook, const struct repair *repair)
 {
     struct action *action = job->action;
     uint64_t timeout_ms = action_remaining_ms(action);
     timeout_ms = hook->timeout_ms < timeout_ms ? hook->timeout_ms : timeout_ms;
-    const char **environment = compose_environment(job, hook, timeout_ms, conninfo);
+    const char **environment = compose_environment(job, hook, timeout_ms, repair);
     int code = hook_run_start(&job->run, action->executor->options.loop,
                               &(struct hook_input){.command = hook->command,
                                                    .environment = environment,
@@ -387,8 +388,7 @@ static int start_run(struct hook_job *job, const struct hook_config *hook, const
     return code;
 }
 
-static void start_jobs(struct action *action, enum hook_event event, const char *conninfo,
-                       const char *checkpoint, int next)
+static void start_jobs(struct action *action, enum hook_event event, const struct repair *repair, int next)
 {
     const struct recovery *recovery = &action->record.recovery;
     action_go(action, next); /* Where none is due. */
@@ -402,13 +402,12 @@ static void start_jobs(struct action *action, enum hook_event event, const char 
         action->jobs = job;
         job->action = action;
         job->event = event;
-        job->checkpoint = checkpoint;
         job->run.data = job;
         job->node = event == HOOK_FENCE && recovery->old_primary < NODES_MAX
                         ? &action->record.nodes[recovery->old_primary].spec
                         : action->spec;
         name_run(action, hook, job->name);
-        int code = start_run(job, hook, conninfo);
+        int code = start_run(job, hook, repair);
         if (code == ERR_OK) {
             job->is_running = true;
             action_expect(action, next);
@@ -420,12 +419,12 @@ static void start_jobs(struct action *action, enum hook_event event, const char 
 
 void action_hooks(struct action *action, enum hook_event event, const char *conninfo, int next)
 {
-    start_jobs(action, event, conninfo, NULL, next);
+    start_jobs(action, event, &(struct repair){.conninfo = conninfo}, next);
 }
 
-void hooks_repair(struct action *action, const char *conninfo, bool is_spread, int next)
+void hooks_repair(struct action *action, const struct repair *repair, int next)
 {
-    start_jobs(action, action->command.hook, conninfo, is_spread ? "spread" : "fast", next);
+    start_jobs(action, action->command.hook, repair, next);
 }
 
 void hooks_cancel(struct action *action)

@@ -8,8 +8,13 @@
  * Valid until the action is freed. */
 const char *hooks_output(const struct action *action, const char *name);
 
-/* Run the `rejoin` or `reclone` hooks of the action's command. The node gets @conninfo as its
- * primary_conninfo. @is_spread: a base backup has to wait for a spread checkpoint. */
-void hooks_repair(struct action *action, const char *conninfo, bool is_spread, int next);
+struct repair {
+    const char *conninfo; /* A complete primary_conninfo for the node. */
+    const char *route;    /* The options to put over the node's own primary_conninfo instead. */
+    bool is_spread;       /* A base backup has to wait for a spread checkpoint. */
+};
+
+/* Run the `rejoin` or `reclone` hooks of the action's command. @repair is borrowed for the call. */
+void hooks_repair(struct action *action, const struct repair *repair, int next);
 
 #endif

@@ -56,10 +56,12 @@ static bool needs_checkpoint(const struct action *action)
 
 static void start_repair(struct action *action, bool is_spread, int next)
 {
-    char name[64], conninfo[CONNINFO_SIZE];
+    char name[64], conninfo[CONNINFO_SIZE], route[CONNINFO_SIZE];
     (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
     (void)conninfo_format(&action->record, action->command.upstream, name, conninfo, sizeof conninfo);
-    hooks_repair(action, conninfo, is_spread, next);
+    (void)conninfo_route(&action->record, action->command.upstream, name, route, sizeof route);
+    hooks_repair(action, &(struct repair){.conninfo = conninfo, .route = route, .is_spread = is_spread},
+                 next);
 }
 
 static void set_done(struct result *result, bool done)
