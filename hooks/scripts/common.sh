@@ -99,7 +99,7 @@ replace_file() { # FILE [later]
         if ! keeps_readers "$file" "$file.new"; then
             rm "$file.new"
             overwrite_file "$file"
-            return
+            return 0
         fi
     fi
     cat >"$file.new"

@@ -27,7 +27,7 @@ find_conninfo() { # PROCESS
     [[ $1 == "$directory" ]] || port=${1##*.}
     conninfo=$PGBOUNCER_ADMIN
     if [[ -z $1 ]]; then
-        return
+        return 0 # In an EXIT trap, a bare `return` would return the hook's exit code.
     elif [[ $conninfo =~ ^postgres(ql)?:// ]]; then
         [[ $conninfo == *\?* ]] && conninfo+='&' || conninfo+='?'
         conninfo+="hostaddr=&host=$directory${port:+&port=$port}"
@@ -89,6 +89,7 @@ add_show_databases() {
         ! contains '*' "${writers[@]}" "${readers[@]}" || add_commands RECONNECT pgregent_wildcard_test
         add_shows DATABASES
     done
+    add_shows POOLS
 }
 
 # Prints the distinct rows of TABLE in `answer`, with \x1f between the COLUMNs. Their positions differ between releases.
@@ -105,14 +106,19 @@ select_rows() { # TABLE COLUMN...
         }' <<<"$answer"
 }
 
-# Fills the associative arrays `routes` and `modes` from SHOW DATABASES, by database name.
+# Fills the associative arrays `routes` and `modes` by database name.
 load_databases() {
-    local name host port mode
+    local name host port mode wildcard='*'
     while IFS=$'\x1f' read -r name host port mode; do
         [[ $name != pgregent_wildcard_test ]] || name='*'
         [[ -n $name && $name != pgbouncer && $name != pgregent_reload_test ]] || continue
         routes[$name]="$host $port" modes[$name]=$mode
     done < <(select_rows DATABASES name host port pool_mode)
+    [[ -n ${routes[$wildcard]:-} ]] || return 0
+    # A database of `*` that SHOW DATABASES hides still has its pools, and may even have clients.
+    while IFS= read -r name; do
+        [[ -z $name || $name == pgbouncer || -n ${routes[$name]:-} ]] || routes[$name]=${routes[$wildcard]}
+    done < <(select_rows POOLS database)
 }
 
 # Fills the associative array `config` from SHOW CONFIG.
