@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/pg_conninfo.h"
+
 /* The views pg_stat_replication and pg_stat_activity look up roles and databases: a locked catalog would stop
  * them. A standby's timeline is the one that it receives, or else that of its newest segment: its control file has
  * the one before until the next restart point, and what it holds would be taken for WAL of that (R14). */
@@ -121,21 +123,6 @@ static uint64_t lsn(const PGresult *result, int row, enum column column)
     return value;
 }
 
-/* The name under which the standby is connected: its own, or the one it falls back to. */
-static void find_receiver_name(const char *conninfo, char *ret_name, size_t size)
-{
-    PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
-    ret_name[0] = '\0';
-    for (const PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++) {
-        bool own = strcmp(o->keyword, "application_name") == 0;
-        if (o->val != NULL &&
-            (own || (strcmp(o->keyword, "fallback_application_name") == 0 && ret_name[0] == '\0'))) {
-            (void)snprintf(ret_name, size, "%s", o->val);
-        }
-    }
-    PQconninfoFree(options);
-}
-
 /* Commits obey what is in force, a restart what stands in the file. When the two differ for longer than a
  * reload takes, neither may hide behind the other: the list is then no rule anybody knows (R2). */
 static void read_settings(struct probe_memory *memory, const PGresult *result, struct observation *ret)
@@ -177,7 +164,8 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     ret->receive_lsn = lsn(result, 0, RECEIVE_LSN);
     ret->receiver_streaming = truth(result, 0, RECEIVER_STREAMING);
     ret->receiver_silent_ms = number(result, 0, RECEIVER_SILENT_MS);
-    find_receiver_name(text(result, 0, RECEIVER_CONNINFO), ret->receiver_name, sizeof ret->receiver_name);
+    (void)pg_conninfo_application_name(text(result, 0, RECEIVER_CONNINFO), ret->receiver_name,
+                                       sizeof ret->receiver_name);
     ret->receiver_has_slot = truth(result, 0, RECEIVER_HAS_SLOT);
     ret->replay_paused = truth(result, 0, REPLAY_PAUSED);
     ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);

@@ -26,6 +26,7 @@ static const struct target {
     {"spec", fuzz_spec, NULL},
     {"words", fuzz_words, NULL},
     {"api", fuzz_api, NULL},
+    {"conninfo", fuzz_conninfo, NULL},
     {"probe", fuzz_probe, NULL},
     {"peers", fuzz_peers, &fuzz_peers_schema},
     {"hello", fuzz_hello, NULL},
