@@ -1,22 +1,47 @@
 /* Commands that change something and are done when the leader has answered. */
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/cli.h"
 
-/* Asks for a change and prints what the leader said. */
-static int change(struct cli *cli, const char *target)
+void show_remark(const json_t *answer)
+{
+    static const char *const prefixes[] = {"version ", "recovery "};
+    const char *message = text_of(answer, "message"), *remark = "";
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
+        remark =
+            strncmp(message, prefixes[i], strlen(prefixes[i])) == 0 ? message + strlen(prefixes[i]) : remark;
+    }
+    remark += strspn(remark, "0123456789");
+    remark += strspn(remark, ":;. ");
+    remark += strncmp(remark, "warning: ", strlen("warning: ")) == 0 ? strlen("warning: ") : 0;
+    if (*remark != '\0') {
+        say_problem(stderr, "warning", remark, "", "");
+    }
+}
+
+/* Asks for a change. On success prints the answer as JSON, or else the given text. */
+__attribute__((format(printf, 3, 4))) static int change(struct cli *cli, const char *target,
+                                                        const char *format, ...)
 {
     json_t *answer;
+    char text[1024];
+    va_list args;
     int exit_code = ask(cli, &answer, "", "%s", target);
-    if (exit_code == EXIT_DONE) {
-        if (!print_answer(cli, answer)) {
-            (void)printf("done: %s\n", text_of(answer, "message"));
-        }
-        json_decref(answer);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
     }
-    return exit_code;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (!print_answer(cli, answer)) {
+        say("%s\n", text);
+        show_remark(answer);
+    }
+    json_decref(answer);
+    return EXIT_DONE;
 }
 
 /* --- Specifications */
@@ -30,15 +55,15 @@ static void show_changes(const json_t *changes)
         const char *key = text_of(change, "key"), *before = text_of(change, "before"),
                    *after = text_of(change, "after");
         if (json_is_null(json_object_get(change, "before"))) {
-            (void)printf("+ %s: %s\n", key, after);
+            say("+ %s: %s\n", key, after);
         } else if (json_is_null(json_object_get(change, "after"))) {
-            (void)printf("- %s: %s\n", key, before);
+            say("- %s: %s\n", key, before);
         } else {
-            (void)printf("  %s: %s -> %s\n", key, before, after);
+            say("  %s: %s -> %s\n", key, before, after);
         }
     }
     if (json_array_size(changes) == 0) {
-        (void)printf("nothing would change\n");
+        say("the specification is unchanged\n");
     }
 }
 
@@ -63,7 +88,7 @@ static int apply(struct cli *cli, const char *specification)
     bool is_trial = cli->options[OPTION_DRY_RUN] != NULL;
     if (cli->output == OUTPUT_TEXT) {
         show_changes(json_object_get(answer, "changes"));
-        show_findings(json_object_get(answer, "findings"));
+        show_findings(cli, answer);
     } else if (is_trial) {
         print_json(answer);
     }
@@ -72,14 +97,36 @@ static int apply(struct cli *cli, const char *specification)
     if (is_trial) {
         return exit_code;
     }
-    name_application(cli, "false", target, sizeof target);
-    exit_code = ask_about_specification(cli, &answer, specification, target);
-    if (exit_code == EXIT_DONE) {
-        if (!print_answer(cli, answer)) {
-            (void)printf("applied to %s\n", text_of(answer, "cluster"));
-        }
-        json_decref(answer);
+    if (cli->options[OPTION_TAKE_OVER] != NULL) {
+        exit_code = confirm(
+            cli,
+            "This takes the servers over from group %s. If one of its controllers still runs, both groups will act on them.",
+            cli->options[OPTION_TAKE_OVER]);
+    } else if (cli->options[OPTION_FORCE] != NULL) {
+        exit_code = confirm(
+            cli, "With --force, the specification is applied even if the cluster could never fail over.");
     }
+    name_application(cli, "false", target, sizeof target);
+    exit_code =
+        exit_code == EXIT_DONE ? ask_about_specification(cli, &answer, specification, target) : exit_code;
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    const char *cluster = text_of(answer, "cluster");
+    bool is_change = json_array_size(json_object_get(answer, "changes")) > 0;
+    if (!print_answer(cli, answer)) {
+        say("applied to %s\n%s", cluster, is_change ? "pgregent has started to update the servers\n" : "");
+    }
+    if (is_change) {
+        suggest_wait(cli, cluster);
+    }
+    if (cli->options[OPTION_WAIT] != NULL) {
+        exit_code = wait_for_cluster(cli, cluster, NULL, GOAL_IDLE);
+        if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
+            say("the specification of %s is in effect\n", cluster);
+        }
+    }
+    json_decref(answer);
     return exit_code;
 }
 
@@ -106,15 +153,16 @@ static void warn_of_strays(const json_t *cluster)
     size_t i;
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
-        const char *problem = strcmp(text_of(node, "duty"), "none") != 0 ? "was in need of repair"
-                              : !json_is_true(json_object_get(node, "streaming"))
-                                  ? "was not streaming from the primary"
-                                  : NULL;
+        const char *problem =
+            strcmp(text_of(node, "duty"), "none") != 0          ? "was waiting for a rewind or re-clone"
+            : !json_is_true(json_object_get(node, "streaming")) ? "was not streaming from the primary"
+                                                                : NULL;
         if (problem != NULL && strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0) {
-            (void)fprintf(stderr,
-                          "warning: %s %s. Nobody can tell any more whether it has diverged: "
-                          "clone it before you use it again\n",
-                          text_of(node, "name"), problem);
+            char message[256];
+            (void)snprintf(message, sizeof message, "%s %s", text_of(node, "name"), problem);
+            say_problem(stderr, "warning", message,
+                        "pgregent can no longer tell whether it has diverged from the primary.",
+                        "Re-create it with pg_basebackup before you use it again.");
         }
     }
 }
@@ -129,7 +177,15 @@ int run_forget(struct cli *cli)
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/forget", cli->arguments[0]);
     target_add(target, sizeof target, "release", cli->options[OPTION_RELEASE] == NULL ? NULL : "true");
-    exit_code = change(cli, target);
+    exit_code = confirm(
+        cli, "pgregent will stop managing %s and delete its history. Nothing will fail over any more.",
+        cli->arguments[0]);
+    if (exit_code == EXIT_DONE) {
+        exit_code = change(cli, target, "pgregent no longer manages %s; %s", cli->arguments[0],
+                           cli->options[OPTION_RELEASE] == NULL
+                               ? "the servers keep their current settings"
+                               : "the servers have plain replication settings again");
+    }
     if (exit_code == EXIT_DONE &&
         number_of(cluster, "committed_epoch") > 0) { /* Else it was never adopted. */
         warn_of_strays(cluster);
@@ -140,85 +196,137 @@ int run_forget(struct cli *cli)
 
 int run_pause(struct cli *cli)
 {
+    const char *cluster = cli->arguments[0], *reason = cli->options[OPTION_REASON],
+               *duration = cli->options[OPTION_FOR];
     char target[1024];
-    if (cli->options[OPTION_REASON] == NULL) {
+    if (reason == NULL) {
         return complain(
             EXIT_USAGE,
-            "--reason TEXT is missing: your colleagues will want to know why pgregent does nothing");
+            "--reason TEXT is missing\nHINT: Say why; \"pgregent status\" shows it to other operators.");
     }
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/pause", cli->arguments[0]);
-    target_add(target, sizeof target, "reason", cli->options[OPTION_REASON]);
-    target_add(target, sizeof target, "for", cli->options[OPTION_FOR]);
-    return change(cli, target);
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s/pause", cluster);
+    target_add(target, sizeof target, "reason", reason);
+    target_add_duration(target, sizeof target, "for", duration);
+    return change(
+        cli, target,
+        "%s is paused%s%s: nothing fails over or is repaired\n  HINT: Run \"pgregent resume %s\" to end the pause.",
+        cluster, duration == NULL ? "" : " for ", duration == NULL ? "" : duration, cluster);
 }
 
 int run_resume(struct cli *cli)
 {
     char target[256];
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/resume", cli->arguments[0]);
-    return change(cli, target);
+    return change(cli, target, "%s is resumed: pgregent acts on it again", cli->arguments[0]);
 }
 
-static bool is_one_of(const char *word, const char *const *words)
-{
-    while (*words != NULL && strcmp(*words, word) != 0) {
-        words++;
-    }
-    return *words != NULL;
-}
+/* Each text follows the name of the node. */
+static const struct node_verb {
+    const char *verb;
+    bool is_undo;
+    enum goal goal;
+    const char *danger; /* NULL: there is no need to ask. */
+    const char *started, *finished;
+} node_verbs[] = {
+    {"rejoin", false, GOAL_STREAMING,
+     "will follow the primary. If it has diverged, it is stopped and rewound, and loses what the primary does not have.",
+     "will rejoin as a standby; this has started in the background", "is streaming from the primary"},
+    {"reclone", false, GOAL_STREAMING, "will be stopped, and its data replaced by a copy of the primary's.",
+     "will be re-cloned; this has started in the background", "is re-cloned and streaming from the primary"},
+    {"fence", false, GOAL_FENCED, "will disconnect its clients and refuse new ones until you unfence it.",
+     "will be fenced; this has started in the background", "is fenced"},
+    {"unfence", false, GOAL_STREAMING, NULL, "will return to service; this has started in the background",
+     "is unfenced and streaming from the primary"},
+    {"drain", false, GOAL_DRAINED, NULL, "will leave the synchronous set; this has started in the background",
+     "is drained"},
+    {"drain", true, GOAL_STREAMING, NULL, "will return to service; this has started in the background",
+     "is no longer drained"},
+};
 
 int run_node(struct cli *cli)
 {
-    static const char *const verbs[] = {"rejoin", "reclone", "fence", "unfence", "drain", NULL};
-    const char *verb = cli->arguments[0], *undo = cli->options[OPTION_UNDO];
+    const char *cluster = cli->arguments[1], *node = cli->arguments[2];
+    const struct node_verb *verb = NULL;
     char target[256];
-    if (!is_one_of(verb, verbs) || (undo != NULL && strcmp(verb, "drain") != 0)) {
-        return complain(EXIT_USAGE, "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE");
+    for (size_t i = 0; i < sizeof node_verbs / sizeof node_verbs[0]; i++) {
+        if (strcmp(node_verbs[i].verb, cli->arguments[0]) == 0 &&
+            node_verbs[i].is_undo == (cli->options[OPTION_UNDO] != NULL)) {
+            verb = &node_verbs[i];
+        }
     }
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cli->arguments[1], cli->arguments[2],
-                   verb);
-    target_add(target, sizeof target, "undo", undo == NULL ? NULL : "true");
-    return change(cli, target);
+    if (verb == NULL) {
+        return complain(EXIT_USAGE, "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE%s",
+                        cli->options[OPTION_UNDO] == NULL ? ""
+                                                          : "\nDETAIL: Only drain has the option --undo.");
+    }
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cluster, node, verb->verb);
+    target_add(target, sizeof target, "undo", verb->is_undo ? "true" : NULL);
+    int exit_code =
+        verb->danger == NULL ? EXIT_DONE : confirm(cli, "Node %s of %s %s", node, cluster, verb->danger);
+    exit_code = exit_code == EXIT_DONE ? change(cli, target, "%s %s", node, verb->started) : exit_code;
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    suggest_wait(cli, cluster);
+    if (cli->options[OPTION_WAIT] != NULL) {
+        exit_code = wait_for_cluster(cli, cluster, node, verb->goal);
+        if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
+            say("%s %s\n", node, verb->finished);
+        }
+    }
+    return exit_code;
 }
 
 /* --- The Raft group */
 
+static void show_group(const json_t *answer)
+{
+    const json_t *controllers = json_object_get(answer, "controllers"), *item;
+    struct table *table = table_new("CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT");
+    int64_t format = number_of(answer, "format"), newest = 0;
+    size_t i;
+    json_array_foreach(controllers, i, item)
+    {
+        const json_t *behind = json_object_get(item, "behind");
+        newest = number_of(item, "format") > newest ? number_of(item, "format") : newest;
+        table_add(table, "%s", text_of(item, "name"));
+        table_add(table, "%lld", (long long)number_of(item, "id"));
+        table_add(table, "%s",
+                  is_set(item, "leader")  ? "leader"
+                  : is_set(item, "voter") ? "follower"
+                                          : "learner");
+        table_add(table, "%s", text_of(item, "peer"));
+        table_add(table, "%s", text_of(item, "api"));
+        table_add(table, "%s", controller_is_up(item) ? "yes" : "no");
+        table_color(table, controller_is_up(item) ? COLOR_GREEN : COLOR_RED);
+        /* With a precision of 0, an unknown value prints as nothing. */
+        table_add(table, "%.*lld", json_is_integer(behind), (long long)json_integer_value(behind));
+        table_add(table, "%s", text_of(item, "version"));
+        table_add(table, "%.0lld", (long long)number_of(item, "format"));
+    }
+    table_print(table, "");
+    if (json_array_size(controllers) == 0) {
+        say("this controller is in no group: it waits to be added\n"
+            "  HINT: Run \"pgregent controller add\" on the group, or \"pgregentd --bootstrap\" to form a new one.\n");
+    } else if (*text_of(answer, "leader") == '\0') {
+        say_problem(stdout, "error", "there is no leader, so nothing can fail over", "",
+                    "Start pgregentd on the controllers that are not up. A majority must be running.");
+    } else if (format != 0 && format < newest) {
+        say("the group still uses format %lld; newer features work when every controller is upgraded\n",
+            (long long)format);
+    }
+}
+
 static int list_controllers(struct cli *cli)
 {
     json_t *answer;
-    const json_t *item;
-    size_t i;
     int exit_code = ask(cli, &answer, NULL, "/v1/controllers");
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     exit_code = *text_of(answer, "leader") == '\0' ? EXIT_UNKNOWN : EXIT_DONE;
     if (!print_answer(cli, answer)) {
-        struct table *table = table_new("CONTROLLER ID ROLE PEER API CONNECTED BEHIND");
-        json_array_foreach(json_object_get(answer, "controllers"), i, item)
-        {
-            bool votes = json_is_true(json_object_get(item, "voter"));
-            const json_t *behind = json_object_get(item, "behind");
-            table_add(table, "%s", text_of(item, "name"));
-            table_add(table, "%lld", (long long)number_of(item, "id"));
-            table_add(table, "%s",
-                      json_is_true(json_object_get(item, "leader")) ? "leader"
-                      : votes                                       ? "follower"
-                                                                    : "learner");
-            table_add(table, "%s", text_of(item, "peer"));
-            table_add(table, "%s", text_of(item, "api"));
-            table_add(table, "%s", json_is_true(json_object_get(item, "connected")) ? "yes" : "no");
-            char entries[24] = "";
-            if (json_is_integer(behind)) {
-                (void)snprintf(entries, sizeof entries, "%lld", (long long)json_integer_value(behind));
-            }
-            table_add(table, "%s", entries);
-        }
-        table_print(table, "");
-        if (json_array_size(json_object_get(answer, "controllers")) == 0) {
-            (void)printf(
-                "this controller is in no group: it waits to be added; `pgregentd --bootstrap` forms a new group\n");
-        }
+        show_group(answer);
     }
     json_decref(answer);
     return exit_code;
@@ -228,15 +336,18 @@ int run_controller(struct cli *cli)
 {
     const char *verb = cli->arguments[0], *name = cli->n_arguments == 2 ? cli->arguments[1] : NULL;
     const char *peer = cli->options[OPTION_PEER], *api = cli->options[OPTION_API];
-    bool adds = strcmp(verb, "add") == 0;
-    char target[512];
+    bool adds = strcmp(verb, "add") == 0, removes = strcmp(verb, "remove") == 0 && name != NULL;
+    char target[1024];
+    if (!adds && (peer != NULL || api != NULL)) {
+        return complain(EXIT_USAGE, "only \"controller add\" has the options --peer and --api");
+    }
     if (strcmp(verb, "list") == 0 && name == NULL) {
         return list_controllers(cli);
     }
     if (adds && (name == NULL || peer == NULL || api == NULL)) {
         return complain(EXIT_USAGE, "usage: pgregent controller add NAME --peer HOST:PORT --api HOST:PORT");
     }
-    if (!adds && (strcmp(verb, "remove") != 0 || name == NULL) && strcmp(verb, "transfer") != 0) {
+    if (!adds && !removes && strcmp(verb, "transfer") != 0) {
         return complain(EXIT_USAGE,
                         "usage: pgregent controller list | add NAME | remove NAME | transfer [NAME]");
     }
@@ -244,5 +355,15 @@ int run_controller(struct cli *cli)
                    name == NULL ? "" : "/", verb);
     target_add(target, sizeof target, "peer", peer);
     target_add(target, sizeof target, "api", api);
-    return change(cli, target);
+    if (adds) {
+        return change(cli, target, "controller %s was added to the group", name);
+    }
+    if (!removes) {
+        return change(cli, target, "leadership was transferred to %s",
+                      name == NULL ? "another controller" : name);
+    }
+    int exit_code = confirm(
+        cli, "Controller %s will leave the group. It can come back only with an empty data_dir.", name);
+    return exit_code == EXIT_DONE ? change(cli, target, "controller %s was removed from the group", name)
+                                  : exit_code;
 }

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 /* Scripts depend on these. */
 enum exit_code {
@@ -17,36 +18,39 @@ enum exit_code {
     EXIT_UNKNOWN = 4, /* No answer from a leader: look at `status`. */
 };
 
-/* name, takes a value, what --help says */
+/* name, its value or "", what --help says */
 #define OPTION_MAP(X)                                                                                        \
-    X(ENDPOINTS, "endpoints", 1, "HOST:PORT,…: controllers to ask, in turn")                                 \
-    X(CA, "ca", 1, "FILE: the certificate authority of the controllers")                                     \
-    X(CERT, "cert", 1, "FILE: your certificate")                                                             \
-    X(KEY, "key", 1, "FILE: its key")                                                                        \
-    X(OUTPUT, "output", 1, "text|json")                                                                      \
-    X(TIMEOUT, "timeout", 1, "TIME: how long to wait for an answer; default: 10s, or 100s for a change")     \
-    X(HELP, "help", 0, "show this")                                                                          \
-    X(VERSION, "version", 0, "show the version")                                                             \
-    X(WATCH, "watch", 0, "show it again every second")                                                       \
-    X(FILE, "file", 1, "FILE: the specification; - is standard input (-f)")                                  \
-    X(DRY_RUN, "dry-run", 0, "say what would happen, and change nothing")                                    \
-    X(FORCE, "force", 0, "apply it even if the cluster could never fail over")                               \
-    X(TAKE_OVER, "take-over", 1, "GROUP: take the servers over from this group, whose controllers are gone") \
-    X(RELEASE, "release", 0,                                                                                 \
-      "first restore plain settings on the servers, so that they can do without pgregent")                   \
-    X(TO, "to", 1, "NODE: the new primary; default: the best one")                                           \
-    X(DEADLINE, "deadline", 1, "TIME: roll back if it takes longer")                                         \
-    X(ACCEPT_DATA_LOSS, "accept-data-loss", 0,                                                               \
-      "go ahead even if commits will be lost; says how many, and asks")                                      \
-    X(YES, "yes", 0, "do not ask")                                                                           \
-    X(REASON, "reason", 1, "TEXT: why, for your colleagues")                                                 \
-    X(FOR, "for", 1, "TIME: resume by itself after this")                                                    \
-    X(UNDO, "undo", 0, "undo it")                                                                            \
-    X(PEER, "peer", 1, "HOST:PORT: where the other controllers reach it")                                    \
-    X(API, "api", 1, "HOST:PORT: its HTTPS interface")                                                       \
-    X(CONTROLLERS, "controllers", 1, "NAME=ADDRESS,…: the controllers that need certificates")               \
-    X(GROUP, "group", 1, "ID: make a new authority for this existing group")
-#define X(name, text, takes_value, help) OPTION_##name,
+    X(ENDPOINTS, "endpoints", "HOST:PORT,...", "controllers to ask, in this order")                          \
+    X(CA, "ca", "FILE", "CA certificate of the controllers")                                                 \
+    X(CERT, "cert", "FILE", "your client certificate")                                                       \
+    X(KEY, "key", "FILE", "private key of your certificate")                                                 \
+    X(OUTPUT, "output", "text|json", "output format; default: text")                                         \
+    X(TIMEOUT, "timeout", "TIME", "time limit for each answer; default: 10s, or 100s for a change")          \
+    X(HELP, "help", "", "show this help")                                                                    \
+    X(VERSION, "version", "", "show the version")                                                            \
+    X(WATCH, "watch", "", "refresh every second")                                                            \
+    X(FILE, "file", "FILE", "the cluster specification, or - for standard input (short: -f)")                \
+    X(DRY_RUN, "dry-run", "", "report what would happen, and change nothing")                                \
+    X(FORCE, "force", "", "apply even if the cluster could never fail over")                                 \
+    X(TAKE_OVER, "take-over", "GROUP",                                                                       \
+      "take the servers over from another group, whose controllers are gone")                                \
+    X(RELEASE, "release", "", "first restore plain replication settings on the servers")                     \
+    X(TO, "to", "NODE", "the new primary; default: the best standby")                                        \
+    X(DEADLINE, "deadline", "TIME", "roll back if the switchover takes longer than this")                    \
+    X(SKIP_HOOK, "skip-hook", "NAME",                                                                        \
+      "leave out this hook or frontend, such as a pooler that is down; repeatable")                          \
+    X(ACCEPT_DATA_LOSS, "accept-data-loss", "", "fail over even if acknowledged commits may be lost")        \
+    X(REASON, "reason", "TEXT", "why the cluster is paused; required, one line of at most 255 bytes")        \
+    X(FOR, "for", "TIME", "resume automatically after this time")                                            \
+    X(UNDO, "undo", "", "with drain: let the node be synchronous and be promoted again")                     \
+    X(PEER, "peer", "HOST:PORT", "with add: the controller's Raft address")                                  \
+    X(API, "api", "HOST:PORT", "with add: the controller's HTTPS address")                                   \
+    X(CONTROLLERS, "controllers", "NAME=ADDRESS,...", "controllers to create certificates for")              \
+    X(GROUP, "group", "ID", "create a new CA for this existing group")                                       \
+    X(VERBOSE, "verbose", "", "also list the checks that passed (short: -v)")                                \
+    X(WAIT, "wait", "", "wait until the servers have caught up with the change")                             \
+    X(YES, "yes", "", "do not ask for confirmation (short: -y)")
+#define X(name, text, value, help) OPTION_##name,
 enum option_id { OPTION_MAP(X) OPTION_NR };
 #undef X
 #define GLOBAL_OPTIONS (OPTION_VERSION + 1) /* The first ones are known to every command. */
@@ -59,6 +63,7 @@ struct cli {
     const char *options[OPTION_NR]; /* NULL: not given; "" for those without a value. */
     const char *arguments[ARGUMENTS_MAX];
     unsigned n_arguments;
+    char skipped_hooks[256]; /* Every --skip-hook, separated by commas. */
     /* From the options, the environment and ~/.config/pgregent.yaml, in this order. */
     unsigned n_endpoints;
     char endpoints[ENDPOINTS_MAX][80];
@@ -76,9 +81,9 @@ int settings_load(struct cli *cli);
 
 struct reply {
     int exit_code;
-    json_t *json;      /* Owned; NULL unless the answer was JSON. */
-    char message[512]; /* What went wrong: "10.0.0.11:7432: connection refused" */
-    char hint[256];    /* What to do about it; may be empty. */
+    json_t *json;       /* Owned; NULL unless the answer was JSON. */
+    char message[1152]; /* What went wrong: "10.0.0.11:7432: connection refused" */
+    char hint[256];     /* What to do about it; may be empty. */
 };
 
 /* Ask the controllers in turn until one answers. @body NULL: GET, else POST. What may have been done is not
@@ -89,6 +94,8 @@ void reply_release(struct reply *reply);
 
 /* Add "?name=value" or "&name=value" to @target; nothing where @value is NULL. */
 void target_add(char *target, size_t size, const char *name, const char *value);
+/* The same in milliseconds, which every release reads. */
+void target_add_duration(char *target, size_t size, const char *name, const char *value);
 
 /* The same call for commands that do nothing else about an error than tell it. @target is a format. */
 int ask(struct cli *cli, json_t **ret_json, const char *body, const char *target, ...)
@@ -102,7 +109,30 @@ int ask_about_specification(struct cli *cli, json_t **ret_json, const char *text
 
 /* "pgregent: " and the message on standard error, or the error as JSON. Returns its exit code. */
 int tell_error(const struct cli *cli, const struct reply *reply);
+
+/* --- output.c: text for people, with control characters escaped. Colours appear only on a terminal. */
+
+enum color { COLOR_NONE, COLOR_BOLD, COLOR_GREEN, COLOR_YELLOW, COLOR_RED };
+
+void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void say_in(FILE *out, enum color color, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Ends the current line with @text, and indents further lines. @has_labels: DETAIL and HINT start a line. */
+void say_lines(FILE *out, const char *text, bool has_labels);
+/* "  HINT: text", unless @text is empty. */
+void say_labeled(FILE *out, const char *label, const char *text);
+void say_problem(FILE *out, const char *level, const char *message, const char *detail, const char *hint);
+/* "pgregent: " and the message on standard error. Returns @code. */
 int complain(enum exit_code code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+void put_escaped(FILE *out, const char *text, bool keeps_lines);
+void color_begin(FILE *out, enum color color);
+void color_end(FILE *out, enum color color);
+enum color level_color(const char *level);
+
+void print_json(const json_t *json);
+void print_json_as(const json_t *json, size_t flags);
+/* With --output json the answer is the output; true: that has been done. */
+bool print_answer(const struct cli *cli, const json_t *answer);
 
 /* --- table.c */
 
@@ -110,19 +140,46 @@ struct table;
 struct table *table_new(const char *headings); /* "NODE ROLE LAG" */
 /* The next cell, from left to right; the row ends after the last column. Empty text is shown as "-". */
 void table_add(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void table_color(struct table *table, enum color color); /* Of the last cell. */
 /* Prints @before and the table, unless it has no rows; frees it. */
 void table_print(struct table *table, const char *before);
 
-/* Members of answers as text: "" where there is none. */
+/* Members of answers: "", 0 or false where there is none. */
 const char *text_of(const json_t *object, const char *name);
 int64_t number_of(const json_t *object, const char *name);
-void print_json(const json_t *json);
+bool is_set(const json_t *object, const char *name);
 
-/* With --output json the answer is the output; true: that has been done. */
-bool print_answer(const struct cli *cli, const json_t *answer);
+/* --- confirm.c. The questions return EXIT_DONE, or EXIT_REFUSED after a message. */
 
-/* Prerequisites, with what mends them. */
-void show_findings(const json_t *findings);
+/* Standard input is a terminal, and --yes was not given. */
+bool is_interactive(const struct cli *cli);
+/* If interactive, says what is about to happen and asks. */
+int confirm(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Asks even without a terminal. */
+int ask_to_continue(void);
+
+/* --- wait.c. The waits return an exit code, after a message unless it is EXIT_DONE. */
+
+enum goal { GOAL_IDLE, GOAL_STREAMING, GOAL_DRAINED, GOAL_FENCED };
+
+/* @node is NULL for GOAL_IDLE, which is about the whole cluster. */
+int wait_for_cluster(struct cli *cli, const char *cluster, const char *node, enum goal goal);
+int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const char *event);
+/* Unless --wait was given, says how to follow what has just started. */
+void suggest_wait(const struct cli *cli, const char *cluster);
+
+/* --- Pieces that several commands show */
+
+/* The leader accepts a change with "version 64" or "recovery 3". Prints what follows that, as a warning. */
+void show_remark(const json_t *answer);
+void show_readiness(const json_t *answer);
+void show_problem(FILE *out, const json_t *problem);
+void say_loss(FILE *out, const char *loss);
+bool controller_is_up(const json_t *controller);
+bool primary_is_up(const json_t *cluster);
+
+/* The prerequisites that are not met, with their fixes, and a summary; with --verbose, all of them. */
+void show_findings(const struct cli *cli, const json_t *answer);
 bool has_errors(const json_t *findings);
 
 /* --- Commands */

@@ -6,12 +6,14 @@
 #include <string.h>
 
 #include "base/file.h"
+#include "base/units.h"
 #include "cli/cli.h"
 
 enum {
     CONNECT_TIMEOUT_MS = 2000, /* Then the next controller is asked. */
     LOOK_TIMEOUT_MS = 10000,
     CHANGE_TIMEOUT_MS = 100000, /* The leader may need a minute, for a checkpoint before a switchover. */
+    FILE_LABEL_MAX = 191,
     ANSWER_MAX = 16 << 20,
 };
 
@@ -60,7 +62,9 @@ static int exit_code_of(long status)
     case 400:
     case 403:
     case 404:
-    case 409: return EXIT_REFUSED;
+    case 409:
+    case 413:
+    case 414: return EXIT_REFUSED;
     case 503:
     case 504: return EXIT_UNKNOWN;
     default: return EXIT_FAILED;
@@ -77,7 +81,7 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
         (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: its answer is not JSON",
                        cli->endpoints[cli->endpoint]);
         (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
-                       "check that this is the API of a controller, and look at `pgregent status`");
+                       "Check that this is the API address of a controller, then run \"pgregent status\".");
     }
     if (status == 200) {
         return;
@@ -87,10 +91,24 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
         (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: HTTP status %ld",
                        cli->endpoints[cli->endpoint], status);
     } else {
+        /* A finding keeps the prefix that it has in `check`. */
+        node = cli->options[OPTION_FILE] == NULL && strstr(message, node) != NULL ? "" : node;
         (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s%s%s", node,
                        *node == '\0' ? "" : ": ", message);
     }
     (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s", text_of(ret_reply->json, "hint"));
+}
+
+static const char *suggest_remedy(CURLcode code, bool may_be_done)
+{
+    if (may_be_done) {
+        return "The change may have been made. Run \"pgregent status\" before you try again.";
+    }
+    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CERTPROBLEM ||
+        code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CONNECT_ERROR || code == CURLE_RECV_ERROR) {
+        return "Check --ca, --cert and --key, or the same settings in ~/.config/pgregent.yaml.";
+    }
+    return "No controller answered. Check that pgregentd is running, and that --endpoints lists its API address.";
 }
 
 /* true: nothing was asked, or nothing was done: the next controller may know more. */
@@ -123,8 +141,7 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
         (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: %s", endpoint,
                        *reason == '\0' ? curl_easy_strerror(code) : reason);
         (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s",
-                       body != NULL && connected_us > 0 ? "it may have been done: look at `pgregent status`"
-                                                        : "");
+                       suggest_remedy(code, body != NULL && connected_us > 0));
     }
     free(buffer.bytes);
     return code == CURLE_OK ? status == 503 : body == NULL || connected_us == 0;
@@ -142,9 +159,10 @@ void client_call(struct cli *cli, const char *target, const char *body, struct r
     struct reply old = {0}; /* Better than none. */
     *ret_reply = (struct reply){.exit_code = EXIT_USAGE};
     if (cli->n_endpoints == 0) {
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "no controllers to ask");
-        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
-                       "--endpoints, PGREGENT_ENDPOINTS or ~/.config/pgregent.yaml says where they are");
+        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "no controller address is configured");
+        (void)snprintf(
+            ret_reply->hint, sizeof ret_reply->hint,
+            "Pass --endpoints, set PGREGENT_ENDPOINTS, or add endpoints to ~/.config/pgregent.yaml.");
         return;
     }
     for (unsigned i = 0; i < cli->n_endpoints; i++) {
@@ -190,6 +208,17 @@ void target_add(char *target, size_t size, const char *name, const char *value)
     curl_free(escaped);
 }
 
+void target_add_duration(char *target, size_t size, const char *name, const char *value)
+{
+    char text[UNITS_TEXT_SIZE];
+    uint64_t duration_ms;
+    if (value != NULL && duration_parse(value, &duration_ms)) {
+        (void)snprintf(text, sizeof text, "%llums", (unsigned long long)duration_ms);
+        value = text;
+    }
+    target_add(target, size, name, value);
+}
+
 int ask(struct cli *cli, json_t **ret_json, const char *body, const char *target, ...)
 {
     char text[1024];
@@ -221,7 +250,12 @@ int ask_about_specification(struct cli *cli, json_t **ret_json, const char *text
 {
     char with_name[1024];
     (void)snprintf(with_name, sizeof with_name, "%s", target);
-    target_add(with_name, sizeof with_name, "file", cli->options[OPTION_FILE]);
+    /* The name only labels error messages, so the end of a long path will do. */
+    const char *name = cli->options[OPTION_FILE];
+    while (strlen(name) > FILE_LABEL_MAX || (*name & 0xc0) == 0x80) {
+        name++;
+    }
+    target_add(with_name, sizeof with_name, "file", name);
     return ask(cli, ret_json, text, "%s", with_name);
 }
 
@@ -231,6 +265,7 @@ int tell_error(const struct cli *cli, const struct reply *reply)
         print_json(reply->json);
         return reply->exit_code;
     }
-    (void)complain(EXIT_FAILED, "%s%s%s", reply->message, *reply->hint == '\0' ? "" : "\n  ", reply->hint);
+    (void)complain(EXIT_FAILED, "%s%s%s", reply->message,
+                   *reply->hint == '\0' ? "" : "\nHINT: ", reply->hint);
     return reply->exit_code;
 }

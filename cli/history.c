@@ -39,19 +39,30 @@ static void show_recovery(const json_t *recovery)
 {
     static const struct {
         const char *member, *label;
-    } lines[] = {{"cause", "cause"},           {"again", "once more"},   {"operator", "asked by"},
-                 {"old_primary", "from"},      {"new_primary", "to"},    {"switch_lsn", "switch at"},
-                 {"arithmetic", "arithmetic"}, {"loss", "accepted loss"}};
+    } lines[] = {{"cause", "cause"},
+                 {"again", "retried because"},
+                 {"operator", "requested by"},
+                 {"old_primary", "from"},
+                 {"new_primary", "to"},
+                 {"switch_lsn", "switch LSN"},
+                 {"arithmetic", "safe because"},
+                 {"skip_hooks", "skipped hooks"}};
     const json_t *item;
     size_t i;
-    (void)printf("%s %lld, epoch %lld: %s%s\n", text_of(recovery, "kind"),
-                 (long long)number_of(recovery, "id"), (long long)number_of(recovery, "epoch"),
-                 text_of(recovery, "step"),
-                 json_is_true(json_object_get(recovery, "rolled_back")) ? ", rolled back" : "");
+    say("%s %lld, epoch %lld: %s%s\n", text_of(recovery, "kind"), (long long)number_of(recovery, "id"),
+        (long long)number_of(recovery, "epoch"), text_of(recovery, "step"),
+        json_is_true(json_object_get(recovery, "rolled_back")) ? ", rolled back" : "");
     for (i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         if (*text_of(recovery, lines[i].member) != '\0') {
-            (void)printf("%-14s %s\n", lines[i].label, text_of(recovery, lines[i].member));
+            bool is_rollback = strcmp(lines[i].member, "again") == 0 && is_set(recovery, "rolled_back");
+            bool is_forced = strcmp(lines[i].member, "arithmetic") == 0 && *text_of(recovery, "loss") != '\0';
+            say("%-15s ", is_rollback ? "rollback reason" : is_forced ? "standbys" : lines[i].label);
+            say_lines(stdout, text_of(recovery, lines[i].member), false);
         }
+    }
+    if (*text_of(recovery, "loss") != '\0') {
+        say("%-15s ", "accepted loss");
+        say_loss(stdout, text_of(recovery, "loss"));
     }
     struct table *evidence = table_new("CONTROLLER HEALTH MESSAGE");
     json_array_foreach(json_object_get(recovery, "evidence"), i, item)
@@ -60,7 +71,7 @@ static void show_recovery(const json_t *recovery)
         table_add(evidence, "%s", text_of(item, "health"));
         table_add(evidence, "%s", text_of(item, "message"));
     }
-    table_print(evidence, "\n");
+    table_print(evidence, "\nWhat the controllers saw of the old primary:\n");
     struct table *steps = table_new("STEP AFTER TIME");
     json_array_foreach(json_object_get(recovery, "steps"), i, item)
     {
@@ -69,7 +80,7 @@ static void show_recovery(const json_t *recovery)
         table_add(steps, "%s", text_of(item, "time"));
     }
     table_print(steps, "\n");
-    struct table *positions = table_new("FROZEN EPOCH TIMELINE POSITION");
+    struct table *positions = table_new("STANDBY EPOCH TIMELINE LSN");
     json_array_foreach(json_object_get(recovery, "positions"), i, item)
     {
         table_add(positions, "%s", text_of(item, "node"));
@@ -77,7 +88,7 @@ static void show_recovery(const json_t *recovery)
         table_add(positions, "%lld", (long long)number_of(item, "timeline"));
         table_add(positions, "%s", text_of(item, "lsn"));
     }
-    table_print(positions, "\n");
+    table_print(positions, "\nWhere each standby stood when it was detached:\n");
     show_hooks(json_object_get(recovery, "hooks"), "\n");
 }
 
@@ -98,7 +109,7 @@ int run_history(struct cli *cli)
     if (json_is_object(answer)) {
         show_recovery(answer);
     } else if (json_array_size(answer) == 0) {
-        (void)printf("no failover or switchover on record\n");
+        say("there has been no failover or switchover\n");
     }
     struct table *table = table_new("ID KIND EPOCH FROM TO STEP TOOK TIME CAUSE");
     json_array_foreach(answer, i, item)
@@ -127,7 +138,8 @@ int run_hooks(struct cli *cli)
     const char *cluster = cli->arguments[0], *verb = cli->n_arguments > 1 ? cli->arguments[1] : "";
     bool runs = strcmp(verb, "run") == 0, retries = strcmp(verb, "retry") == 0;
     char target[512];
-    if (cli->n_arguments != (runs ? 4U : retries ? 3U : 1U)) {
+    bool waits = cli->options[OPTION_WAIT] != NULL;
+    if (cli->n_arguments != (runs ? 4U : retries ? 3U : 1U) || (waits && !runs && !retries)) {
         return complain(EXIT_USAGE, "usage: pgregent hooks CLUSTER [run NAME EVENT | retry NAME]");
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/hooks", cluster);
@@ -143,12 +155,23 @@ int run_hooks(struct cli *cli)
     if (print_answer(cli, answer)) {
         /* It says all. */
     } else if (runs || retries) {
-        (void)printf("%s is being run; `pgregent hooks %s` shows the result\n", cli->arguments[2], cluster);
+        say("hook %s has started\n", cli->arguments[2]);
+        if (!waits) {
+            say("  HINT: Run \"pgregent hooks %s\" to see the result, or pass --wait.\n", cluster);
+        }
+    } else if (json_array_size(answer) == 0) {
+        say("no hook has run yet\n");
     } else {
         show_hooks(answer, "");
     }
     json_decref(answer);
-    return EXIT_DONE;
+    if (waits) {
+        exit_code = wait_for_hook(cli, cluster, cli->arguments[2], runs ? cli->arguments[3] : NULL);
+        if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
+            say("hook %s succeeded\n", cli->arguments[2]);
+        }
+    }
+    return exit_code;
 }
 
 /* --- events */
@@ -223,12 +246,10 @@ static void show_events(const struct cli *cli, const json_t *events)
     qsort(sorted, n, sizeof(json_t *), compare_events);
     for (size_t i = 0; i < n; i++) {
         if (cli->output == OUTPUT_JSON) {
-            (void)json_dumpf(sorted[i], stdout,
-                             JSON_COMPACT); /* One a line, as a stream of events would be. */
-            (void)putchar('\n');
+            print_json_as(sorted[i], JSON_COMPACT); /* One a line, as a stream of events would be. */
         } else {
-            (void)printf("%s  %s  %s\n", text_of(sorted[i], "time"), text_of(sorted[i], "cluster"),
-                         text_of(sorted[i], "what"));
+            say("%s  %s  ", text_of(sorted[i], "time"), text_of(sorted[i], "cluster"));
+            say_lines(stdout, text_of(sorted[i], "what"), false);
         }
     }
     free(sorted);

@@ -1,7 +1,8 @@
 curl = dependency('libcurl')
 
 # What reads the answers of a controller: tests/fuzz has these, too.
-cli_commands = files('change.c', 'client.c', 'history.c', 'move.c', 'show.c', 'table.c')
+cli_commands = files('change.c', 'client.c', 'confirm.c', 'history.c', 'move.c', 'output.c', 'show.c', 'status.c',
+  'table.c', 'wait.c')
 
 pgregent = executable('pgregent', cli_commands, 'main.c', 'settings.c', 'tls.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),

@@ -18,23 +18,53 @@ enum {
 struct watch {
     struct cli *cli;
     int64_t id;     /* Of the recovery. */
+    int64_t epoch;  /* Of the steps reported; a rollback or another candidate starts a new one. */
     size_t n_steps; /* Reported. */
     uint64_t answered_ms, progress_ms;
     char reason[512]; /* Told last. */
     json_t *recovery; /* As last seen; owned. */
 };
 
+static void say_step(const json_t *recovery, const json_t *step)
+{
+    const char *name = text_of(step, "step"), *from = text_of(recovery, "old_primary"),
+               *to = text_of(recovery, "new_primary");
+    bool is_back = is_set(recovery, "rolled_back"),
+         is_planned = strcmp(text_of(recovery, "kind"), "switchover") == 0;
+    say("%6lldms  %-9s  ", (long long)number_of(step, "after_ms"), name);
+    if (strcmp(name, "begun") == 0) {
+        say(is_back      ? "rolling back to %s"
+            : is_planned ? "stopping writes on %s"
+                         : "detaching the standbys from %s",
+            from);
+    } else if (strcmp(name, "revoked") == 0) {
+        say("the standbys are detached from %s", from);
+    } else if (strcmp(name, "chosen") == 0) {
+        say("%s is to be the primary", to);
+    } else if (strcmp(name, "promoting") == 0) {
+        say(strcmp(from, to) == 0 ? "bringing %s back" : "promoting %s", to);
+    } else if (strcmp(name, "promoted") == 0) {
+        say("%s runs as a primary and waits for its standbys", to);
+    } else if (strcmp(name, "committed") == 0) {
+        say("%s accepts writes", to);
+    } else if (strcmp(name, "closed") == 0) {
+        say("finished");
+    }
+    say("\n");
+    (void)fflush(stdout);
+}
+
 static void report_steps(struct watch *watch)
 {
     const json_t *steps = json_object_get(watch->recovery, "steps");
-    /* A re-choice begins anew. */
-    watch->n_steps = watch->n_steps > json_array_size(steps) ? 0 : watch->n_steps;
+    if (number_of(watch->recovery, "epoch") != watch->epoch || watch->n_steps > json_array_size(steps)) {
+        watch->epoch = number_of(watch->recovery, "epoch");
+        watch->n_steps = 0;
+    }
     for (; watch->n_steps < json_array_size(steps); watch->n_steps++) {
-        const json_t *step = json_array_get(steps, watch->n_steps);
         watch->progress_ms = watch->answered_ms;
         if (watch->cli->output == OUTPUT_TEXT) {
-            (void)printf("%6lldms  %s\n", (long long)number_of(step, "after_ms"), text_of(step, "step"));
-            (void)fflush(stdout);
+            say_step(watch->recovery, json_array_get(steps, watch->n_steps));
         }
     }
 }
@@ -50,7 +80,8 @@ static void report_reason(struct watch *watch)
     const char *reason = text_of(reply.json, "reason");
     if (*reason != '\0' && strcmp(reason, watch->reason) != 0 && watch->cli->output == OUTPUT_TEXT) {
         (void)snprintf(watch->reason, sizeof watch->reason, "%s", reason);
-        (void)printf("          waiting: %s\n", reason);
+        say("          waiting: ");
+        say_lines(stdout, reason, true);
         (void)fflush(stdout);
     }
     reply_release(&reply);
@@ -100,42 +131,104 @@ static void warn_of_hooks(const struct watch *watch)
         if (!routes_clients || number_of(hook, "epoch") != number_of(watch->recovery, "epoch")) {
             continue;
         }
-        if (strcmp(text_of(hook, "state"), "retrying") == 0) {
-            (void)complain(EXIT_DONE, "the hook %s has not succeeded yet for the event %s", name, event);
-        } else if (strcmp(text_of(hook, "state"), "failed") == 0) {
-            (void)complain(EXIT_DONE,
-                           "the hook %s has failed for the event %s: see `pgregent hooks %s`, then run "
-                           "`pgregent hooks %s retry %s`",
-                           name, event, cluster, cluster, name);
+        char message[256], hint[512] = "pgregent keeps retrying.";
+        bool has_failed = strcmp(text_of(hook, "state"), "failed") == 0;
+        (void)snprintf(message, sizeof message, "hook %s %s for the event %s", name,
+                       has_failed ? "failed" : "has not succeeded yet", event);
+        if (has_failed) {
+            (void)snprintf(hint, sizeof hint, "Fix the cause, then run \"pgregent hooks %s retry %s\".",
+                           cluster, name);
+        }
+        if (strcmp(text_of(hook, "state"), "done") != 0) {
+            say_problem(stderr, "warning", message, text_of(hook, "output"), hint);
         }
     }
     if (*unfinished != '\0') {
-        (void)complain(EXIT_DONE, "some clients may not reach the new primary yet; pgregent keeps trying: %s",
-                       unfinished);
+        say_problem(stderr, "warning", "some clients may not reach the new primary yet", unfinished,
+                    "pgregent keeps retrying.");
     }
+    if (*text_of(watch->recovery, "skip_hooks") != '\0') {
+        char message[512];
+        (void)snprintf(message, sizeof message, "skipped: %s", text_of(watch->recovery, "skip_hooks"));
+        say_problem(stderr, "warning", message, "What they manage may still point to the old primary.",
+                    "When it is back, run \"pgregent hooks CLUSTER run NAME switch\".");
+    }
+}
+
+/* What the move has left behind: a cluster that cannot fail over must not come as a surprise. */
+static void report_aftermath(struct cli *cli)
+{
+    char target[256];
+    struct reply reply;
+    const json_t *item;
+    size_t i;
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
+    client_call(cli, target, NULL, &reply);
+    if (reply.exit_code == EXIT_DONE && !is_set(json_object_get(reply.json, "failover_ready"), "ready")) {
+        show_readiness(reply.json);
+    }
+    json_array_foreach(json_object_get(reply.json, "nodes"), i, item)
+    {
+        if (strcmp(text_of(item, "name"), text_of(reply.json, "primary")) != 0 &&
+            !is_set(item, "streaming") && strcmp(text_of(item, "duty"), "none") != 0) {
+            say("%s is not a standby yet; pgregent brings it back in the background\n",
+                text_of(item, "name"));
+            suggest_wait(cli, cli->arguments[0]);
+        }
+    }
+    reply_release(&reply);
 }
 
 static int conclude(const struct watch *watch)
 {
-    const struct cli *cli = watch->cli;
-    const char *primary = text_of(watch->recovery, "new_primary"), *wanted = cli->options[OPTION_TO];
-    bool is_rolled_back = json_is_true(json_object_get(watch->recovery, "rolled_back"));
-    bool is_overtaken = strcmp(text_of(watch->recovery, "step"), "closed") != 0 &&
-                        json_is_null(json_object_get(watch->recovery, "unfinished"));
-    if (print_answer(cli, watch->recovery)) {
-        /* It says all. */
-    } else if (is_overtaken) {
-        (void)printf("%s was the primary of %s until another failover or switchover began\n", primary,
-                     cli->arguments[0]);
-    } else {
-        if (is_rolled_back) {
-            (void)complain(EXIT_FAILED, "rolled back: %s is the primary, as before", primary);
-        } else {
-            (void)printf("%s is the primary of %s\n", primary, cli->arguments[0]);
-        }
-        warn_of_hooks(watch);
+    struct cli *cli = watch->cli;
+    const json_t *recovery = watch->recovery;
+    const char *cluster = cli->arguments[0], *kind = text_of(recovery, "kind"),
+               *step = text_of(recovery, "step");
+    const char *primary = text_of(recovery, "new_primary"), *old = text_of(recovery, "old_primary");
+    const char *wanted = cli->options[OPTION_TO], *why = text_of(recovery, "again");
+    bool is_closed = strcmp(step, "closed") == 0, is_committed = is_closed || strcmp(step, "committed") == 0;
+    bool is_overtaken = !is_closed && json_is_null(json_object_get(recovery, "unfinished"));
+    bool has_stayed = strcmp(primary, old) == 0;
+    bool is_rolled_back = is_set(recovery, "rolled_back") || (has_stayed && strcmp(kind, "switchover") == 0);
+    bool is_as_asked = is_committed && !is_rolled_back && (wanted == NULL || strcmp(wanted, primary) == 0);
+    if (print_answer(cli, recovery)) {
+        return is_as_asked ? EXIT_DONE : EXIT_FAILED;
     }
-    return !is_rolled_back && (wanted == NULL || strcmp(wanted, primary) == 0) ? EXIT_DONE : EXIT_FAILED;
+    if (!is_committed) {
+        return complain(
+            EXIT_FAILED,
+            "another failover or switchover took the place of this %s\nHINT: Run \"pgregent status %s\".",
+            kind, cluster);
+    }
+    if (is_overtaken) {
+        say("%s was the primary of %s until another failover or switchover began\n"
+            "  HINT: Run \"pgregent status %s\".\n",
+            primary, cluster, cluster);
+        return is_as_asked ? EXIT_DONE : EXIT_FAILED;
+    }
+    if (is_as_asked) {
+        say_in(stdout, COLOR_GREEN, "%s is %sthe primary of %s", primary, has_stayed ? "still " : "",
+               cluster);
+        say("\n");
+        say_labeled(stdout, "DETAIL", why);
+    } else {
+        if (is_rolled_back && has_stayed) {
+            (void)complain(EXIT_FAILED, "the %s was rolled back: %s is the primary, as before", kind,
+                           primary);
+        } else {
+            (void)complain(EXIT_FAILED, "the %s did not go as planned: %s is the primary, not %s", kind,
+                           primary, is_rolled_back ? old : wanted);
+        }
+        say_labeled(stderr, "DETAIL", why);
+        say_in(stderr, COLOR_NONE, "  HINT: Run \"pgregent history %s %lld\" for the steps and hooks.\n",
+               cluster, (long long)watch->id);
+    }
+    warn_of_hooks(watch);
+    if (cli->options[OPTION_WAIT] == NULL) {
+        report_aftermath(cli);
+    }
+    return is_as_asked ? EXIT_DONE : EXIT_FAILED;
 }
 
 static int move(struct cli *cli, const char *target)
@@ -150,32 +243,43 @@ static int move(struct cli *cli, const char *target)
         .cli = cli, .id = number_of(answer, "recovery"), .answered_ms = now_ms, .progress_ms = now_ms};
     if (watch.id == 0) { /* A trial. */
         if (!print_answer(cli, answer)) {
-            (void)printf("%s\n", text_of(answer, "message"));
+            say_lines(stdout, text_of(answer, "message"), true);
         }
         json_decref(answer);
         return EXIT_DONE;
     }
+    show_remark(answer);
     json_decref(answer);
     while (!look(&watch, &exit_code)) {
         (void)usleep(POLL_MS * 1000);
     }
     exit_code = exit_code == EXIT_DONE ? conclude(&watch) : exit_code;
     json_decref(watch.recovery);
+    if (exit_code == EXIT_DONE && cli->options[OPTION_WAIT] != NULL) {
+        exit_code = wait_for_cluster(cli, cli->arguments[0], NULL, GOAL_IDLE);
+    }
     return exit_code;
 }
 
 int run_switchover(struct cli *cli)
 {
-    char target[512];
+    const char *to = cli->options[OPTION_TO];
+    char target[1024];
+    if (cli->options[OPTION_DRY_RUN] == NULL &&
+        confirm(cli,
+                "This moves the primary of %s to %s. Open transactions on the current primary are aborted.",
+                cli->arguments[0], to == NULL ? "the best standby" : to) != EXIT_DONE) {
+        return EXIT_REFUSED;
+    }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/switchover", cli->arguments[0]);
     target_add(target, sizeof target, "to", cli->options[OPTION_TO]);
-    target_add(target, sizeof target, "deadline", cli->options[OPTION_DEADLINE]);
+    target_add_duration(target, sizeof target, "deadline", cli->options[OPTION_DEADLINE]);
     target_add(target, sizeof target, "dry_run", cli->options[OPTION_DRY_RUN] == NULL ? NULL : "true");
+    target_add(target, sizeof target, "skip_hooks", *cli->skipped_hooks == '\0' ? NULL : cli->skipped_hooks);
     return move(cli, target);
 }
 
-/* Does the primary of @cluster, as `status` shows it, answer? */
-static bool is_serving(const json_t *cluster)
+bool primary_is_up(const json_t *cluster)
 {
     const json_t *node;
     size_t i;
@@ -201,30 +305,26 @@ static int state_price(struct cli *cli, char *target, size_t size)
         to == NULL ? NULL : json_object_get(json_object_get(answer, "forced_failover_to"), to);
     const char *loses = price != NULL ? text_of(price, "loses") : text_of(answer, "forced_failover_loses");
     const char *keeps = price != NULL ? text_of(price, "keeps") : text_of(answer, "forced_failover_keeps");
-    (void)fprintf(stderr, "This may lose commits: %s\n", loses);
+    say_in(stderr, COLOR_RED, "This may lose commits: ");
+    say_loss(stderr, loses);
     target_add(target, size, "accept_data_loss", "true");
     target_add(target, size, "keeps", *keeps == '\0' ? NULL : keeps);
     json_decref(answer);
     return EXIT_DONE;
 }
 
-/* The question, where something speaks against it. */
-static int confirm(struct cli *cli, const json_t *cluster)
+/* Replacing a primary that is up, or accepting a loss, needs an answer or --yes even in a script. */
+static int confirm_failover(struct cli *cli, const json_t *cluster)
 {
-    char line[16] = "";
-    if (is_serving(cluster)) {
-        (void)fprintf(stderr, "%s is the primary, and it answers.\n", text_of(cluster, "primary"));
+    if (primary_is_up(cluster)) {
+        say_in(stderr, COLOR_NONE,
+               "%s is the primary, and it answers. For a planned change, use \"pgregent switchover\".\n",
+               text_of(cluster, "primary"));
     } else if (cli->options[OPTION_ACCEPT_DATA_LOSS] == NULL) {
-        return EXIT_DONE;
+        return confirm(cli, "This replaces %s as the primary of %s.", text_of(cluster, "primary"),
+                       cli->arguments[0]);
     }
-    if (cli->options[OPTION_YES] != NULL) {
-        return EXIT_DONE;
-    }
-    (void)fprintf(stderr, "Go on? [y/N] ");
-    if (fgets(line, sizeof line, stdin) != NULL && (*line == 'y' || *line == 'Y')) {
-        return EXIT_DONE;
-    }
-    return complain(EXIT_REFUSED, "nothing was changed; --yes does not ask");
+    return cli->options[OPTION_YES] != NULL ? EXIT_DONE : ask_to_continue();
 }
 
 /* While somebody reads and thinks, the cluster may have recovered, a colleague may have been faster, or the best standby may
@@ -246,7 +346,7 @@ int run_failover(struct cli *cli)
     if (cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL) {
         exit_code = state_price(cli, target, sizeof target);
     }
-    exit_code = exit_code == EXIT_DONE ? confirm(cli, cluster) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? confirm_failover(cli, cluster) : exit_code;
     json_decref(cluster);
     return exit_code == EXIT_DONE ? move(cli, target) : exit_code;
 }

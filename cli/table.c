@@ -1,4 +1,4 @@
-/* Columns as wide as their widest cell, and other pieces of output. */
+/* Columns as wide as their widest cell, and the members of answers that fill them. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,24 +8,44 @@
 
 enum { COLUMNS_MAX = 12 };
 
+struct cell {
+    char *text;
+    size_t width;
+    enum color color;
+};
+
 struct table {
     unsigned n_columns;
     size_t widths[COLUMNS_MAX];
     size_t n_cells;
-    char **cells; /* Row after row; the first one is the headings. */
+    struct cell *cells; /* Row after row; the first one is the headings. */
 };
 
 static void add_cell(struct table *table, const char *text, size_t length)
 {
-    size_t *width = &table->widths[table->n_cells % table->n_columns];
-    char **larger = realloc(table->cells, (table->n_cells + 1) * sizeof *larger);
-    char *cell = strndup(text, length);
-    if (larger == NULL || cell == NULL) {
+    size_t *width = &table->widths[table->n_cells % table->n_columns], size;
+    struct cell *larger = realloc(table->cells, (table->n_cells + 1) * sizeof *larger), cell = {0};
+    char *raw = strndup(text, length);
+    FILE *escaped = open_memstream(&cell.text, &size);
+    if (larger == NULL || raw == NULL || escaped == NULL) {
         abort();
+    }
+    put_escaped(escaped, raw, false);
+    free(raw);
+    if (fclose(escaped) != 0) {
+        abort();
+    }
+    for (size_t i = 0; i < size; i++) {
+        cell.width += (cell.text[i] & 0xc0) != 0x80; /* Characters, not bytes. */
     }
     table->cells = larger;
     table->cells[table->n_cells++] = cell;
-    *width = length > *width ? length : *width;
+    *width = cell.width > *width ? cell.width : *width;
+}
+
+void table_color(struct table *table, enum color color)
+{
+    table->cells[table->n_cells - 1].color = color;
 }
 
 struct table *table_new(const char *headings)
@@ -63,10 +83,15 @@ void table_print(struct table *table, const char *before)
         size_t column = i % table->n_columns;
         bool is_last = column + 1 == table->n_columns;
         if (table->n_cells > table->n_columns) {
-            (void)printf("%-*s%s", is_last ? 0 : (int)table->widths[column], table->cells[i],
-                         is_last ? "\n" : "  ");
+            const struct cell *cell = &table->cells[i];
+            color_begin(stdout, cell->color);
+            (void)fputs(cell->text, stdout);
+            color_end(stdout, cell->color);
+            (void)printf("%*s", is_last ? 0 : (int)(table->widths[column] - cell->width),
+                         is_last ? "\n" : "");
+            (void)fputs(is_last ? "" : "  ", stdout);
         }
-        free(table->cells[i]);
+        free(table->cells[i].text);
     }
     free(table->cells);
     free(table);
@@ -83,28 +108,7 @@ int64_t number_of(const json_t *object, const char *name)
     return json_integer_value(json_object_get(object, name));
 }
 
-void print_json(const json_t *json)
+bool is_set(const json_t *object, const char *name)
 {
-    (void)json_dumpf(json, stdout, JSON_INDENT(2));
-    (void)putchar('\n');
-}
-
-bool print_answer(const struct cli *cli, const json_t *answer)
-{
-    if (cli->output == OUTPUT_JSON) {
-        print_json(answer);
-    }
-    return cli->output == OUTPUT_JSON;
-}
-
-int complain(enum exit_code code, const char *format, ...)
-{
-    va_list args;
-    (void)fflush(stdout);
-    (void)fputs("pgregent: ", stderr);
-    va_start(args, format);
-    (void)vfprintf(stderr, format, args);
-    va_end(args);
-    (void)fputc('\n', stderr);
-    return (int)code;
+    return json_is_true(json_object_get(object, name));
 }

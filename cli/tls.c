@@ -11,7 +11,7 @@ int run_tls(struct cli *cli)
     const char *group = cli->options[OPTION_GROUP];
     struct error err = {0};
     if (strcmp(cli->arguments[0], "init") != 0 || controllers == NULL) {
-        return complain(EXIT_USAGE, "usage: pgregent tls init DIR --controllers NAME=ADDRESS,…");
+        return complain(EXIT_USAGE, "usage: pgregent tls init DIR --controllers NAME=ADDRESS,...");
     }
     if ((group != NULL && certificates_make_ca(directory, group, &err) != ERR_OK) ||
         certificates_init(directory, controllers, &err) != ERR_OK) {
@@ -22,8 +22,8 @@ int run_tls(struct cli *cli)
     }
     json_t *answer = json_pack("{s:s}", "directory", directory);
     if (!print_answer(cli, answer)) {
-        (void)printf("the certificates are in %s; keep its ca.key safe, because it can make more of them\n",
-                     directory);
+        say("the certificates are in %s\n  HINT: Keep ca.key secret: it can sign more certificates.\n",
+            directory);
     }
     json_decref(answer);
     return EXIT_DONE;

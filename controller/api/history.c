@@ -91,7 +91,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
     const struct task *failing =
         is_open && recovery->step == STEP_COMMITTED ? find_failing_hooks(core) : NULL;
     return json_pack("{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, "
-                     "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o}",
+                     "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o}",
                      "id", (json_int_t)recovery->id, "kind", recovery_kind_names[recovery->kind], "step",
                      step_names[recovery->step], "over", !is_open || failing != NULL, "unfinished",
                      failing == NULL ? json_null() : SHOW_TEXT(failing->text), "epoch", (int)recovery->epoch,
@@ -103,7 +103,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
                      SHOW_TEXT(recovery->candidate_name), "rule", (json_int_t)recovery->rule_number,
                      "timeline", (int)recovery->timeline, "switch_lsn", show_lsn(recovery->switch_lsn),
                      "arithmetic", SHOW_TEXT(recovery->arithmetic), "positions", show_positions(recovery),
-                     "steps", show_steps(recovery), "hooks",
+                     "steps", show_steps(recovery), "skip_hooks", SHOW_TEXT(recovery->skip_hooks), "hooks",
                      show_ledger(record, first_epoch, recovery->epoch));
 }
 
@@ -139,7 +139,8 @@ void view_history(struct exchange *exchange)
         return;
     }
     json_decref(list);
-    answer_error(exchange, ERR_NOT_FOUND, NULL, "`pgregent history` lists those on record",
+    answer_error(exchange, ERR_NOT_FOUND, NULL,
+                 "Run \"pgregent history CLUSTER\" to list the failovers and switchovers.",
                  "there is no recovery %s", exchange->item);
 }
 
@@ -161,8 +162,9 @@ void view_events(struct exchange *exchange)
     for (unsigned i = 0; i < core->record.n_notices; i++) {
         const struct notice *notice = &core->record.notices[i];
         (void)json_array_append_new(events,
-                                    json_pack("{s:I, s:o, s:s}", "version", (json_int_t)notice->version,
-                                              "time", show_time(notice->time_ms), "what", notice->text));
+                                    json_pack("{s:I, s:o, s:o}", "version", (json_int_t)notice->version,
+                                              "time", show_time(notice->time_ms), "what",
+                                              fields_encode_text(notice->text, sizeof notice->text)));
     }
     answer_json(exchange, 200, events);
 }

@@ -29,7 +29,7 @@ static void write_controller(FILE *out, const struct raftlog_status *raft)
     METRIC("pgregent_has_leader", "1: this controller knows a leader.", raft->leader_id != 0);
     METRIC("pgregent_term", "Raft term.", raft->term);
     METRIC("pgregent_commit_index", "Last committed entry of the Raft log.", raft->commit_index);
-    METRIC("pgregent_applied_index", "Last entry applied to the record.", raft->applied_index);
+    METRIC("pgregent_applied_index", "Last entry applied to the cluster state.", raft->applied_index);
     METRIC("pgregent_connected_peers", "Controllers that this one is connected to.", count_connected(raft));
     METRIC("pgregent_log_sync_max_seconds", "Longest write to disk in the last minute or two.",
            (double)raft->sync_max_us / 1e6);
@@ -69,15 +69,17 @@ static void write_clusters(FILE *out, const struct api_source *source, const str
 
     METRIC("pgregent_failover_ready",
            "1: if the primary fails now, it can be replaced without losing a commit.", is_ready(source, core))
-    METRIC("pgregent_epoch", "Number of the present epoch.", record->epoch)
+    METRIC("pgregent_epoch", "Current epoch; it increases with every change of primary.", record->epoch)
     METRIC("pgregent_recovering", "1: a failover or switchover is under way.", record_is_recovering(record))
     METRIC("pgregent_last_recovery", "Number of the last failover or switchover.", record->recovery.id)
     METRIC("pgregent_paused", "1: an operator has paused the cluster.", record->paused)
     METRIC("pgregent_acks", "How many standbys each commit waits for now.",
            record->n_rules == 0 ? 0 : record->rules[record->n_rules - 1].acks)
-    METRIC("pgregent_wanted_acks", "How many it should wait for; more than pgregent_acks: degraded.",
-           record->settings.acks)
-    METRIC("pgregent_failed_hooks", "Hooks of the present epoch that have not succeeded.",
+    METRIC(
+        "pgregent_wanted_acks",
+        "How many standbys each commit should wait for. The cluster is degraded if this exceeds pgregent_acks.",
+        record->settings.acks)
+    METRIC("pgregent_failed_hooks", "Hooks of the current epoch that have not succeeded.",
            count_failed_hooks(record))
 #undef METRIC
 }
@@ -111,12 +113,11 @@ static void write_nodes(FILE *out, const struct core *const *cores, unsigned n)
         }                                                                                                    \
     }
 
-    METRIC("pgregent_node_up", "1: a majority of the controllers gets answers from it.",
-           status.verdict == VERDICT_UP)
-    METRIC("pgregent_node_primary", "1: it is the settled primary.", slot == core->record.primary)
-    METRIC("pgregent_node_synchronous", "1: commits may wait for it.", status.synchronous)
-    METRIC("pgregent_node_streaming", "1: it streams from the primary.", status.streaming)
-    METRIC("pgregent_node_lag_bytes", "How far it is behind the primary.", lag_of(core, &status))
+    METRIC("pgregent_node_up", "1: the node answers the controllers.", status.verdict == VERDICT_UP)
+    METRIC("pgregent_node_primary", "1: the node is the primary.", slot == core->record.primary)
+    METRIC("pgregent_node_synchronous", "1: the node is in the synchronous set.", status.synchronous)
+    METRIC("pgregent_node_streaming", "1: the node streams from the primary.", status.streaming)
+    METRIC("pgregent_node_lag_bytes", "WAL that the node has yet to replay.", lag_of(core, &status))
 #undef METRIC
 }
 

@@ -81,6 +81,8 @@ static int load_files(SSL_CTX *tls, const char *ca, const char *certificate, con
         X509_STORE_free(store);
         return tls_refuse_file(err, ca);
     }
+    /* The CA may be an intermediate of a company's, without its root. */
+    (void)X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
     SSL_CTX_set_cert_store(tls, store); /* Takes it over. */
     SSL_CTX_set_client_CA_list(tls, SSL_load_client_CA_file(ca));
     if (SSL_CTX_use_certificate_chain_file(tls, certificate) != 1) {

@@ -8,8 +8,7 @@
 #include "controller/api/internal.h"
 #include "controller/config/specification.h"
 
-enum { DAY_MS = 86400000 };
-#define CERTIFICATE_WARNING_MS (30 * (int64_t)DAY_MS)
+enum { RETRY_PROVES_MS = 10000 };
 
 json_t *show_text(const char *text, size_t size)
 {
@@ -70,6 +69,45 @@ bool node_lag(const struct core *core, const struct node_status *status, uint64_
     return true;
 }
 
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
+{
+    const struct record *record = &core->record;
+    const struct node *node = &record->nodes[slot];
+    const struct task *task = &core->tasks[COMMAND_REJOIN][slot];
+    *ret_failure = "";
+    if (node->duty == DUTY_NONE) {
+        return REPAIR_NONE;
+    }
+    /* A rewind that fails for good is followed by a re-clone, so only a re-clone can end the attempts. */
+    for (unsigned i = 0; node->duty == DUTY_RECLONE && i < record->n_ledger; i++) {
+        const struct hook_result *hook = &record->ledger[i];
+        if (hook->event == HOOK_RECLONE && hook->final && !hook->done && hook->epoch == record->epoch &&
+            strcmp(hook->node, node->spec.name) == 0) {
+            *ret_failure = hook->output;
+            return REPAIR_FAILED;
+        }
+    }
+    /* A retry counts as running once it has lasted longer than the failures that come at once. */
+    bool is_running = task->state == TASK_RUNNING &&
+                      (task->failures == 0 || core->now_ms - task->started_ms > RETRY_PROVES_MS);
+    if (!is_running && task->failures > 0) {
+        *ret_failure = task->text;
+        return REPAIR_RETRYING;
+    }
+    return is_running ? REPAIR_RUNNING : REPAIR_WAITING;
+}
+
+static json_t *show_repair(const struct core *core, uint32_t slot)
+{
+    static const char *const names[] = {[REPAIR_WAITING] = "waiting",
+                                        [REPAIR_RUNNING] = "running",
+                                        [REPAIR_RETRYING] = "retrying",
+                                        [REPAIR_FAILED] = "failed"};
+    const char *failure;
+    enum repair repair = node_repair(core, slot, &failure);
+    return repair == REPAIR_NONE ? json_null() : json_string(names[repair]);
+}
+
 static json_t *show_node(const struct core *core, uint32_t slot)
 {
     const struct node *node = &core->record.nodes[slot];
@@ -79,15 +117,16 @@ static json_t *show_node(const struct core *core, uint32_t slot)
     uint64_t lag_bytes;
     bool lag_is_known = node_lag(core, &status, &lag_bytes);
     uint64_t received = seen == NULL ? 0 : seen->in_recovery ? seen->receive_lsn : seen->position.lsn;
-    return json_pack("{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o}",
-                     "name", node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
-                     node_role(core, slot, &status), "health", verdict_names[status.verdict], "timeline",
-                     seen == NULL ? json_null() : json_integer(seen->position.timeline), "receive_lsn",
-                     show_lsn(received), "replay_lsn", show_lsn(seen == NULL ? 0 : seen->position.lsn),
-                     "lag_bytes", lag_is_known ? json_integer((json_int_t)lag_bytes) : json_null(), "sync",
-                     status.synchronous, "reachable", status.verdict == VERDICT_UP, "streaming",
-                     status.streaming, "drained", node->drained, "duty", duty_names[node->duty], "duty_why",
-                     SHOW_TEXT(node->duty_why), "site", SHOW_TEXT(node->spec.site));
+    return json_pack(
+        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:o, s:b}", "name",
+        node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
+        node_role(core, slot, &status), "health", verdict_names[status.verdict], "timeline",
+        seen == NULL ? json_null() : json_integer(seen->position.timeline), "receive_lsn", show_lsn(received),
+        "replay_lsn", show_lsn(seen == NULL ? 0 : seen->position.lsn), "lag_bytes",
+        lag_is_known ? json_integer((json_int_t)lag_bytes) : json_null(), "sync", status.synchronous,
+        "reachable", status.verdict == VERDICT_UP, "streaming", status.streaming, "drained", node->drained,
+        "duty", duty_names[node->duty], "duty_why", SHOW_TEXT(node->duty_why), "repair",
+        show_repair(core, slot), "site", SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot));
 }
 
 static const struct rule *newest_rule(const struct record *record)
@@ -153,114 +192,6 @@ static json_t *show_last_hooks(const struct record *record)
     return hooks;
 }
 
-__attribute__((format(printf, 2, 3))) static void warn(json_t *warnings, const char *format, ...)
-{
-    char text[512];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    (void)json_array_append_new(warnings, fields_encode_text(text, sizeof text));
-}
-
-/* PostgreSQL refuses every reload then: such a server can be neither detached nor promoted. */
-static void warn_of_damaged_files(const struct core *core, json_t *warnings)
-{
-    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
-        struct node_status status;
-        core_node_status(core, slot, &status);
-        if (status.latest != NULL && status.latest->observation.settings_damaged) {
-            warn(
-                warnings,
-                "%s: there is an error in PostgreSQL's configuration files, so pgregent cannot change its settings; "
-                "to find it: SELECT sourcefile, sourceline, error FROM pg_file_settings WHERE error IS NOT NULL",
-                core->record.nodes[slot].spec.name);
-        }
-    }
-}
-
-/* As after `--recover` on a controller that had lagged. A follower may just not have heard yet. */
-static void warn_of_lost_decisions(const struct core *core, const char *group, json_t *warnings)
-{
-    const struct record *record = &core->record;
-    for (uint32_t slot = 0; core->leads && slot < NODES_MAX; slot++) {
-        struct node_status status;
-        struct stamp stamp;
-        core_node_status(core, slot, &status);
-        if (status.latest != NULL && stamp_parse(status.latest->observation.stamp, &stamp) &&
-            strcmp(stamp.group, group) == 0 && strcmp(stamp.cluster, record->settings.cluster) == 0 &&
-            (stamp.epoch > record->epoch || stamp.rule_number > record->rule_number)) {
-            warn(
-                warnings,
-                "%s obeys decisions that the controllers have lost, so pgregent cannot act on it: run `pgregent "
-                "forget %s`, then apply the specification again",
-                record->nodes[slot].spec.name, record->settings.cluster);
-        }
-    }
-}
-
-/* Of this controller, and of those that it is connected to. */
-static void warn_of_certificates(const struct api_source *source, const struct raftlog_status *raft,
-                                 json_t *warnings)
-{
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        int64_t expiry_ms = members[i].id == raft->self_id ? raft->certificate_expiry_ms : 0;
-        for (unsigned j = 0; j < raft->n_peers; j++) {
-            expiry_ms =
-                raft->peers[j].member.id == members[i].id ? raft->peers[j].certificate_expiry_ms : expiry_ms;
-        }
-        int64_t left_ms = expiry_ms - clock_wall_ms();
-        if (expiry_ms != 0 && left_ms < CERTIFICATE_WARNING_MS) {
-            warn(warnings, "the certificate of %s expires in %lld days", members[i].name,
-                 (long long)(left_ms / DAY_MS));
-        }
-    }
-}
-
-static json_t *show_warnings(const struct api_source *source, const struct core *core,
-                             const struct raftlog_status *raft)
-{
-    const struct record *record = &core->record;
-    json_t *warnings = json_array();
-    unsigned n_voters = 1;
-    for (unsigned i = 0; i < raft->n_peers; i++) {
-        n_voters += raft->peers[i].voter;
-    }
-    if (raft->leader_id == 0) {
-        warn(warnings,
-             "there is no leader: pgregent cannot act until a majority of the controllers is running");
-    }
-    if (n_voters % 2 == 0) {
-        warn(warnings, "%u controllers tolerate no more failures than %u: add one, or remove one", n_voters,
-             n_voters - 1);
-    }
-    if (record->short_since_ms != 0 && record->adopted) {
-        char since[CLOCK_TEXT_SIZE];
-        warn(warnings, "degraded: since %s commits wait for %u standbys instead of %u%s",
-             clock_format(record->short_since_ms, since, sizeof since), newest_rule(record)->acks,
-             record->settings.acks,
-             newest_rule(record)->acks == 0 ? "; if the primary is lost, so is what it acknowledges now"
-                                            : "");
-    }
-    if (record->paused) {
-        warn(warnings, "paused: %s", record->pause_reason);
-    }
-    if (record->n_unrevoked > 0) {
-        warn(warnings,
-             "after the forced failover, a former primary may still acknowledge commits that will be "
-             "lost: switch it off");
-    }
-    if (record->settings.forced[0] != '\0') {
-        warn(warnings, "applied with --force: %s", record->settings.forced);
-    }
-    warn_of_certificates(source, raft, warnings);
-    warn_of_damaged_files(core, warnings);
-    warn_of_lost_decisions(core, raft->group, warnings);
-    return warnings;
-}
-
 void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
 {
     (void)memset(ret, 0, sizeof *ret);
@@ -269,23 +200,17 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
     } else {
         ret->is_ready = core_failover_ready(core, ret->reason, sizeof ret->reason);
     }
+    struct raftlog_status raft;
+    source->raft(source->data, &raft);
+    if (ret->is_ready && raft.leader_id == 0) {
+        ret->is_ready = false;
+        (void)snprintf(ret->reason, sizeof ret->reason, "the controllers have no leader");
+    }
 }
 
 static json_t *show_ready(const struct readiness *readiness)
 {
     return json_pack("{s:b, s:o}", "ready", readiness->is_ready, "reason", SHOW_TEXT(readiness->reason));
-}
-
-json_t *member_name(const struct api_source *source, uint32_t id)
-{
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        if (members[i].id == id) {
-            return json_string(members[i].name);
-        }
-    }
-    return json_null();
 }
 
 static json_t *show_nodes(const struct core *core)
@@ -299,6 +224,47 @@ static json_t *show_nodes(const struct core *core)
     return nodes;
 }
 
+int64_t pause_end_ms(const struct core *core)
+{
+    uint64_t for_ms = core->record.pause_for_ms, past_ms = core->last_tick_ms - core->pause_since_ms;
+    return for_ms == 0 ? 0 : core->wall_ms + (int64_t)(for_ms - past_ms);
+}
+
+static json_t *show_pause(const struct core *core)
+{
+    const struct record *record = &core->record;
+    return !record->paused
+               ? json_null()
+               : json_pack("{s:o, s:o, s:o, s:o}", "reason", SHOW_TEXT(record->pause_reason), "operator",
+                           SHOW_TEXT(record->pause_operator), "since", show_time(record->pause_time_ms),
+                           "until", show_time(pause_end_ms(core)));
+}
+
+static json_t *show_writes(const struct writes *writes)
+{
+    bool is_known = writes->has_setting;
+    return json_pack("{s:o, s:o, s:o, s:o}", "accepted",
+                     writes->state == WRITES_UNKNOWN ? json_null()
+                                                     : json_boolean(writes->state == WRITES_ACCEPTED),
+                     "reason", SHOW_TEXT(writes->reason), "synchronous_standby_names",
+                     is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
+                     is_known ? json_integer(writes->acks) : json_null());
+}
+
+/* Is the leader changing a server, or about to? */
+static bool is_busy(const struct core *core)
+{
+    const struct record *record = &core->record;
+    bool busy =
+        !record->adopted || record_is_recovering(record) || record->n_rules > 1 || core->proposal_id != 0;
+    for (unsigned kind = 0; kind < COMMAND_KIND_NR; kind++) {
+        for (uint32_t slot = 0; kind != COMMAND_REJOIN && slot < NODES_MAX; slot++) {
+            busy |= core->tasks[kind][slot].state == TASK_RUNNING && core->tasks[kind][slot].failures == 0;
+        }
+    }
+    return busy;
+}
+
 static json_t *show_cluster(struct api *api, const struct core *core)
 {
     const struct api_source *source = &api->source;
@@ -306,24 +272,25 @@ static json_t *show_cluster(struct api *api, const struct core *core)
     uint32_t primary = record_acting_primary(record);
     struct raftlog_status raft;
     struct readiness readiness;
+    struct writes writes;
     source->raft(source->data, &raft);
     cluster_readiness(source, core, &readiness);
-    json_t *ready = show_ready(&readiness), *warnings = show_warnings(source, core, &raft);
-    for (unsigned i = 0; i < readiness.n_warnings; i++) {
-        (void)json_array_append_new(warnings, SHOW_TEXT(readiness.warnings[i]));
-    }
+    writes_judge(core, &writes);
+    json_t *warnings = json_array(), *problems = problems_find(source, core, &readiness, &writes, warnings);
     json_t *recovery = record->recovery.id == 0
                            ? json_null()
                            : json_pack("{s:I, s:s, s:s}", "id", (json_int_t)record->recovery.id, "kind",
                                        recovery_kind_names[record->recovery.kind], "step",
                                        step_names[record->recovery.step]);
-    return json_pack("{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "cluster",
-                     core->cluster, "epoch", (int)record->epoch, "committed_epoch",
-                     (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
-                     primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
-                     member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule",
-                     show_rule(record), "failover_ready", ready, "nodes", show_nodes(core), "hooks",
-                     show_last_hooks(record), "recovery", recovery, "warnings", warnings);
+    return json_pack(
+        "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
+        "cluster", core->cluster, "epoch", (int)record->epoch, "committed_epoch",
+        (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
+        primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
+        member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule", show_rule(record),
+        "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
+        "recovery", recovery, "warnings", warnings, "writes", show_writes(&writes), "busy", is_busy(core),
+        "pause", show_pause(core), "problems", problems, "controllers", show_controllers(source, &raft));
 }
 
 char *api_describe(struct api *api, const struct core *core)
@@ -432,42 +399,4 @@ void view_specification(struct exchange *exchange)
                           (json_int_t)core->record.version, "specification", text == NULL ? "" : text));
     free(text);
     free(spec);
-}
-
-/* Entries that a controller has yet to store; only the leader knows. */
-static json_t *show_behind(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
-{
-    if (!raft->is_leader || peer == NULL) {
-        return json_null();
-    }
-    return json_integer(
-        raft->last_index > peer->match_index ? (json_int_t)(raft->last_index - peer->match_index) : 0);
-}
-
-void view_controllers(struct exchange *exchange)
-{
-    const struct api_source *source = &exchange->api->source;
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    struct raftlog_status raft;
-    source->raft(source->data, &raft);
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    json_t *list = json_array();
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        const struct raftlog_peer_status *peer = NULL;
-        for (unsigned j = 0; j < raft.n_peers; j++) {
-            peer = raft.peers[j].member.id == members[i].id ? &raft.peers[j] : peer;
-        }
-        bool is_self = members[i].id == raft.self_id;
-        (void)json_array_append_new(list, json_pack("{s:i, s:s, s:s, s:s, s:b, s:b, s:b, s:o}", "id",
-                                                    (int)members[i].id, "name", members[i].name, "peer",
-                                                    members[i].peer, "api", members[i].api, "leader",
-                                                    members[i].id == raft.leader_id, "voter",
-                                                    is_self || (peer != NULL && peer->voter), "connected",
-                                                    is_self || (peer != NULL && peer->connected), "behind",
-                                                    show_behind(&raft, is_self ? NULL : peer)));
-    }
-    answer_json(exchange, 200,
-                json_pack("{s:o, s:I, s:I, s:o}", "leader", member_name(source, raft.leader_id), "term",
-                          (json_int_t)raft.term, "commit_index", (json_int_t)raft.commit_index, "controllers",
-                          list));
 }

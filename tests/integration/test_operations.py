@@ -1,6 +1,7 @@
 """What the documentation tells people to do with controllers ends well."""
 import contextlib
 import http.client
+import json
 import os
 import re
 import shutil
@@ -79,6 +80,49 @@ def test_balancer_that_asks_a_controller_finds_the_primary(group, servers):
                 return cursor.fetchone()[0]
 
     wait_for(lambda: {ask() for _ in range(6)} == {"pg1"}, "all sessions are on the primary")
+
+
+@pytest.mark.main
+def test_arguments_in_a_body_reach_the_leader(group):
+    """Every controller is asked, so that the followers forward."""
+    tls = ssl.create_default_context(cafile=f"{group.tls}/ca.crt")
+    tls.load_cert_chain(f"{group.tls}/operator.crt", f"{group.tls}/operator.key")
+    for controller in group:
+        for body, status in (({"to": "pg3", "dry_run": True}, 200), ({"to": "pg3", "dryrun": True}, 400)):
+            with controller.host.network(), contextlib.closing(
+                    http.client.HTTPSConnection(controller.host.address, API_PORT, context=tls)) as connection:
+                connection.request("POST", f"/v1/clusters/{CLUSTER}/switchover", json.dumps(body))
+                answer = connection.getresponse()
+                assert answer.status == status, answer.read()
+                assert status != 200 or "pg3 would become the primary" in json.load(answer)["message"]
+    assert group.cli("history", CLUSTER) == []
+
+
+def test_status_shows_what_is_really_so(group, servers):
+    def wait_status(text):
+        wait_for(lambda: text in group.run("status").stdout, f"status says: {text}", every=0.2)
+
+    wait_status("main: accepting writes on primary pg1\nprotected: yes")
+    group.cli("node", "drain", CLUSTER, "pg3", "--wait")
+    assert "pg3" not in servers[0].value("SHOW synchronous_standby_names")
+    group.cli("node", "drain", CLUSTER, "pg3", "--undo", "--wait")
+
+    group.cli("pause", CLUSTER, "--reason", "\x1b[31mdisks", "--for", "1h")
+    assert re.search(r"paused by operator at .* UTC: \\x1b\[31mdisks\n.* ends at .* UTC", group.run("status").stdout)
+    servers[0].configure(synchronous_standby_names="")
+    wait_status("synchronous_standby_names on pg1: ''")
+    wait_status("protected: no, commits are asynchronous")
+    group.cli("resume", CLUSTER)
+    wait_status("protected: yes")
+
+    frozen = next(member for member in group if member is not group.leader() and member is not group["c1"])
+    frozen.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_status(f"warning: controller {frozen.name} is down")
+    finally:
+        frozen.process.send_signal(signal.SIGCONT)
+    wait_status("controllers: 3 of 3 up")
+    wait_protected(group)
 
 
 def test_check_finds_what_only_another_controller_sees(group):
@@ -208,7 +252,7 @@ def test_copy_made_by_hand(group, servers):
     """What "A node that needs repair" says, where no hook does it."""
     pg1, _, pg3 = servers
     group.ask("node", "reclone", CLUSTER, "pg3")
-    wait_for(lambda: "mend it by hand" in group.ask("explain", CLUSTER)["reason"], "it says so")
+    wait_for(lambda: "by hand, or configure the hook" in group.ask("explain", CLUSTER)["reason"], "it says so")
     pg3.stop()
     shutil.rmtree(pg3.data)
     copied = pg3.host.run([postgres.program("pg_basebackup"), "--host", pg1.address, "--username", "replicator",

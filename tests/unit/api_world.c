@@ -32,15 +32,30 @@ static void raft(void *data, struct raftlog_status *ret_status)
     *ret_status = world->raft;
 }
 
+static void describe_member(uint32_t id, struct raftlog_member *ret_member)
+{
+    *ret_member = (struct raftlog_member){.id = id};
+    (void)snprintf(ret_member->name, sizeof ret_member->name, "c%u", id);
+    (void)snprintf(ret_member->peer, sizeof ret_member->peer, "10.0.0.1%u:7431", id);
+    (void)snprintf(ret_member->api, sizeof ret_member->api, "10.0.0.1%u:7432", id);
+}
+
+static void readiness(void *data, const struct core *core, struct readiness *ret_readiness)
+{
+    const struct world *world = data;
+    *ret_readiness = world->readiness;
+    if (*world->readiness.reason == '\0') {
+        ret_readiness->is_ready =
+            core_failover_ready(core, ret_readiness->reason, sizeof ret_readiness->reason);
+    }
+}
+
 static unsigned members(void *data, struct raftlog_member *ret_members, unsigned max)
 {
     const struct world *world = data;
     unsigned n = *world->core.cluster == '\0' ? 0 : 3; /* Before anything was decided: in no group. */
     for (unsigned i = 0; i < n && i < max; i++) {
-        ret_members[i] = (struct raftlog_member){.id = i + 1};
-        (void)snprintf(ret_members[i].name, sizeof ret_members[i].name, "c%u", i + 1);
-        (void)snprintf(ret_members[i].peer, sizeof ret_members[i].peer, "10.0.0.1%u:7431", i + 1);
-        (void)snprintf(ret_members[i].api, sizeof ret_members[i].api, "10.0.0.1%u:7432", i + 1);
+        describe_member(i + 1, &ret_members[i]);
     }
     return n;
 }
@@ -103,6 +118,32 @@ static bool forward(void *data, const struct api_call *call, api_answer_cb done,
     world->forwarded = *call;
     done(ctx, world->leader_status, world->leader_body);
     return true;
+}
+
+void world_stream(struct world *world, nodeset standbys)
+{
+    struct core *core = &world->core;
+    const struct rule *rule = record_newest_rule(&core->record);
+    struct observation *primary = &core->seen[core->record.primary].observation;
+    core->attached = core->streaming = standbys;
+    (void)rule_format(&core->record, rule, primary->sync_names, sizeof primary->sync_names);
+    primary->n_senders = 0;
+    for (uint32_t node = 0; node < NODES; node++) {
+        struct observation *seen = &core->seen[node].observation;
+        (void)stamp_format("8bbf", &core->record, node, rule->epoch, rule->number, seen->stamp,
+                           sizeof seen->stamp);
+        seen->receiver_streaming = (standbys & NODE_BIT(node)) != 0;
+        core->gone_since_ms[node] = seen->receiver_streaming || node == core->record.primary ? 0 : 1;
+        if (seen->receiver_streaming) {
+            struct sender *sender = &primary->senders[primary->n_senders++];
+            *sender = (struct sender){.streaming = true,
+                                      .sync_priority = (rule_members(rule) & NODE_BIT(node)) != 0,
+                                      .flush_lsn = seen->position.lsn,
+                                      .replay_lsn = seen->position.lsn};
+            (void)standby_name_format(&core->record, node, rule->epoch, sender->name, sizeof sender->name);
+            (void)snprintf(seen->receiver_name, sizeof seen->receiver_name, "%s", sender->name);
+        }
+    }
 }
 
 void world_see(struct world *world, uint32_t node, enum verdict verdict, uint64_t lsn)
@@ -204,6 +245,13 @@ int world_open(void **state)
     world->text = "version 8";
     world->raft = (struct raftlog_status){
         .self_id = 1, .leader_id = 1, .is_leader = true, .term = 4, .commit_index = 90};
+    world->raft.release = (struct raftlog_release){.version = "0.2.0", .format = 2};
+    for (; world->raft.n_peers < 2; world->raft.n_peers++) {
+        struct raftlog_peer_status *peer = &world->raft.peers[world->raft.n_peers];
+        *peer =
+            (struct raftlog_peer_status){.voter = true, .connected = true, .release = world->raft.release};
+        describe_member(world->raft.n_peers + 2, &peer->member);
+    }
     fill_record(world);
     (void)snprintf(world->address, sizeof world->address, "127.0.0.1:%u", pick_port());
     (void)snprintf(ca, sizeof ca, "%s/ca.crt", world->directory);
@@ -217,6 +265,7 @@ int world_open(void **state)
                                       .raft = raft,
                                       .members = members,
                                       .has_hook = has_hook,
+                                      .readiness = readiness,
                                       .request = request,
                                       .check = check,
                                       .member_change = member_change,

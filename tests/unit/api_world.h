@@ -26,7 +26,8 @@ struct world {
     const char *text;
     struct finding findings[4];
     unsigned n_findings;
-    int leader_status; /* 0: it cannot be reached. */
+    struct readiness readiness; /* Without a reason, the core decides. */
+    int leader_status;          /* 0: it cannot be reached. */
     const char *leader_body;
     /* What each was asked last: */
     struct request request;
@@ -56,5 +57,8 @@ void world_reply(struct world *world);
 
 /* All three controllers see this of a node. */
 void world_see(struct world *world, uint32_t node, enum verdict verdict, uint64_t lsn);
+
+/* These standbys stream from the primary, and every node has the newest rule's settings. */
+void world_stream(struct world *world, nodeset standbys);
 
 #endif

@@ -17,6 +17,7 @@ test('peers', executable('test_peers', 'test_peers.c', dependencies: [daemon_dep
   link_args: ['-Wl,--wrap=clock_now_ms', '-Wl,--wrap=raftlog_members', '-Wl,--wrap=raftlog_send']), suite: 'unit')
 test('failpoint', executable('test_failpoint', 'test_failpoint.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('config', executable('test_config', 'test_config.c', dependencies: [config_dep, cmocka]), suite: 'unit')
+test('config_typed', executable('test_config_typed', 'test_config_typed.c', dependencies: [config_dep, cmocka]), suite: 'unit')
 test('pg_session', executable('test_pg_session', 'test_pg_session.c', 'network.c', 'pg_server.c',
   dependencies: [pg_dep, cmocka], link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit', timeout: 120)
 test('api', executable('test_api', 'test_api.c', 'api_world.c', dependencies: [api_dep, cmocka]), suite: 'unit')
@@ -25,8 +26,13 @@ test('api_server', executable('test_api_server', 'test_api_server.c', 'api_world
 test('detector', executable('test_detector', 'test_detector.c', dependencies: [health_dep, cmocka]), suite: 'unit')
 test('health', executable('test_health', 'test_health.c', 'pg_server.c', dependencies: [health_dep, cmocka]),
   suite: 'unit', timeout: 240)
-test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', dependencies: [api_dep, cmocka],
+test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],
   c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 120)
+test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world.c', 'cli_run.c',
+  dependencies: [api_dep, cmocka],
+  c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),
+    '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir() / 'golden')]),
+  suite: 'unit', depends: pgregent, timeout: 120)
 test('documentation', executable('test_documentation', 'test_documentation.c', 'api_world.c',
   dependencies: [api_dep, cmocka],
   c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
@@ -44,3 +50,4 @@ test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net
   link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit')
 test('core_pure', find_program('test_core_pure.sh'), args: [core, base_pure], suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')
+subdir('daemon')

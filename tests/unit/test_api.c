@@ -162,12 +162,67 @@ static void test_status_names_what_is_not_as_it_should_be(void **state)
     expect(world, "viewer", "GET " CLUSTER, NULL, 200,
            "\"pg3 obeys decisions that the controllers have lost");
     world->raft.n_peers = 1;
-    world->raft.peers[0] = (struct raftlog_peer_status){
-        .member.id = 2, .voter = true, .certificate_expiry_ms = clock_wall_ms() + 90000000};
-    expect(world, "viewer", "GET " CLUSTER, NULL, 200, "the certificate of c2 expires in 1 days");
-    expect_member(world, "GET " CLUSTER, "warnings/0",
-                  "2 controllers tolerate no more failures than 1: add one, or remove one");
+    world->raft.peers[0] = (struct raftlog_peer_status){.member = {.id = 2, .name = "c2"},
+                                                        .voter = true,
+                                                        .certificate_expiry_ms = clock_wall_ms() + 90000000};
+    expect(world, "viewer", "GET " CLUSTER, NULL, 200, "the certificate of c2 expires in 1 day");
+    expect(world, "viewer", "GET " CLUSTER, NULL, 200,
+           "\"warnings\":[\"2 controllers tolerate no more failures than 1");
     expect_member(world, "GET " CLUSTER "/explain", "evidence/1/message", "connection refused");
+}
+
+static void test_writes_are_judged_by_the_setting_in_force(void **state)
+{
+    struct world *world = *state;
+    static const struct {
+        const char *reported, *shown, *acks, *accepted;
+    } cases[] = {
+        {"ANY 1 (a, b)", "ANY 1 (a, b)", "1", "true"},
+        {"", "", "0", "true"},
+        {", but ANY 1 (a) in the file", "", "0", "true"},
+        {"first 3 (a, b, c)", "first 3 (a, b, c)", "3", "false"},
+        {"2(a, b)", "2(a, b)", "2", "true"},
+        {"3, anyone", "3, anyone", "1", "true"},
+    };
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        (void)snprintf(world->core.seen[PG1].observation.sync_names, LIST_SIZE, "%s", cases[i].reported);
+        expect_member(world, "GET " CLUSTER, "writes/synchronous_standby_names", cases[i].shown);
+        expect_member(world, "GET " CLUSTER, "writes/acks", cases[i].acks);
+        expect_member(world, "GET " CLUSTER, "writes/accepted", cases[i].accepted);
+        expect(world, "viewer", "GET " CLUSTER, NULL, 200, "was changed outside pgregent");
+    }
+    world_see(world, PG2, VERDICT_DOWN, 0); /* Their walsenders have not noticed yet. */
+    world_see(world, PG3, VERDICT_DOWN, 0);
+    expect_member(world, "GET " CLUSTER, "writes/accepted", "null");
+    world->core.now_ms += 60000;
+    expect_member(world, "GET " CLUSTER, "writes/synchronous_standby_names", "null");
+}
+
+static void test_readiness_is_the_same_everywhere(void **state)
+{
+    struct world *world = *state;
+    static const char metric[] = "pgregent_failover_ready{cluster=\"main\"} 0\n";
+    world->readiness =
+        (struct readiness){.reason = "pg2 lacks a grant", .n_warnings = 1, .warnings = {"fsync is off"}};
+    expect_member(world, "GET " CLUSTER, "failover_ready/reason", "pg2 lacks a grant");
+    expect_member(world, "GET " CLUSTER, "warnings", "[\"fsync is off\"]");
+    expect_member(world, "GET " CLUSTER "/explain", "failover_ready/ready", "false");
+    expect(world, "", "GET /metrics", NULL, 200, metric);
+    world->readiness = (struct readiness){0};
+    world->raft.is_leader = false;
+    world->raft.leader_id = 0;
+    expect_member(world, "GET " CLUSTER, "failover_ready/ready", "false");
+    expect(world, "", "GET /metrics", NULL, 200, metric);
+}
+
+static void test_a_frozen_controller_counts_as_down(void **state)
+{
+    struct world *world = *state;
+    world->raft.peers[1].last_contact_ms = 10000;
+    expect_member(world, "GET /v1/controllers", "controllers/2/connected", "true");
+    expect_member(world, "GET /v1/controllers", "controllers/2/up", "false");
+    expect(world, "viewer", "GET " CLUSTER, NULL, 200, "controller c3 is down");
 }
 
 static void test_history_shows_each_step(void **state)
@@ -230,7 +285,7 @@ static void test_balancers_are_sent_where_they_should_go(void **state)
     expect_checks(world, "pg3", " replica read-only async health");
     expect(world, "", "GET " CLUSTER "/nodes/pg3/replica?lag=16MB", NULL, 200, "");
     expect(world, "", "GET " CLUSTER "/nodes/pg3/replica?lag=1MB", NULL, 503, "");
-    expect(world, "", "GET " CLUSTER "/nodes/pg3/replica?lag=1", NULL, 400, "expected a size");
+    expect(world, "", "GET " CLUSTER "/nodes/pg3/replica?lag=much", NULL, 400, "expected a size");
     expect(world, "", "GET " CLUSTER "/nodes/pg9/replica", NULL, 404, "main has no node pg9");
 
     world_see(world, PG1, VERDICT_DOWN, 0x5000000);
@@ -606,6 +661,9 @@ int main(void)
         TEST(test_what_is_asked_takes_the_role_for_it),
         TEST(test_status_shows_the_cluster),
         TEST(test_status_names_what_is_not_as_it_should_be),
+        TEST(test_writes_are_judged_by_the_setting_in_force),
+        TEST(test_readiness_is_the_same_everywhere),
+        TEST(test_a_frozen_controller_counts_as_down),
         TEST(test_history_shows_each_step),
         TEST(test_balancers_are_sent_where_they_should_go),
         TEST(test_without_a_leader_balancers_get_the_last_answer),

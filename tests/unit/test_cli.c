@@ -9,131 +9,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "api_world.h"
-
-enum { EXIT_DONE, EXIT_FAILED, EXIT_USAGE, EXIT_REFUSED, EXIT_UNKNOWN };
-
-struct stream {
-    uv_pipe_t pipe;
-    char text[32768];
-    size_t length;
-};
-
-struct run {
-    uv_process_t process;
-    uv_pipe_t in;
-    struct stream out, err;
-    unsigned n_open; /* Streams and the process. */
-    int64_t exit_code;
-    bool is_done;
-};
-
-static struct run run; /* The last one. */
-
-static void close_one(void)
-{
-    run.is_done = --run.n_open == 0;
-}
-
-static void on_exit_of(uv_process_t *process, int64_t exit_code, int signal)
-{
-    run.exit_code = signal == 0 ? exit_code : -signal;
-    uv_close((uv_handle_t *)process, NULL);
-    close_one();
-}
-
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
-{
-    struct stream *stream = handle->data;
-    (void)suggested;
-    *ret_buffer =
-        uv_buf_init(stream->text + stream->length, (unsigned)(sizeof stream->text - stream->length - 1));
-}
-
-static void on_output(uv_stream_t *handle, ssize_t n, const uv_buf_t *buffer)
-{
-    struct stream *stream = handle->data;
-    (void)buffer;
-    if (n < 0) {
-        uv_close((uv_handle_t *)handle, NULL);
-        close_one();
-    } else {
-        stream->length += (size_t)n;
-        stream->text[stream->length] = '\0';
-    }
-}
-
-static void on_written(uv_write_t *request, int status)
-{
-    (void)status;
-    uv_close((uv_handle_t *)request->handle, NULL);
-}
-
-static void open_stream(struct world *world, struct stream *stream)
-{
-    assert_int_equal(uv_pipe_init(&world->loop, &stream->pipe, 0), 0);
-    stream->pipe.data = stream;
-}
-
-/* Runs `pgregent` with @arguments, as the holder of a certificate, and checks its exit code. */
-static void pgregent_as(struct world *world, const char *who, const char *input, int exit_code,
-                        const char *arguments)
-{
-    static char text[1024], program[] = PGREGENT_PROGRAM;
-    static char endpoints[80], ca[80], cert[80], key[80], home[80];
-    char *argv[24] = {program};
-    char *environment[] = {endpoints, ca, cert, key, home, NULL};
-    uv_write_t write;
-    uv_buf_t buffer = uv_buf_init((char *)(uintptr_t)input, (unsigned)strlen(input));
-    (void)snprintf(text, sizeof text, "%s", arguments);
-    unsigned n = 1;
-    for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
-        argv[n++] = word;
-    }
-    (void)snprintf(endpoints, sizeof endpoints, "PGREGENT_ENDPOINTS=127.0.0.1:1,%s", world->address);
-    (void)snprintf(ca, sizeof ca, "PGREGENT_CA=%s/ca.crt", world->directory);
-    (void)snprintf(cert, sizeof cert, "PGREGENT_CERT=%s/%s.crt", world->directory, who);
-    (void)snprintf(key, sizeof key, "PGREGENT_KEY=%s/%s.key", world->directory, who);
-    (void)snprintf(home, sizeof home, "HOME=%s", world->directory);
-
-    (void)memset(&run, 0, sizeof run);
-    run.n_open = 3;
-    assert_int_equal(uv_pipe_init(&world->loop, &run.in, 0), 0);
-    open_stream(world, &run.out);
-    open_stream(world, &run.err);
-    uv_stdio_container_t stdio[] = {
-        {.flags = UV_CREATE_PIPE | UV_READABLE_PIPE, .data.stream = (uv_stream_t *)&run.in},
-        {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&run.out.pipe},
-        {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&run.err.pipe},
-    };
-    const uv_process_options_t options = {.file = PGREGENT_PROGRAM,
-                                          .args = argv,
-                                          .env = environment,
-                                          .stdio = stdio,
-                                          .stdio_count = 3,
-                                          .exit_cb = on_exit_of};
-    assert_int_equal(uv_spawn(&world->loop, &run.process, &options), 0);
-    assert_int_equal(uv_read_start((uv_stream_t *)&run.out.pipe, on_room, on_output), 0);
-    assert_int_equal(uv_read_start((uv_stream_t *)&run.err.pipe, on_room, on_output), 0);
-    assert_int_equal(uv_write(&write, (uv_stream_t *)&run.in, &buffer, 1, on_written), 0);
-    world_wait(world, &run.is_done);
-    if (run.exit_code != exit_code) {
-        fail_msg("pgregent %s: exit code %d, not %d\n%s%s", arguments, (int)run.exit_code, exit_code,
-                 run.out.text, run.err.text);
-    }
-}
-
-static void pgregent(struct world *world, int exit_code, const char *arguments)
-{
-    pgregent_as(world, "operator", "", exit_code, arguments);
-}
-
-static void expect_text(const char *stream, const char *expected)
-{
-    if (strstr(stream, expected) == NULL) {
-        fail_msg("not printed: %s\n--- output:\n%s--- errors:\n%s", expected, run.out.text, run.err.text);
-    }
-}
+#include "cli_run.h"
 
 static void expect_nothing_asked(const struct world *world)
 {
@@ -146,23 +22,23 @@ static void test_status_is_a_table_for_people_and_json_for_scripts(void **state)
 {
     struct world *world = *state;
     pgregent(world, EXIT_DONE, "status");
-    expect_text(run.out.text, "main: steady, epoch 7, leader c1 (term 4)\n");
-    expect_text(run.out.text,
-                "NODE  ADDRESS        ROLE     TIMELINE  REPLAYED   LAG   SYNC  HEALTH  NOTE\n");
-    expect_text(run.out.text, "pg3   10.0.1.3:5432  standby  3         0/4000000  16MB  yes   up      -\n");
+    expect_text(run.out.text, "main: accepting writes on primary pg1\n");
     pgregent(world, EXIT_DONE, "status main --output json");
     expect_text(run.out.text, "  \"cluster\": \"main\",\n");
     pgregent(world, EXIT_DONE, "explain main");
-    expect_text(run.out.text, "a forced failover would lose: 0 bytes known");
+    expect_text(run.out.text, "a forced failover would lose: ");
+    assert_null(strstr(run.out.text, "lose: 0 bytes"));
     pgregent(world, EXIT_DONE, "controller list");
     expect_text(run.out.text, "c1          1   leader");
+    expect_text(run.out.text, "yes  0       0.2.0    2\n");
     pgregent(world, EXIT_DONE, "history main");
-    expect_text(run.out.text, "no failover or switchover on record\n");
+    expect_text(run.out.text, "there has been no failover or switchover\n");
 
     world->core.record.nodes[PG3].duty = DUTY_REJOIN;
     (void)strcpy(world->core.record.nodes[PG3].duty_why, "was the primary before");
     pgregent(world, EXIT_DONE, "status");
-    expect_text(run.out.text, "rejoin: was the primary before\n");
+    expect_text(run.out.text,
+                "pg3 must be rewound before it can follow pg1\n  DETAIL: was the primary before\n");
 }
 
 static void test_history_tells_a_recovery_whole(void **state)
@@ -191,10 +67,10 @@ static void test_history_tells_a_recovery_whole(void **state)
     expect_text(run.out.text,
                 "3   failover  7      -     pg1  closed  120ms  1970-01-01T00:00:01.000Z  pg3 is down\n");
     pgregent(world, EXIT_DONE, "history main 3");
-    expect_text(run.out.text, "cause          pg3 is down\n");
+    expect_text(run.out.text, "cause           pg3 is down\n");
     expect_text(run.out.text, "down    connection refused\n");
     expect_text(run.out.text, "revoked  120ms  1970-01-01T00:00:01.120Z\n");
-    expect_text(run.out.text, "pg2     7      3         0/4000000\n");
+    expect_text(run.out.text, "pg2      7      3         0/4000000\n");
     pgregent(world, EXIT_DONE, "hooks main");
     expect_text(run.out.text, "last\n");
     pgregent(world, EXIT_DONE, "hooks main run vip switch");
@@ -209,6 +85,8 @@ static void test_history_tells_a_recovery_whole(void **state)
 
 /* --- Exit codes */
 
+#define FIFTY "01234567890123456789012345678901234567890123456789"
+
 static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
 {
     struct world *world = *state;
@@ -219,7 +97,7 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"stats", "there is no command \"stats\""},
         {"switchover", "usage: pgregent switchover CLUSTER"},
         {"switchover main pg2", "usage: pgregent switchover CLUSTER"},
-        {"switchover main --reason x", "`switchover` has no option --reason"},
+        {"switchover main --reason x", "\"switchover\" has no option --reason"},
         {"switchover main --tow pg2", "--tow"},
         {"switchover Main", "\"Main\" is not a name"},
         {"pause main", "--reason TEXT is missing"},
@@ -228,10 +106,22 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"status --output xml", "output: expected text or json, not \"xml\""},
         {"status --timeout 5", "timeout: expected a duration such as 30s, not \"5\""},
         {"switchover main --deadline 5", "--deadline: expected a duration"},
-        {"pause main --reason x --for 2hours", "--for: expected a duration"},
+        {"pause main --reason x --for 2weeks", "--for: expected a duration"},
         {"controller add c4 --peer 10.0.0.14 --api 10.0.0.14:7432", "--peer: expected host:port"},
         {"status --endpoints 10.0.0.11",
          "endpoints: expected host:port or [address]:port, not \"10.0.0.11\""},
+        {"controller remove c2 --peer a:1", "only \"controller add\" has"},
+        {"node fence main pg2 --undo", "Only drain has"},
+        {"hooks main --wait", "usage: pgregent hooks"},
+        {"status --wait", "usage: pgregent status CLUSTER --wait"},
+        {"switchover main --to pg2 --to pg3", "--to is given twice"},
+        {"switchover main --dry-run --wait", "cannot be combined"},
+        {"switchover main --skip-hook a,b", "is not a name"},
+        {"failover main --dry-run", "has no option --dry-run"},
+        {"pause main --reason x --for 0s", "above zero"},
+        {"pause main --reason a\nb", "single line"},
+        {"pause main --reason " FIFTY FIFTY FIFTY FIFTY FIFTY FIFTY, "300 bytes, and the limit is 255"},
+        {"resume " FIFTY, "the limit for a name is 40"},
         {"controller add c4", "usage: pgregent controller add NAME --peer HOST:PORT --api HOST:PORT"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -248,8 +138,7 @@ static void test_a_refusal_exits_with_3(void **state)
 {
     struct world *world = *state;
     pgregent(world, EXIT_REFUSED, "explain other");
-    expect_text(run.err.text,
-                "pgregent: there is no cluster other\n");
+    expect_text(run.err.text, "pgregent: there is no cluster other\n");
     pgregent_as(world, "viewer", "", EXIT_REFUSED, "resume main");
     expect_nothing_asked(world);
     world->code = ERR_REFUSED;
@@ -273,7 +162,7 @@ static void test_no_answer_from_a_leader_exits_with_4(void **state)
     pgregent(world, EXIT_UNKNOWN, "resume main");
     expect_text(run.err.text, "there is no leader");
     pgregent(world, EXIT_UNKNOWN, "status");
-    expect_text(run.out.text, "leader unknown");
+    expect_text(run.out.text, "no leader");
     *world->core.cluster = '\0'; /* As after a first start. */
     pgregent(world, EXIT_UNKNOWN, "status");
     expect_text(run.err.text, "there is no leader, and this controller does not know of any cluster");
@@ -329,9 +218,13 @@ static void on_move(struct world *world)
                                          .step = STEP_BEGUN,
                                          .attempts = 1,
                                          .rolled_back = id == 2,
+                                         .kind = RECOVERY_SWITCHOVER,
+                                         .old_primary_name = "pg1",
                                          .began_ms = 1000,
                                          .step_time_ms[STEP_BEGUN] = 1000};
     (void)snprintf(record->recovery.candidate_name, NAME_SIZE, "%s", id == 2 ? "pg1" : "pg2");
+    (void)snprintf(record->recovery.again, TEXT_SIZE, "%s",
+                   id == 2 ? "hook pooler did not pause in time" : "");
     assert_int_equal(uv_timer_init(&world->loop, &steps), 0);
     steps.data = world;
     assert_int_equal(uv_timer_start(&steps, on_step, 100, 100), 0);
@@ -343,15 +236,22 @@ static void test_a_switchover_is_followed_to_its_end(void **state)
     world->on_request = on_move;
     (void)strcpy(world->core.reason, "halting pg1"); /* Told only when it takes long. */
     pgregent(world, EXIT_DONE, "switchover main --to pg2 --deadline 20s");
-    expect_text(run.out.text,
-                "     0ms  begun\n    10ms  revoked\n    20ms  chosen\n    30ms  promoting\n"
-                "    40ms  promoted\n    50ms  committed\n    60ms  closed\npg2 is the primary of main\n");
+    expect_text(run.out.text, "     0ms  begun      stopping writes on pg1\n"
+                              "    10ms  revoked    the standbys are detached from pg1\n"
+                              "    20ms  chosen     pg2 is to be the primary\n"
+                              "    30ms  promoting  promoting pg2\n"
+                              "    40ms  promoted   pg2 runs as a primary and waits for its standbys\n"
+                              "    50ms  committed  pg2 accepts writes\n"
+                              "    60ms  closed     finished\n"
+                              "pg2 is the primary of main\n");
     assert_string_equal(world->request.node, "pg2");
     assert_int_equal(world->request.duration_ms, 20000);
     pgregent(world, EXIT_FAILED, "switchover main");
-    expect_text(run.err.text, "rolled back: pg1 is the primary, as before");
+    expect_text(run.err.text,
+                "rolled back: pg1 is the primary, as before\n  DETAIL: hook pooler did not pause in time\n");
     world->on_request = NULL;
-    pgregent(world, EXIT_DONE, "switchover main --dry-run");
+    pgregent(world, EXIT_DONE, "switchover main --dry-run --skip-hook vip --skip-hook vip");
+    assert_string_equal(world->request.skip_hooks, "vip,vip");
     assert_true(world->request.flag);
 }
 
@@ -361,22 +261,23 @@ static void test_a_move_is_over_although_a_hook_never_succeeds(void **state)
     world->on_request = on_move;
     world->core.record.recovery.id = 2;
     pgregent(world, EXIT_DONE, "switchover main");
-    expect_text(run.out.text, "committed\npg2 is the primary of main\n");
-    expect_text(run.err.text, "the hook vip@c2 has not succeeded yet for the event switch\n");
-    expect_text(run.err.text, "pgregent keeps trying: vip@c2: no route to host\n");
+    expect_text(run.out.text, "pg2 accepts writes\npg2 is the primary of main\n");
+    expect_text(run.err.text, "hook vip@c2 has not succeeded yet for the event switch\n");
+    expect_text(run.err.text, "new primary yet\n  DETAIL: vip@c2: no route to host\n");
     pgregent(world, EXIT_DONE, "switchover main");
-    expect_text(run.out.text, "committed\npg2 was the primary of main until another failover");
+    expect_text(run.out.text, "pg2 accepts writes\npg2 was the primary of main until another failover");
 }
 
 static void test_data_loss_has_a_price_tag_and_a_question(void **state)
 {
     struct world *world = *state;
     pgregent_as(world, "operator", "n\n", EXIT_REFUSED, "failover main --accept-data-loss");
-    expect_text(run.err.text, "This may lose commits: 0 bytes known");
+    expect_text(run.err.text, "This may lose commits: ");
+    assert_null(strstr(run.err.text, "commits: 0 bytes"));
     expect_text(run.err.text, "nothing was changed");
     world->core.record.nodes[PG3].spec.promote = PROMOTE_NEVER;                 /* Taken as it is, then. */
     pgregent(world, EXIT_REFUSED, "failover main --to pg3 --accept-data-loss"); /* Nobody there to answer. */
-    expect_text(run.err.text, "This may lose commits: 16777216 bytes known");
+    expect_text(run.err.text, "16777216 bytes");
     expect_nothing_asked(world);
     pgregent(world, EXIT_DONE, "failover main --to pg3 --accept-data-loss --yes");
     assert_int_equal(world->request.kept_lsn, 0x4000000);
@@ -409,11 +310,129 @@ static void test_forget_names_the_standbys_that_may_have_diverged(void **state)
     world->core.record.nodes[PG2].duty = DUTY_RECLONE;
     world->core.attached = world->core.streaming = NODE_BIT(PG2);
     pgregent(world, EXIT_DONE, "forget main");
-    expect_text(run.err.text, "warning: pg2 was in need of repair");
+    expect_text(run.err.text, "warning: pg2 was waiting for a rewind or re-clone");
     expect_text(run.err.text, "warning: pg3 was not streaming from the primary");
     world->code = ERR_REFUSED;
     pgregent(world, EXIT_REFUSED, "forget main --release");
     assert_null(strstr(run.err.text, "warning"));
+}
+
+/* --- Terminals */
+
+static void test_destructive_commands_ask_only_on_a_terminal(void **state)
+{
+    struct world *world = *state;
+    static const char *const commands[] = {
+        "switchover main",     "failover main", "node reclone main pg2", "node rejoin main pg2",
+        "node fence main pg2", "forget main",   "controller remove c2"};
+    world_see(world, PG1, VERDICT_DOWN, 0x5000000);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        char with_yes[80];
+        (void)snprintf(with_yes, sizeof with_yes, "%s --yes", commands[i]);
+        world->request.kind = REQUEST_NONE;
+        pgregent_on_terminal(world, NULL, "\n", EXIT_REFUSED, commands[i]);
+        expect_text(run.out.text, "Continue? [y/N]");
+        expect_nothing_asked(world);
+        assert_string_equal(world->member.name, "");
+        pgregent_on_terminal(world, NULL, "y\n", EXIT_DONE, commands[i]);
+        pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, with_yes);
+        pgregent(world, EXIT_DONE, commands[i]);
+    }
+    pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, "switchover main --dry-run");
+    pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, "node drain main pg2");
+}
+
+static void test_color_needs_a_terminal_and_yields_to_no_color(void **state)
+{
+    struct world *world = *state;
+    pgregent_on_terminal(world, NULL, "", EXIT_DONE, "status");
+    expect_text(run.out.text, "\033[32maccepting writes\033[0m");
+    pgregent_on_terminal(world, "NO_COLOR=1", "", EXIT_DONE, "status");
+    expect_text(run.out.text, "main: accepting writes");
+    assert_null(strchr(run.out.text, '\033'));
+}
+
+static void test_user_text_cannot_control_the_terminal(void **state)
+{
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    static const char text[] = "\033[31mr\xc3\xa9\r\xc2\x9b HINT: end";
+    static const char *const commands[] = {"status", "explain main", "events", "hooks main"};
+    record->paused = true;
+    record->n_notices = record->n_ledger = 1;
+    record->notices[0].time_ms = record->ledger[0].time_ms = 1;
+    (void)memcpy(record->pause_reason, text, sizeof text);
+    (void)memcpy(record->notices[0].text, text, sizeof text);
+    (void)memcpy(record->ledger[0].output, text, sizeof text);
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        pgregent(world, EXIT_DONE, commands[i]);
+        expect_text(run.out.text, "\\x1b[31mr\xc3\xa9\\x0d\\u009b HINT: end");
+        assert_null(strpbrk(run.out.text, "\033\r\x9b"));
+    }
+    pgregent(world, EXIT_DONE, "status --output json");
+    assert_null(strpbrk(run.out.text, "\033\r\x9b"));
+}
+
+/* --- Waiting */
+
+static void on_cloned(uv_timer_t *timer)
+{
+    struct world *world = timer->data;
+    struct record *record = &world->core.record;
+    if (record->n_ledger == 0) {
+        record->nodes[PG3].duty = DUTY_NONE;
+        world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    } else {
+        record->ledger[0].final = true;
+    }
+    uv_close((uv_handle_t *)timer, NULL);
+}
+
+/* The clone ends a little later: badly if the ledger has an attempt at it. */
+static void on_reclone(struct world *world)
+{
+    world->core.record.nodes[PG3].duty = DUTY_RECLONE;
+    world->core.tasks[COMMAND_REJOIN][PG3].state = TASK_RUNNING;
+    world_stream(world, NODE_BIT(PG2));
+    assert_int_equal(uv_timer_init(&world->loop, &steps), 0);
+    steps.data = world;
+    assert_int_equal(uv_timer_start(&steps, on_cloned, 300, 0), 0);
+}
+
+static void test_a_long_operation_starts_and_can_be_waited_for(void **state)
+{
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    pgregent(world, EXIT_DONE, "node reclone main pg3");
+    expect_text(run.out.text,
+                "has started in the background\n  HINT: Follow it with \"pgregent status main --wait\".\n");
+    world->on_request = on_reclone;
+    pgregent(world, EXIT_DONE, "node reclone main pg3 --wait");
+    assert_int_equal(record->nodes[PG3].duty, DUTY_NONE);
+    expect_text(run.out.text, "pg3 is re-cloned and streaming");
+    record->ledger[record->n_ledger++] = (struct hook_result){
+        .name = "node", .event = HOOK_RECLONE, .epoch = 7, .node = "pg3", .output = "disk full"};
+    pgregent(world, EXIT_FAILED, "node reclone main pg3 --wait");
+    expect_text(run.err.text, "pg3 could not be re-cloned\n  DETAIL: disk full\n");
+    pgregent(world, EXIT_FAILED, "status main --wait");
+}
+
+/* The cluster as release 0.1.0 shows it. */
+static void test_status_reads_an_older_controller(void **state)
+{
+    struct world *world = *state;
+    world->raft.is_leader = false;
+    world->raft.leader_id = 2;
+    world->leader_status = 200;
+    world->leader_body =
+        "{\"cluster\": \"main\", \"phase\": \"steady\", \"primary\": \"pg1\", \"leader\": \"c2\","
+        "\"rule\": {\"acks\": 1, \"list\": \"ANY 1 (a)\"}, \"warnings\": [\"paused: x\"],"
+        "\"failover_ready\": {\"ready\": true, \"reason\": \"yes, unless\"},"
+        "\"nodes\": [{\"name\": \"pg1\", \"role\": \"primary\", \"health\": \"up\"}]}";
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text, "main: primary is up on pg1\nprotected: yes, each commit waits for 1 standby\n"
+                              "can fail over now: yes, unless\n");
+    expect_text(run.out.text, "warning: paused: x\n");
 }
 
 /* --- Files */
@@ -461,6 +480,11 @@ static void test_apply_shows_the_difference_first(void **state)
     pgregent(world, EXIT_REFUSED, "check main");
     expect_text(run.out.text,
                 "error    pg4: no replication role\n           CREATE ROLE a;\n           GRANT b;\n");
+    world->findings[0] = (struct finding){.node = "pg1", .level = FINDING_OK, .what = "wal_level is replica"};
+    pgregent(world, EXIT_DONE, "check main");
+    assert_string_equal(run.out.text, "cluster main: 1 check passed, 0 warnings, 0 errors\n");
+    pgregent(world, EXIT_DONE, "check main --verbose");
+    expect_text(run.out.text, "ok       pg1: wal_level is replica\n");
 }
 
 static void test_a_file_at_home_spares_the_options(void **state)
@@ -473,7 +497,7 @@ static void test_a_file_at_home_spares_the_options(void **state)
     pgregent(world, EXIT_DONE, "status");
     expect_text(run.out.text, "\"cluster\": \"main\"");
     pgregent(world, EXIT_DONE, "status --output text");
-    expect_text(run.out.text, "main: steady");
+    expect_text(run.out.text, "main: accepting writes");
     write_file(world, ".config/pgregent.yaml", "\nendpoint: a:1\n", path, sizeof path);
     pgregent(world, EXIT_USAGE, "status");
     expect_text(run.err.text, "pgregent.yaml:2: unknown key \"endpoint\"");
@@ -509,6 +533,11 @@ int main(void)
         TEST(test_data_loss_has_a_price_tag_and_a_question),
         TEST(test_a_primary_that_answers_is_not_replaced_unasked),
         TEST(test_forget_names_the_standbys_that_may_have_diverged),
+        TEST(test_destructive_commands_ask_only_on_a_terminal),
+        TEST(test_color_needs_a_terminal_and_yields_to_no_color),
+        TEST(test_user_text_cannot_control_the_terminal),
+        TEST(test_a_long_operation_starts_and_can_be_waited_for),
+        TEST(test_status_reads_an_older_controller),
         TEST(test_apply_shows_the_difference_first),
         TEST(test_a_file_at_home_spares_the_options),
         TEST(test_certificates_take_no_controller),

@@ -1,0 +1,45 @@
+/* Questions before a destructive command. Scripts have no terminal, and are not asked. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "cli/cli.h"
+
+bool is_interactive(const struct cli *cli)
+{
+    /* A background job would be stopped as soon as it reads. */
+    pid_t foreground = tcgetpgrp(STDIN_FILENO);
+    return cli->options[OPTION_YES] == NULL && isatty(STDIN_FILENO) &&
+           (foreground <= 0 || foreground == getpgrp());
+}
+
+int ask_to_continue(void)
+{
+    char line[16] = "";
+    say_in(stderr, COLOR_BOLD, "Continue? [y/N] ");
+    if (isatty(STDIN_FILENO) && !isatty(STDERR_FILENO)) { /* Otherwise the command would seem to hang. */
+        (void)dprintf(STDIN_FILENO, "pgregent asks for confirmation on its standard error. Continue? [y/N] ");
+    }
+    if (fgets(line, sizeof line, stdin) != NULL && (*line == 'y' || *line == 'Y')) {
+        return EXIT_DONE;
+    }
+    if (*line == '\0') {
+        (void)fputc('\n', stderr);
+    }
+    return complain(EXIT_REFUSED,
+                    "not confirmed; nothing was changed\nHINT: Pass --yes to skip the question.");
+}
+
+int confirm(const struct cli *cli, const char *format, ...)
+{
+    char text[1024];
+    va_list args;
+    if (!is_interactive(cli)) {
+        return EXIT_DONE;
+    }
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    say_in(stderr, COLOR_NONE, "%s\n", text);
+    return ask_to_continue();
+}

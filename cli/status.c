@@ -1,0 +1,368 @@
+/* `status` and `explain`. A controller of release 0.1.0 sends no "writes", "problems" or "controllers"; what it
+ * does send is shown in the same layout. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/cli.h"
+
+static bool has(const json_t *object, const char *name)
+{
+    return json_object_get(object, name) != NULL;
+}
+
+/* --- The headlines */
+
+static void show_writes(const json_t *cluster)
+{
+    const json_t *writes = json_object_get(cluster, "writes"),
+                 *accepted = json_object_get(writes, "accepted");
+    const char *primary = text_of(cluster, "primary");
+    say_in(stdout, COLOR_BOLD, "%s: ", text_of(cluster, "cluster"));
+    if (writes == NULL) {
+        bool is_up = primary_is_up(cluster);
+        say_in(stdout, is_up ? COLOR_GREEN : COLOR_RED, "%s",
+               is_up ? "primary is up" : "no primary is known to accept writes");
+        say(is_up ? " on %s\n" : " (last primary: %s)\n", *primary == '\0' ? "none" : primary);
+    } else if (json_is_true(accepted)) {
+        say_in(stdout, COLOR_GREEN, "accepting writes");
+        say(" on primary %s\n", primary);
+    } else {
+        say_in(stdout, json_is_false(accepted) ? COLOR_RED : COLOR_YELLOW, "%s",
+               json_is_false(accepted) ? "NOT accepting writes" : "may not be accepting writes");
+        say(": %s\n", text_of(writes, "reason"));
+    }
+}
+
+static void show_protection(const json_t *cluster)
+{
+    const json_t *writes = json_object_get(cluster, "writes");
+    const json_t *acks = json_object_get(writes != NULL ? writes : json_object_get(cluster, "rule"), "acks");
+    long long n = json_integer_value(acks);
+    bool is_ready = is_set(json_object_get(cluster, "failover_ready"), "ready");
+    bool is_protected = is_ready && n > 0;
+    say("protected: ");
+    say_in(stdout, is_protected ? COLOR_GREEN : COLOR_RED, "%s", is_protected ? "yes" : "no");
+    if (!json_is_integer(acks)) {
+        say(", pgregent sees no working primary\n");
+    } else if (n == 0) {
+        say(", commits are asynchronous and can be lost with the primary\n");
+    } else {
+        say(", each commit waits for %lld standby%s%s\n", n, n == 1 ? "" : "s",
+            is_ready ? "" : ", but a failed primary would not be replaced");
+    }
+}
+
+void show_readiness(const json_t *answer)
+{
+    const json_t *readiness = json_object_get(answer, "failover_ready");
+    const char *reason = text_of(readiness, "reason");
+    bool is_ready = is_set(readiness, "ready");
+    /* One colour for the whole phrase, so that it can be searched for. */
+    say_in(stdout, is_ready ? COLOR_GREEN : COLOR_RED, "can fail over now: %s", is_ready ? "yes" : "no");
+    if (is_ready && strncmp(reason, "yes", strlen("yes")) == 0) {
+        reason += strlen("yes");
+    } else if (*reason != '\0') {
+        say(": ");
+    }
+    /* While paused, the text quotes the operator's reason. */
+    say_lines(stdout, reason, !json_is_object(json_object_get(answer, "pause")));
+}
+
+static void show_standby_names(const json_t *cluster)
+{
+    const json_t *names = json_object_get(json_object_get(cluster, "writes"), "synchronous_standby_names");
+    if (!has(cluster, "writes")) {
+        say("synchronous_standby_names, as pgregent set it: '%s'\n",
+            text_of(json_object_get(cluster, "rule"), "list"));
+    } else if (json_is_string(names)) {
+        say("synchronous_standby_names on %s: '%s'\n", text_of(cluster, "primary"), json_string_value(names));
+    }
+}
+
+bool controller_is_up(const json_t *controller)
+{
+    return is_set(controller, has(controller, "up") ? "up" : "connected");
+}
+
+static void show_controller_health(const json_t *cluster, const json_t *controllers)
+{
+    const char *leader = text_of(cluster, "leader"), *separator = "; down: ";
+    const json_t *item;
+    size_t i, n_up = 0, n = json_array_size(controllers);
+    json_array_foreach(controllers, i, item)
+    {
+        n_up += controller_is_up(item);
+    }
+    say("controllers: ");
+    if (n > 0) {
+        say_in(stdout,
+               *leader == '\0' ? COLOR_RED
+               : n_up < n      ? COLOR_YELLOW
+                               : COLOR_GREEN,
+               "%zu of %zu up", n_up, n);
+        say(", ");
+    }
+    if (*leader == '\0') {
+        say_in(stdout, COLOR_RED, "no leader");
+    } else {
+        say("leader %s", leader);
+    }
+    json_array_foreach(controllers, i, item)
+    {
+        if (!controller_is_up(item)) {
+            say("%s%s", separator, text_of(item, "name"));
+            separator = ", ";
+        }
+    }
+    say("\n");
+}
+
+static void show_headlines(struct cli *cli, const json_t *cluster)
+{
+    struct reply group = {0};
+    if (!has(cluster, "controllers")) {
+        client_call(cli, "/v1/controllers", NULL, &group);
+    }
+    show_writes(cluster);
+    show_protection(cluster);
+    show_readiness(cluster);
+    show_standby_names(cluster);
+    show_controller_health(
+        cluster, json_object_get(has(cluster, "controllers") ? cluster : group.json, "controllers"));
+    reply_release(&group);
+}
+
+/* --- Problems and nodes */
+
+void show_problem(FILE *out, const json_t *problem)
+{
+    say_problem(out, text_of(problem, "level"), text_of(problem, "message"), text_of(problem, "detail"),
+                text_of(problem, "hint"));
+}
+
+/* Returns how many there are. */
+static size_t show_problems(const json_t *cluster)
+{
+    bool has_problems = has(cluster, "problems");
+    const json_t *list = json_object_get(cluster, has_problems ? "problems" : "warnings"), *item;
+    size_t i;
+    say("%s", json_array_size(list) == 0 ? "" : "\n");
+    json_array_foreach(list, i, item)
+    {
+        if (has_problems) {
+            show_problem(stdout, item);
+        } else if (json_is_string(item)) {
+            say_problem(stdout, "warning", json_string_value(item), "", "");
+        }
+    }
+    return json_array_size(list);
+}
+
+static void format_lag(const json_t *node, char *ret_text, size_t size)
+{
+    static const char *const units[] = {"B", "kB", "MB", "GB", "TB"};
+    const json_t *lag = json_object_get(node, "lag_bytes");
+    unsigned long long amount = (unsigned long long)json_integer_value(lag);
+    size_t unit = 0;
+    for (; amount >= 10240 && unit + 1 < sizeof units / sizeof units[0]; unit++) {
+        amount /= 1024;
+    }
+    *ret_text = '\0';
+    /* The last answer of a node that is down says nothing about its lag. */
+    if (json_is_integer(lag) && strcmp(text_of(node, "role"), "primary") != 0 && is_set(node, "reachable")) {
+        (void)snprintf(ret_text, size, "%llu%s", amount, units[unit]);
+    }
+}
+
+static const char *describe_state(const json_t *node)
+{
+    const char *duty = text_of(node, "duty");
+    bool is_running = strcmp(text_of(node, "repair"), "running") == 0;
+    if (strcmp(duty, "reclone") == 0) {
+        return is_running ? "re-cloning" : "needs a re-clone";
+    }
+    if (strcmp(duty, "rejoin") == 0) {
+        return is_running ? "rewinding" : "needs a rewind";
+    }
+    return is_set(node, "streaming") && is_set(node, "reachable") ? "streaming" : "";
+}
+
+static void show_nodes(const json_t *nodes)
+{
+    struct table *table = table_new("NODE ADDRESS ROLE TIMELINE REPLAYED LAG SYNC HEALTH STATE");
+    const json_t *node;
+    size_t i;
+    json_array_foreach(nodes, i, node)
+    {
+        char lag[32];
+        const char *state = describe_state(node);
+        /* An older controller reports no problems, so the cause of a repair has to stand here. */
+        const char *why = has(node, "repair") ? "" : text_of(node, "duty_why");
+        format_lag(node, lag, sizeof lag);
+        table_add(table, "%s", text_of(node, "name"));
+        table_add(table, strchr(text_of(node, "host"), ':') == NULL ? "%s:%d" : "[%s]:%d",
+                  text_of(node, "host"), (int)number_of(node, "port"));
+        table_add(table, "%s", text_of(node, "role"));
+        table_add(table, "%.0lld", (long long)number_of(node, "timeline"));
+        table_add(table, "%s", text_of(node, "replay_lsn"));
+        table_add(table, "%s", lag);
+        table_add(table, "%s", is_set(node, "sync") ? "yes" : "");
+        table_add(table, "%s", text_of(node, "health"));
+        table_color(table, is_set(node, "reachable") ? COLOR_GREEN : COLOR_RED);
+        table_add(table, "%s%s%s%s%s", is_set(node, "drained") ? "drained" : "",
+                  is_set(node, "drained") && *state != '\0' ? ", " : "", state, *why == '\0' ? "" : ": ",
+                  why);
+    }
+    table_print(table, "\n");
+}
+
+/* An older controller does not list these as problems. */
+static void show_unfinished_work(const json_t *cluster)
+{
+    const json_t *recovery = json_object_get(cluster, "recovery"), *item;
+    size_t i;
+    if (json_is_object(recovery) && strcmp(text_of(recovery, "step"), "closed") != 0) {
+        say("\n%s %lld is in progress, at step \"%s\"\n", text_of(recovery, "kind"),
+            (long long)number_of(recovery, "id"), text_of(recovery, "step"));
+    }
+    struct table *hooks = table_new("HOOK EVENT EPOCH STATE");
+    json_array_foreach(json_object_get(cluster, "hooks"), i, item)
+    {
+        if (strcmp(text_of(item, "state"), "done") != 0) {
+            table_add(hooks, "%s", text_of(item, "name"));
+            table_add(hooks, "%s", text_of(item, "event"));
+            table_add(hooks, "%lld", (long long)number_of(item, "epoch"));
+            table_add(hooks, "%s", text_of(item, "state"));
+        }
+    }
+    table_print(hooks, "\n");
+}
+
+/* --- status */
+
+static int show_status(struct cli *cli)
+{
+    json_t *answer, *cluster;
+    size_t i;
+    int exit_code = ask(cli, &answer, NULL, "/v1/clusters%s%s", cli->n_arguments == 0 ? "" : "/",
+                        cli->n_arguments == 0 ? "" : cli->arguments[0]);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    json_t *clusters = json_is_array(answer) ? json_incref(answer) : json_pack("[O]", answer);
+    bool is_told = print_answer(cli, answer);
+    json_array_foreach(clusters, i, cluster)
+    {
+        if (!is_told) {
+            say("%s", i == 0 ? "" : "\n");
+            show_headlines(cli, cluster);
+            (void)show_problems(cluster);
+            show_nodes(json_object_get(cluster, "nodes"));
+            if (!has(cluster, "problems")) {
+                show_unfinished_work(cluster);
+            }
+        }
+        if (*text_of(cluster, "leader") == '\0') {
+            exit_code = EXIT_UNKNOWN;
+        }
+    }
+    if (json_array_size(clusters) == 0 && !is_told) {
+        say("pgregent manages no clusters yet\n  HINT: Run \"pgregent apply -f FILE\" to add one.\n");
+    }
+    json_decref(clusters);
+    json_decref(answer);
+    return exit_code;
+}
+
+int run_status(struct cli *cli)
+{
+    if (cli->options[OPTION_WAIT] != NULL) {
+        if (cli->n_arguments == 0 || cli->options[OPTION_WATCH] != NULL) {
+            return complain(EXIT_USAGE, "usage: pgregent status CLUSTER --wait, without --watch");
+        }
+        int waited = wait_for_cluster(cli, cli->arguments[0], NULL, GOAL_IDLE);
+        int shown = waited == EXIT_DONE || waited == EXIT_FAILED ? show_status(cli) : waited;
+        return waited == EXIT_DONE ? shown : waited;
+    }
+    while (cli->options[OPTION_WATCH] != NULL) {
+        (void)fputs(isatty(STDOUT_FILENO) ? "\033[H\033[J" : "\n", stdout);
+        (void)show_status(cli);
+        (void)fflush(stdout);
+        (void)sleep(1);
+    }
+    return show_status(cli);
+}
+
+/* --- explain */
+
+void say_loss(FILE *out, const char *loss)
+{
+    /* Release 0.1.0 starts with the part that it can count, even if that is nothing. */
+    say_in(out, COLOR_NONE, "%s",
+           strncmp(loss, "0 bytes", strlen("0 bytes")) == 0 ? "an unknown amount: " : "");
+    say_lines(out, loss, true);
+}
+
+static void show_activity(const json_t *cluster, const json_t *explanation, size_t n_problems)
+{
+    const char *reason = text_of(explanation, "reason");
+    bool is_repairing = false;
+    const json_t *node;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        is_repairing |= strcmp(text_of(node, "repair"), "running") == 0;
+    }
+    say("\nwhat pgregent is doing: ");
+    if (*text_of(cluster, "leader") == '\0') {
+        say("nothing, because it cannot act without a leader\n");
+    } else if (strcmp(text_of(cluster, "phase"), "paused") == 0) {
+        say("only monitoring, because the cluster is paused\n");
+    } else if (*reason != '\0') {
+        say("waiting: ");
+        say_lines(stdout, reason, true);
+    } else if (is_repairing) {
+        say("repairing a node, which rejoins as a standby afterwards\n");
+    } else if (is_set(cluster, "busy")) {
+        say("applying a change to the servers\n");
+    } else if (n_problems > 0 || !is_set(json_object_get(cluster, "failover_ready"), "ready")) {
+        say("monitoring; it cannot fix the problems above by itself, so follow their hints\n");
+    } else {
+        say("monitoring; no action is needed\n");
+    }
+}
+
+int run_explain(struct cli *cli)
+{
+    json_t *answer, *cluster;
+    const json_t *item;
+    size_t i;
+    int exit_code = ask(cli, &answer, NULL, "/v1/clusters/%s/explain", cli->arguments[0]);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    if (!print_answer(cli, answer) &&
+        (exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0])) == EXIT_DONE) {
+        show_headlines(cli, cluster);
+        show_activity(cluster, answer, show_problems(cluster));
+        say("a forced failover would lose: ");
+        say_loss(stdout, text_of(answer, "forced_failover_loses"));
+        say("epoch %lld, Raft term %lld\n", (long long)number_of(cluster, "epoch"),
+            (long long)number_of(cluster, "term"));
+        struct table *table = table_new("CONTROLLER NODE HEALTH SEEN MESSAGE");
+        json_array_foreach(json_object_get(answer, "evidence"), i, item)
+        {
+            table_add(table, "%s", text_of(item, "controller"));
+            table_add(table, "%s", text_of(item, "node"));
+            table_add(table, "%s", text_of(item, "health"));
+            table_color(table, strcmp(text_of(item, "health"), "up") == 0 ? COLOR_GREEN : COLOR_RED);
+            table_add(table, "%lldms ago", (long long)number_of(item, "age_ms"));
+            table_add(table, "%s", text_of(item, "message"));
+        }
+        table_print(table, "\nWhat each controller observes:\n");
+        json_decref(cluster);
+    }
+    json_decref(answer);
+    return exit_code;
+}

@@ -1,0 +1,223 @@
+/* --wait: follows an operation that goes on after the leader has accepted it. Progress goes to standard error.
+ * Interrupting the wait, or giving up, does not cancel the operation. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/cli.h"
+
+enum {
+    POLL_MS = 250,
+    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
+    STALL_MAX_MS = 60000,
+    ERROR_MAX_MS = 10000, /* Time for a few retries. */
+};
+
+enum progress {
+    PROGRESS_DONE,
+    PROGRESS_RUNNING, /* However long it takes. */
+    PROGRESS_PENDING, /* Given up after STALL_MAX_MS. */
+    PROGRESS_ERROR,   /* Given up after ERROR_MAX_MS. */
+    PROGRESS_FAILED,
+};
+
+struct wait {
+    struct cli *cli;
+    const char *cluster;
+    const char *subject; /* A node or a hook; NULL: the whole cluster. */
+    const char *event;   /* Of a hook; NULL: any. */
+    enum goal goal;
+    json_t *told; /* The messages printed so far, as keys. */
+};
+
+static enum progress worse(enum progress a, enum progress b)
+{
+    /* Work that is running goes first: what is merely pending may be waiting for it. */
+    if (a == PROGRESS_FAILED || b == PROGRESS_FAILED) {
+        return PROGRESS_FAILED;
+    }
+    return a == PROGRESS_RUNNING || b == PROGRESS_RUNNING ? PROGRESS_RUNNING : a > b ? a : b;
+}
+
+static enum progress judge_repair(const json_t *cluster, const json_t *node)
+{
+    const char *repair = text_of(node, "repair");
+    const json_t *hook;
+    size_t i;
+    if (json_object_get(node, "repair") != NULL) {
+        return strcmp(repair, "running") == 0  ? PROGRESS_RUNNING
+               : strcmp(repair, "failed") == 0 ? PROGRESS_FAILED
+                                               : PROGRESS_PENDING;
+    }
+    json_array_foreach(json_object_get(cluster, "hooks"), i, hook) /* An older controller shows only these. */
+    {
+        if (strcmp(text_of(hook, "event"), "reclone") == 0 && strcmp(text_of(hook, "state"), "failed") == 0) {
+            return PROGRESS_ERROR;
+        }
+    }
+    return PROGRESS_RUNNING;
+}
+
+static enum progress judge_node(const struct wait *wait, const json_t *cluster, const json_t *node)
+{
+    bool is_primary = strcmp(text_of(node, "name"), text_of(cluster, "primary")) == 0;
+    bool follows =
+        is_primary || is_set(node, "delayed") || (is_set(node, "streaming") && is_set(node, "reachable"));
+    bool has_duty = strcmp(text_of(node, "duty"), "none") != 0;
+    switch (wait->goal) {
+    case GOAL_DRAINED: return is_set(node, "sync") ? PROGRESS_PENDING : PROGRESS_DONE;
+    case GOAL_FENCED: return PROGRESS_DONE; /* As soon as the leader is no longer busy. */
+    case GOAL_IDLE:
+        /* Nothing is under way for a node that is fenced, or down without a repair. */
+        if (strcmp(text_of(node, "role"), "fenced") == 0 && !has_duty) {
+            return PROGRESS_DONE;
+        }
+        follows |= strcmp(text_of(node, "health"), "down") == 0;
+        break;
+    case GOAL_STREAMING: break;
+    }
+    return has_duty ? judge_repair(cluster, node) : follows ? PROGRESS_DONE : PROGRESS_PENDING;
+}
+
+static bool is_new(const struct wait *wait, const char *message)
+{
+    bool was_told = json_object_get(wait->told, message) != NULL;
+    (void)json_object_set_new(wait->told, message, json_true());
+    return !was_told;
+}
+
+/* Prints each problem of the subject once. Returns whether one of them is an error. */
+static bool tell_problems(const struct wait *wait, const json_t *cluster)
+{
+    const json_t *item;
+    size_t i;
+    bool has_error = false;
+    json_array_foreach(json_object_get(cluster, "problems"), i, item)
+    {
+        const char *level = text_of(item, "level"), *message = text_of(item, "message");
+        if (wait->subject != NULL && strcmp(text_of(item, "node"), wait->subject) != 0) {
+            continue;
+        }
+        bool is_error = strcmp(level, "error") == 0;
+        has_error |= is_error;
+        if (is_error && is_new(wait, message)) {
+            show_problem(stderr, item);
+        } else if (strcmp(level, "notice") == 0 && is_new(wait, message)) {
+            say_in(stderr, COLOR_NONE, "%s\n", message);
+        }
+    }
+    return has_error;
+}
+
+static enum progress judge_cluster(const struct wait *wait, const json_t *cluster)
+{
+    const json_t *recovery = json_object_get(cluster, "recovery"), *node;
+    bool is_busy = is_set(cluster, "busy") || number_of(json_object_get(cluster, "rule"), "in_force") != 1 ||
+                   (json_is_object(recovery) && strcmp(text_of(recovery, "step"), "closed") != 0);
+    enum progress progress =
+        is_busy || *text_of(cluster, "leader") == '\0' ? PROGRESS_PENDING : PROGRESS_DONE;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        if (wait->subject == NULL || strcmp(text_of(node, "name"), wait->subject) == 0) {
+            progress = worse(progress, judge_node(wait, cluster, node));
+        }
+    }
+    if (tell_problems(wait, cluster)) {
+        progress = worse(progress, PROGRESS_ERROR);
+    }
+    bool is_paused = strcmp(text_of(cluster, "phase"), "paused") == 0;
+    if (is_paused && progress != PROGRESS_RUNNING &&
+        (progress != PROGRESS_DONE || wait->goal == GOAL_FENCED)) {
+        say_problem(stderr, "error", "the cluster is paused, so the operation cannot proceed", "",
+                    "It continues after \"pgregent resume\".");
+        return PROGRESS_FAILED;
+    }
+    return progress;
+}
+
+static enum progress judge_hook(const struct wait *wait, const json_t *hooks)
+{
+    enum progress progress = PROGRESS_PENDING;
+    int64_t epoch = -1;
+    const json_t *hook;
+    size_t i;
+    json_array_foreach(hooks, i, hook)
+    {
+        const char *state = text_of(hook, "state");
+        if (strcmp(text_of(hook, "name"), wait->subject) != 0 || number_of(hook, "epoch") < epoch ||
+            (wait->event != NULL && strcmp(text_of(hook, "event"), wait->event) != 0)) {
+            continue;
+        }
+        progress = number_of(hook, "epoch") > epoch ? PROGRESS_DONE : progress;
+        epoch = number_of(hook, "epoch");
+        progress = worse(progress, strcmp(state, "done") == 0     ? PROGRESS_DONE
+                                   : strcmp(state, "failed") == 0 ? PROGRESS_FAILED
+                                                                  : PROGRESS_PENDING);
+    }
+    return progress;
+}
+
+static int follow(struct wait *wait, const char *suffix,
+                  enum progress (*judge)(const struct wait *, const json_t *))
+{
+    char target[256];
+    uint64_t answered_ms = clock_now_ms(), running_ms = answered_ms, sound_ms = answered_ms;
+    enum progress progress = PROGRESS_PENDING;
+    int exit_code = -1;
+    wait->told = json_object();
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s%s", wait->cluster, suffix);
+    while (exit_code < 0) {
+        struct reply reply;
+        client_call(wait->cli, target, NULL, &reply);
+        uint64_t now_ms = clock_now_ms();
+        if (reply.exit_code == EXIT_DONE) {
+            progress = judge(wait, reply.json);
+            answered_ms = now_ms;
+            running_ms = progress == PROGRESS_RUNNING ? now_ms : running_ms;
+            sound_ms = progress != PROGRESS_ERROR ? now_ms : sound_ms;
+        }
+        if (reply.exit_code != EXIT_DONE) {
+            bool is_over = reply.exit_code != EXIT_UNKNOWN || now_ms - answered_ms > SILENCE_MAX_MS;
+            exit_code = is_over ? tell_error(wait->cli, &reply) : -1;
+        } else if (progress == PROGRESS_DONE) {
+            exit_code = EXIT_DONE;
+        } else if (progress == PROGRESS_FAILED) {
+            exit_code = complain(EXIT_FAILED, "the operation did not complete\nHINT: Run \"pgregent %s %s\".",
+                                 *suffix == '\0' ? "explain" : "hooks", wait->cluster);
+        } else if (now_ms - running_ms > STALL_MAX_MS || now_ms - sound_ms > ERROR_MAX_MS) {
+            exit_code =
+                complain(EXIT_FAILED,
+                         "stopped waiting: the operation makes no progress, but pgregent keeps trying\n"
+                         "HINT: Run \"pgregent explain %s\".",
+                         wait->cluster);
+        }
+        reply_release(&reply);
+        if (exit_code < 0) {
+            (void)usleep(POLL_MS * 1000);
+        }
+    }
+    json_decref(wait->told);
+    return exit_code;
+}
+
+int wait_for_cluster(struct cli *cli, const char *cluster, const char *node, enum goal goal)
+{
+    return follow(&(struct wait){.cli = cli, .cluster = cluster, .subject = node, .goal = goal}, "",
+                  judge_cluster);
+}
+
+int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const char *event)
+{
+    return follow(&(struct wait){.cli = cli, .cluster = cluster, .subject = name, .event = event}, "/hooks",
+                  judge_hook);
+}
+
+void suggest_wait(const struct cli *cli, const char *cluster)
+{
+    if (cli->options[OPTION_WAIT] == NULL && cli->output == OUTPUT_TEXT) {
+        say("  HINT: Follow it with \"pgregent status %s --wait\".\n", cluster);
+    }
+    (void)fflush(stdout);
+}
