@@ -109,7 +109,7 @@ def test_group_forms_with_a_company_ca_and_trusts_only_its_intermediate(director
     (issue(1).replace("serverAuth,", ""), "lacks serverAuth"),
     (issue(1).replace("digitalSignature", "keyEncipherment"), "lacks digitalSignature"),
     (SIGN.replace("365", "-1"), "CN=c1 expired on"),
-    ("openssl x509 -in ca.crt -CA root.crt -CAkey root.key -days -1 -out old.crt; mv old.crt ca.crt",
+    ("openssl x509 -in ca.crt -key ca.key -days -1 -out old.crt; mv old.crt ca.crt",
      "CN=Databases expired on"),
     (SIGN.replace("ca.", "root."), "is not signed by the CA"),
     ("cp root.crt ca.crt", "append the intermediate certificates"),
@@ -120,7 +120,7 @@ def test_group_forms_with_a_company_ca_and_trusts_only_its_intermediate(director
     ("touch record", "Not a directory"),
 ], ids=lambda value: value if len(value) < 60 else "reissued")
 def test_unsuitable_file_is_refused(directory, script, message):
-    shell(directory, script.replace("-newkey rsa:2048 -nodes", NEW_KEY))
+    shell(directory, script)
     done = check(directory)
     assert done.returncode == 2 and message in done.stderr, done.stderr
 
@@ -128,9 +128,10 @@ def test_unsuitable_file_is_refused(directory, script, message):
 @pytest.mark.parametrize("script, warning", [
     ("cat ca.crt >>c1.crt; cp root.crt ca.crt", ""),
     ("cat root.crt >>ca.crt", ""),
+    (issue(1).replace(NEW_KEY, "-newkey rsa:2048 -nodes"), ""),
     (SIGN.replace("365", "5"), "expires on"),
     (issue(1).replace(",IP:127.0.0.1", ""), "subjectAltName lacks 127.0.0.1"),
-], ids=["root", "bundle", "expiring", "no-address"])
+], ids=["root", "bundle", "rsa", "expiring", "no-address"])
 def test_usable_certificate_is_accepted(directory, script, warning):
     shell(directory, script)
     done = check(directory)

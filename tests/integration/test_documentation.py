@@ -84,8 +84,11 @@ def test_every_page_is_listed_in_the_readme():
 
 def test_every_warning_of_the_log_is_documented():
     code = sources()
-    cells = re.findall(r"^\| (`.*?`) \|", (ROOT / "docs/logs.md").read_text(), re.MULTILINE)
+    cells = re.findall(r"^(?:\| (?:info|debug) )?\| (`.*?`) \|", (ROOT / "docs/logs.md").read_text(), re.MULTILINE)
     documented = {name for cell in cells for name in re.findall(r"`([a-z_]+(?:\.[a-z_]+)?)`", cell)}
-    warnings = set(re.findall(r'log_(?:warning|error)\(\s*"([a-z_.]+)"', code)) - {"failpoint"}  # In test builds only.
-    assert sorted(warnings - documented) == []
-    assert [word for word in sorted(documented) if f'"{word}"' not in code] == []
+    warning = r'(?:log_(?:warning|error)\(|LOG_LEVEL_(?:WARNING|ERROR),)\s*"([a-z_.]+)"'
+    warnings = set(re.findall(warning, code)) - {"failpoint"}  # In test builds only.
+    steps = {f"{kind}.{step}" for step in re.findall(r'STEP_EVENT\([^,]+, "(\w+)"\)', code)
+             for kind in ("failover", "switchover")}
+    assert warnings and sorted(warnings - documented) == []
+    assert [word for word in sorted(documented - steps) if f'"{word}"' not in code] == []
