@@ -75,6 +75,16 @@ list_nodes() {
     done
 }
 
+# For `check`: the nodes that list_nodes omits, which may be down. One NAME=HOST per line.
+list_other_nodes() {
+    local number name host running
+    running=$'\n'$(list_nodes)
+    for ((number = 1; number <= ${PGREGENT_NODES:-0}; number++)); do
+        name=PGREGENT_NODE_${number}_NAME host=PGREGENT_NODE_${number}_HOST
+        [[ $running == *$'\n'"${!name}="* ]] || echo "${!name}=${!host}"
+    done
+}
+
 # Let only one run at a time pass, refuse an epoch older than one that was served, and remember this one in FILE.
 serve_epoch() { # FILE [later]: as for replace_file
     local served=0

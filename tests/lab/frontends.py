@@ -120,7 +120,7 @@ class PgBouncer(Frontend):
         directory.mkdir()
         postgres.give(directory)
         config = directory / "pgbouncer.ini"
-        config.write_text(f"%include {self.config}\n[pgbouncer]\nunix_socket_dir = {directory}\n")
+        config.write_text(f"%include {self.config}\nunix_socket_dir = {directory}\n")
         self.host.start([program("pgbouncer"), config], log=name, user=postgres.USER)
         wait_for(lambda: self.console("SHOW VERSION", directory), f"PgBouncer {name} answers")
         return directory
