@@ -148,7 +148,7 @@ class Production:
 
     def dsn(self, dbname="app"):
         """How an application connects: to whichever PgBouncer answers. Keepalives tell it when that host is gone."""
-        addresses = ",".join(pooler.host.address for pooler in self.poolers)
+        addresses = ",".join(pooler.host.address for pooler in reversed(self.poolers))
         return postgres.dsn(addresses, PgBouncer.port, "app", dbname, connect_timeout=2, keepalives_idle=1,
                             keepalives_interval=1, tcp_user_timeout=3000)
 
