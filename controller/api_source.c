@@ -2,6 +2,8 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "controller/check/gate.h"
+#include "controller/check/monitor.h"
 #include "controller/daemon.h"
 #include "controller/executor/rollout.h"
 #include "controller/preflight.h"
@@ -117,7 +119,21 @@ static void request(void *data, const struct request *asked, api_reply_cb done, 
     if (asked->kind == REQUEST_APPLY && roll_out(data, asked, done, ctx)) {
         return;
     }
+    if (asked->kind == REQUEST_SWITCHOVER) {
+        gate_switchover(data, asked, done, ctx);
+        return;
+    }
     daemon_request(data, asked, done, ctx);
+}
+
+static void get_readiness(void *data, const struct core *core, struct readiness *ret_readiness)
+{
+    const struct daemon *daemon = data;
+    if (daemon->is_stopping) {
+        *ret_readiness = (struct readiness){.reason = "this controller is shutting down; ask another one"};
+    } else {
+        monitor_readiness(daemon->monitor, core, ret_readiness);
+    }
 }
 
 static void check(void *data, const struct spec *spec, executor_check_cb done, void *ctx)
@@ -125,10 +141,12 @@ static void check(void *data, const struct spec *spec, executor_check_cb done, v
     struct daemon *daemon = data;
     if (daemon->is_stopping) {
         const struct finding failed = {.level = FINDING_ERROR,
-                                       .what = "this controller stops: nothing was looked at"};
+                                       .what = "this controller is shutting down, so nothing was checked",
+                                       .mend = "Run the command again."};
         done(ctx, &failed, 1);
         return;
     }
+    monitor_hurry(daemon->monitor, spec->settings.cluster);
     preflight_start(daemon, spec, done, ctx);
 }
 
@@ -157,7 +175,7 @@ static void change_member(void *data, enum api_member_change what, const struct 
     const struct daemon *daemon = data;
     struct member_change *it = daemon->is_stopping ? NULL : calloc(1, sizeof *it);
     if (it == NULL) {
-        done(ctx, ERR_UNKNOWN, "this controller stops");
+        done(ctx, ERR_UNKNOWN, "this controller is shutting down; run the command again");
         return;
     }
     it->change.data = it;
@@ -166,7 +184,8 @@ static void change_member(void *data, enum api_member_change what, const struct 
     uint32_t id = id_of(daemon, member->name);
     int rv;
     if (what != API_MEMBER_ADD && id == 0 && member->name[0] != '\0') {
-        rv = error_set(&it->change.error, ERR_NOT_FOUND, "no controller is called %s", member->name);
+        rv = error_set(&it->change.error, ERR_NOT_FOUND,
+                       "there is no controller named %s; run \"pgregent controller list\"", member->name);
     } else if (what == API_MEMBER_ADD) {
         rv = raftlog_add(daemon->raftlog, &it->change, member, on_changed);
     } else if (what == API_MEMBER_REMOVE) {
@@ -193,6 +212,7 @@ struct api_source api_source_of(struct daemon *daemon)
                                .raft = get_raft,
                                .members = list_members,
                                .has_hook = has_hook,
+                               .readiness = get_readiness,
                                .request = request,
                                .check = check,
                                .member_change = change_member,

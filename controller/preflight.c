@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "controller/check/monitor.h"
 #include "controller/core/schema.h"
 #include "controller/daemon.h"
 #include "controller/peers.h"
@@ -62,14 +63,15 @@ static void add_theirs(struct preflight *it, const char *controller, const struc
     if (!is_known) {
         struct finding *finding = &it->findings[it->n_findings++];
         *finding = *theirs;
-        (void)snprintf(finding->what, sizeof finding->what, "as %s sees it, %.200s", controller,
+        (void)snprintf(finding->what, sizeof finding->what, "from controller %s: %.195s", controller,
                        theirs->what);
     }
 }
 
 static void add_silent(struct preflight *it, const char *controller)
 {
-    struct finding finding = {.level = FINDING_WARNING, .mend = "Start it, and check again"};
+    struct finding finding = {.level = FINDING_WARNING,
+                              .mend = "Start pgregentd on that host, and run the check again."};
     (void)snprintf(finding.what, sizeof finding.what, "controller %s does not answer", controller);
     if (it->n_findings < it->n_allocated) {
         it->findings[it->n_findings++] = finding;
@@ -126,7 +128,7 @@ static void take_answer(struct preflight *it, uint32_t from_id, const json_t *fi
     const json_t *json;
     json_array_foreach(findings, i, json)
     {
-        struct finding finding;
+        struct finding finding = {0};
         struct error err;
         if (fields_decode(&finding_schema, json, &finding, &err) == ERR_OK) {
             add_theirs(it, it->asked[from].name, &finding);
@@ -192,7 +194,11 @@ void preflight_take(struct daemon *daemon, uint32_t from_id, const char *kind, c
     json_int_t id = json_integer_value(json_object_get(json, "id"));
     struct spec spec;
     struct error err;
-    if (strcmp(kind, "checked") == 0) {
+    if (strcmp(kind, "check-report") == 0) {
+        if (daemon->monitor != NULL) {
+            monitor_take(daemon->monitor, from_id, json);
+        }
+    } else if (strcmp(kind, "checked") == 0) {
         for (struct preflight *it = daemon->preflights; it != NULL; it = it->next) {
             if (it->id == (uint64_t)id) {
                 take_answer(it, from_id, json_object_get(json, "findings"));

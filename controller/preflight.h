@@ -16,7 +16,7 @@ void preflight_start(struct daemon *daemon, const struct spec *spec, executor_ch
 /* The daemon stops: who still waits for the others gets what there is. */
 void preflight_stop(struct daemon *daemon);
 
-/* Messages of the others: "check" from the leader, "checked" to it. */
+/* Messages of the others: "check" from the leader, "checked" to it, and the monitor's "check-report". */
 void preflight_take(struct daemon *daemon, uint32_t from_id, const char *kind, const json_t *json);
 
 #endif

@@ -2,6 +2,9 @@
 #ifndef CHECK_MONITOR_H
 #define CHECK_MONITOR_H
 
+#include <jansson.h>
+#include <stdint.h>
+
 #include "controller/check/readiness.h"
 
 struct core;
@@ -18,5 +21,11 @@ void monitor_free(struct monitor *monitor);
 
 void monitor_readiness(const struct monitor *monitor, const struct core *core,
                        struct readiness *ret_readiness);
+
+/* Check the nodes and hooks of @cluster soon: an operator may just have fixed something. */
+void monitor_hurry(struct monitor *monitor, const char *cluster);
+
+/* A "check-report" message of another controller. */
+void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json);
 
 #endif

@@ -5,7 +5,13 @@
 
 #include <stdbool.h>
 
+struct core;
+struct finding;
+struct raftlog_status;
+
 enum { READINESS_TEXT_SIZE = 768, READINESS_WARNINGS_MAX = 8 };
+
+#define HOOK_FAILURE_PREFIX "a failover might not move the clients: "
 
 struct readiness {
     bool is_ready;
@@ -15,5 +21,30 @@ struct readiness {
     unsigned n_warnings;
     char warnings[READINESS_WARNINGS_MAX][READINESS_TEXT_SIZE];
 };
+
+/* The problems that one check found. */
+struct problems {
+    unsigned n;
+    struct finding *list;
+};
+
+/* What another controller found that concerns it alone. */
+struct peer_problem {
+    bool blocks;
+    char text[READINESS_TEXT_SIZE];
+};
+
+struct readiness_input {
+    const struct core *core;
+    const struct raftlog_status *raft;
+    const char *own_peer_address;
+    bool is_checked; /* The nodes were checked recently. */
+    struct problems nodes, hooks;
+    unsigned n_peer_problems;
+    const struct peer_problem *const *peer_problems;
+};
+
+/* Pure. */
+void readiness_judge(const struct readiness_input *input, struct readiness *ret_readiness);
 
 #endif

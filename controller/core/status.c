@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "controller/core/internal.h"
+#include "controller/core/status.h"
 
 /* What is shown to people: how a node does, whether a failover would succeed, and what one would cost. */
 
@@ -52,7 +53,22 @@ static bool is_put_back(const struct core *core, uint32_t node)
                                               !view_is_on_our_timeline(core, node, held.timeline));
 }
 
+nodeset core_candidates(const struct core *core)
+{
+    nodeset candidates = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        bool is_candidate = i != core->record.primary && view_may_lead(core, i) && view_is_standby(core, i);
+        candidates |= is_candidate ? NODE_BIT(i) : 0;
+    }
+    return candidates;
+}
+
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
+{
+    return core_failover_ready_without(core, 0, ret_why, size);
+}
+
+bool core_failover_ready_without(const struct core *core, nodeset unusable, char *ret_why, size_t size)
 {
     if (!core->record.adopted) {
         (void)snprintf(ret_why, size, "the cluster is not adopted yet: %.200s", core->reason);
@@ -65,11 +81,11 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
     }
     if (view_usurper(core) != NO_NODE) {
         (void)snprintf(ret_why, size,
-                       "%s was made the primary without these controllers: see `pgregent explain`",
-                       view_name(core, view_usurper(core)));
+                       "%s was made the primary outside pgregent. Run \"pgregent explain %s\".",
+                       view_name(core, view_usurper(core)), core->cluster);
         return false;
     }
-    nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary);
+    nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary) & ~unusable;
     nodeset unheard = 0, damaged = 0, put_back = 0, quarantined = 0;
     if (failover_is_barred(core, standbys, ret_why, size)) {
         return false;
@@ -86,12 +102,15 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
         nodeset nodes;
         const char *before, *after; /* Their names. */
     } useless[] = {
-        {unheard, "", " cannot be asked, so it could not take part: see `pgregent explain`"},
-        {damaged, "the configuration files of ", " have an error, so that no setting can be changed"},
+        {unheard, "", " cannot be asked: queries time out or are refused. Run \"pgregent explain\"."},
+        {damaged, "the configuration files of ",
+         " have an error, so a failover could not change settings. See pg_file_settings there."},
         {put_back, "",
-         " may not hold what it has acknowledged, and would not count: restored from a backup?"},
+         " may not hold what it has acknowledged, as after a restore from a backup. Let it catch up, or run"
+         " \"pgregent node reclone\"."},
         {quarantined, "",
-         " has to be cloned, so no other standby could get from it what it has acknowledged"},
+         " has to be cloned, and may be the only standby with some acknowledged commits. Wait for the clone, or"
+         " run \"pgregent explain\"."},
     };
     for (size_t i = 0; i < sizeof useless / sizeof useless[0]; i++) {
         char names[TEXT_SIZE / 2];
@@ -151,25 +170,39 @@ uint64_t core_loss_bound(const struct core *core, uint32_t wanted, char *ret_tex
                 : 0;
     }
     char from[LSN_TEXT_SIZE], to[LSN_TEXT_SIZE], names[TEXT_SIZE / 2], candidates[TEXT_SIZE / 4];
-    (void)view_names(core, missing, names, sizeof names);
     if (heirs == 0) {
         (void)snprintf(ret_text, size, "everything: no standby is up that could take over");
-    } else if (primary == NULL) {
+        return primary == NULL ? 0 : kept;
+    }
+    if (primary == NULL) {
         (void)snprintf(ret_text, size,
-                       "the primary was never seen: the loss cannot be bounded; not heard: %s", names);
+                       "an unknown amount: the primary has not answered since this controller started");
     } else if (kept == 0) {
         (void)snprintf(ret_text, size,
-                       "nobody can tell what is missing on %s: the loss cannot be bounded; not heard: %s",
-                       view_names(core, heirs, candidates, sizeof candidates), names);
+                       "an unknown amount: the WAL on %s cannot be compared with the primary's",
+                       view_names(core, heirs, candidates, sizeof candidates));
     } else {
+        /* The primary may have written more since it last answered, so the known part is only a lower bound. */
         uint64_t silent_ms = core->now_ms - primary->at_ms + primary->observation.answer_age_ms;
-        (void)snprintf(ret_text, size,
-                       "%" PRIu64 " bytes known (%s to %s), and whatever %s wrote in the %" PRIu64
-                       " ms since it last answered%s%s; not heard: %s",
-                       last - kept, lsn_format(kept, from, sizeof from), lsn_format(last, to, sizeof to),
-                       view_name(core, record->primary), silent_ms,
-                       promoted == 0 ? "" : ", and what was written after the promotion of ",
-                       promoted == 0 ? "" : view_names(core, promoted, candidates, sizeof candidates), names);
+        if (last > kept) {
+            (void)snprintf(ret_text, size, "at least %" PRIu64 " bytes of WAL (%s to %s), plus", last - kept,
+                           lsn_format(kept, from, sizeof from), lsn_format(last, to, sizeof to));
+        } else {
+            (void)snprintf(ret_text, size, "an unknown amount:");
+        }
+        size_t used = strlen(ret_text);
+        (void)snprintf(
+            ret_text + used, size - used,
+            " anything %s wrote after %s in the %" PRIu64 ".%" PRIu64 " s since it last answered%s%s",
+            view_name(core, record->primary), last > kept ? "that" : lsn_format(kept, from, sizeof from),
+            silent_ms / 1000, silent_ms % 1000 / 100,
+            promoted == 0 ? "" : ", and anything written after the promotion of ",
+            promoted == 0 ? "" : view_names(core, promoted, candidates, sizeof candidates));
+    }
+    if (missing != 0) {
+        size_t used = strlen(ret_text);
+        (void)snprintf(ret_text + used, size - used, "; unavailable standbys: %s",
+                       view_names(core, missing, names, sizeof names));
     }
     return primary == NULL ? 0 : kept;
 }

@@ -1,0 +1,115 @@
+#include "controller/check/gate.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "controller/core/status.h"
+
+struct gate {
+    struct daemon *daemon;
+    struct request request;
+    daemon_reply_cb done;
+    void *ctx;
+};
+
+/* The first finding about @node with one of @effects. A node that does not answer is left to the core. */
+static const struct finding *find_problem(const struct core *core, const struct finding *findings, unsigned n,
+                                          uint32_t node, unsigned effects)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if ((findings[i].effects & effects) != 0 && !findings[i].is_silent &&
+            record_find(&core->record, findings[i].node) == node) {
+            return &findings[i];
+        }
+    }
+    return NULL;
+}
+
+static const struct finding *find_unfitness(const struct core *core, const struct finding *findings,
+                                            unsigned n, uint32_t node)
+{
+    /* Weak durability is an obstacle only if the switchover would introduce it. */
+    bool is_durable = core->record.settings.acks > 0 &&
+                      find_problem(core, findings, n, core->record.primary, EFFECT_NOT_DURABLE) == NULL;
+    return find_problem(core, findings, n, node,
+                        EFFECT_NO_SWITCHOVER_TO | (is_durable ? EFFECT_NOT_DURABLE : 0));
+}
+
+/* A switchover has to detach enough synchronous standbys from the old primary. */
+static const struct finding *find_stuck_standby(const struct core *core, const struct finding *findings,
+                                                unsigned n)
+{
+    const struct rule *rule = record_newest_rule(&core->record);
+    const struct finding *first = NULL;
+    nodeset usable = 0;
+    for (uint32_t i = 0; rule != NULL && rule->acks > 0 && i < NODES_MAX; i++) {
+        const struct finding *problem = (rule_members(rule) & NODE_BIT(i)) != 0
+                                            ? find_problem(core, findings, n, i, EFFECT_NO_FREEZE)
+                                            : NULL;
+        usable |= problem == NULL ? NODE_BIT(i) : 0;
+        first = first == NULL ? problem : first;
+    }
+    return first != NULL && !rule_is_blocked(rule, usable) ? first : NULL;
+}
+
+/* Returns what stands in the way; or NULL, perhaps after choosing request->node. */
+static const struct finding *judge(const struct core *core, const struct finding *findings, unsigned n,
+                                   struct request *request)
+{
+    nodeset candidates = core_candidates(core), unfit = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        unfit |=
+            (candidates & NODE_BIT(i)) != 0 && find_unfitness(core, findings, n, i) != NULL ? NODE_BIT(i) : 0;
+    }
+    uint32_t wanted = record_find(&core->record, request->node);
+    if (request->node[0] == '\0' && unfit != 0) {
+        wanted = core_switchover_candidate(core, unfit);
+        if (wanted == NO_NODE) {
+            wanted = (uint32_t)__builtin_ctz(unfit); /* Refused below, with its reason. */
+        }
+        (void)snprintf(request->node, sizeof request->node, "%s", core->record.nodes[wanted].spec.name);
+    }
+    if (wanted != NO_NODE && (unfit & NODE_BIT(wanted)) != 0) {
+        return find_unfitness(core, findings, n, wanted);
+    }
+    return find_stuck_standby(core, findings, n);
+}
+
+static void on_checked(void *data, const struct finding *findings, unsigned n)
+{
+    struct gate *gate = data;
+    const struct core *core =
+        gate->daemon->is_stopping ? NULL : daemon_cluster(gate->daemon, gate->request.cluster);
+    /* Otherwise the findings are outdated, and the core refuses the request. */
+    bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
+                      core->record.committed_epoch == gate->request.committed_epoch;
+    const struct finding *obstacle = is_current ? judge(core, findings, n, &gate->request) : NULL;
+    if (!gate->daemon->is_leader || gate->daemon->is_stopping) {
+        gate->done(gate->ctx, ERR_REFUSED, "this controller is no longer the leader. Run the command again.");
+    } else if (obstacle != NULL) {
+        char line[READINESS_TEXT_SIZE - 32], text[READINESS_TEXT_SIZE];
+        (void)snprintf(text, sizeof text, "cannot switch over: %s",
+                       finding_format(obstacle, core->cluster, line, sizeof line));
+        gate->done(gate->ctx, ERR_REFUSED, text);
+    } else {
+        daemon_request(gate->daemon, &gate->request, gate->done, gate->ctx);
+    }
+    free(gate);
+}
+
+void gate_switchover(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx)
+{
+    const struct core *core = daemon->is_stopping ? NULL : daemon_cluster(daemon, request->cluster);
+    if (core == NULL || !core->leads || !core->record.adopted || core->record.paused ||
+        record_is_unsettled(&core->record)) {
+        daemon_request(daemon, request, done, ctx); /* It is refused there. */
+        return;
+    }
+    struct gate *gate = allocate(sizeof *gate);
+    *gate = (struct gate){.daemon = daemon, .request = *request, .done = done, .ctx = ctx};
+    if (request->committed_epoch == 0) { /* The request is about this primary, not about a successor. */
+        gate->request.committed_epoch = core->record.committed_epoch;
+    }
+    executor_recheck(daemon->executor, core, NULL, on_checked, gate);
+}
