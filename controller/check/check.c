@@ -5,7 +5,6 @@
 
 #include "base/memory.h"
 #include "controller/check/inspection.h"
-#include "controller/executor/hooks.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,
@@ -150,7 +149,7 @@ static void add_hook_findings(struct action *action, const struct hook_result *r
 {
     static const char fix[] = "Fix what the hook reports. The controller's log has its full output.";
     const int prefix = (int)strlen(WARNING_PREFIX);
-    const char *line = hooks_output(action, result->name);
+    const char *line = result->output;
     unsigned n_errors = 0, n_warnings = 0;
     for (line = line[0] != '\0' ? line : result->output; *line != '\0'; line += strspn(line, "\n")) {
         int length = (int)strcspn(line, "\n");
@@ -193,12 +192,28 @@ static void run_check_hooks(struct action *action, int step)
 
 /* --- Entry points */
 
+/* There is no cluster state here, so the hooks get the epoch and the standbys that the primary reported. */
+static void describe_for_hooks(struct action *action)
+{
+    const struct facts *nodes = action->inspection->nodes;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        action->replicas |= nodes[i].in_recovery && nodes[i].standby_address[0] != '\0' ? NODE_BIT(i) : 0;
+        if (i == action->record.primary &&
+            strcmp(nodes[i].stamp.group, action->executor->options.group) == 0) {
+            action->command.epoch = nodes[i].stamp.epoch;
+        }
+    }
+}
+
 static void run_preflight(struct action *action, int step)
 {
     enum { START, HOOKS, DONE };
     switch (step) {
     case START: action_call(action, run_check, HOOKS); return;
-    case HOOKS: action_call(action, run_check_hooks, DONE); return;
+    case HOOKS:
+        describe_for_hooks(action);
+        action_call(action, run_check_hooks, DONE);
+        return;
     case DONE: action_return(action); return;
     default: return;
     }
@@ -309,7 +324,13 @@ bool executor_recheck_hooks(struct executor *executor, const struct core *core, 
     struct action *action = new_recheck(executor, core, run_check_hooks, RECHECK_HOOKS_DEADLINE_MS, cb, data);
     action->record.primary = core->record.primary;
     action->command.hook = HOOK_CHECK; /* Marks the run as periodic, which leaves out those hooks. */
+    action->command.epoch = core->record.epoch;
     action->is_leading = core->leads;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        action->replicas |= status.readable ? NODE_BIT(i) : 0;
+    }
     executor_enter(action);
     return true;
 }

@@ -143,7 +143,7 @@ static nodeset find_heirs(const struct core *core, uint32_t wanted)
     bool fetches =
         wanted == NO_NODE || (view_is_standby(core, wanted) && view_may_lead(core, wanted) &&
                               find_held(core, wanted) == view_latest(core, wanted)->observation.position.lsn);
-    nodeset heirs = fetches ? view_standbys(core) : 0;
+    nodeset heirs = fetches ? view_standbys(core) & ~view_delayed(core) : 0;
     for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
         heirs &= core->tasks[COMMAND_FREEZE][i].failures > 0 ? ~NODE_BIT(i) : heirs;
     }
