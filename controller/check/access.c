@@ -33,7 +33,8 @@ static void ask_for_rules(struct action *action, int next)
     const struct settings *settings = &action->record.settings;
     char replicator[2 * sizeof settings->replication_user + 8],
         rewinder[2 * sizeof settings->rewind_user + 8];
-    (void)pg_literal_format(settings->replication_user, replicator, sizeof replicator);
+    (void)pg_literal_format(action->inspection->nodes[action->command.node].replicator, replicator,
+                            sizeof replicator);
     (void)pg_literal_format(settings->rewind_user, rewinder, sizeof rewinder);
     action_ask(action, action->look, next, HBA_SQL, replicator, rewinder);
 }
@@ -76,6 +77,9 @@ static bool needs_trial(const struct action *action, struct facts *facts)
 {
     const struct trial_login *logins = action->inspection->logins;
     const struct trial_login *last = logins == NULL ? NULL : &logins[action->command.node];
+    if (facts->replicator[0] == '\0') {
+        return false;
+    }
     if (facts->hba.is_known) {
         return has_standby_passfile(action) &&
                !hba_refuses(&facts->hba, HBA_STANDBY, facts->controller_address, has_tls(facts));
@@ -92,7 +96,7 @@ static void start_trial(struct action *action, int next)
 {
     const struct settings *settings = &action->record.settings;
     struct pg_target target = action_target(action, action->spec, action->executor->probe_name);
-    target.user = settings->replication_user;
+    target.user = action->inspection->nodes[action->command.node].replicator;
     target.passfile = has_standby_passfile(action) ? settings->replication_passfile : "/nonexistent";
     target.dsn = "replication=true"; /* Physical, as a standby's. */
     action_open_target(action, &target, TRIAL_TIMEOUT_MS, next);
@@ -184,14 +188,17 @@ static void judge_rules(struct action *action, uint32_t node)
         if (other == node || !action->inspection->nodes[other].is_known) {
             continue;
         }
-        if (hba_refuses(&facts->hba, HBA_STANDBY, address, has_tls(facts))) {
+        /* The rules were selected for this node's role, and say nothing about another. */
+        bool has_same_role = facts->replicator[0] != '\0' &&
+                             strcmp(facts->replicator, action->inspection->nodes[other].replicator) == 0;
+        if (has_same_role && hba_refuses(&facts->hba, HBA_STANDBY, address, has_tls(facts))) {
             unsigned effects = is_candidate(action, node) ? effects_of_losing(action, other) : EFFECT_SHOWN;
             suggest_rule(
                 finding_add(action, FINDING_WARNING, effects, node,
                             "pg_hba.conf refuses replication connections from %s (%s), which could not"
                             " follow this node",
                             name, address),
-                "replication", settings->replication_user, address);
+                "replication", facts->replicator, address);
         }
         if (settings->rewind_user[0] != '\0' &&
             hba_refuses(&facts->hba, HBA_REWIND, address, has_tls(facts))) {
@@ -247,7 +254,7 @@ static void judge_password(struct action *action, uint32_t node)
             finding_add(action, FINDING_WARNING, EFFECT_UNFIT, node,
                         "the password of replication role \"%s\" in %.100s is rejected, so standbys"
                         " could not follow this node",
-                        settings->replication_user, settings->replication_passfile),
+                        nodes[node].replicator, settings->replication_passfile),
             "Update that file on every host that has it.");
     }
 }

@@ -5,6 +5,43 @@
 
 #include "controller/check/inspection.h"
 
+static bool inherits_login(const struct action *action, uint32_t primary)
+{
+    const struct facts *nodes = action->inspection->nodes;
+    bool has_own = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        has_own |= nodes[i].in_recovery &&
+                   conninfo_has_own_login(&action->record, nodes[i].settings[SETTING_PRIMARY_CONNINFO].value);
+    }
+    return has_own && nodes[primary].settings[SETTING_PRIMARY_CONNINFO].value[0] == '\0';
+}
+
+static void warn_of_login(struct action *action, uint32_t node)
+{
+    const struct facts *facts = &action->inspection->nodes[node];
+    const struct node_spec *primary = &action->record.nodes[action->record.primary].spec;
+    const char *host = node_replication_host(primary);
+    if (conninfo_has_password(facts->settings[SETTING_PRIMARY_CONNINFO].value)) {
+        finding_set_fix(
+            finding_add(action, FINDING_WARNING, 0, node,
+                        "primary_conninfo contains a password, which PostgreSQL logs at each change"),
+            "Move the password to a password file.");
+    }
+    bool is_same_host =
+        strcmp(facts->sender_host, host) == 0 ||
+        (primary->replication_host[0] == '\0' &&
+         strcmp(facts->sender_host, action->inspection->nodes[action->record.primary].server_address) == 0);
+    if (facts->sender_host[0] != '\0' &&
+        (!is_same_host || facts->sender_port != node_replication_port(primary))) {
+        finding_set_fix(
+            finding_add(
+                action, FINDING_WARNING, 0, node,
+                "it streams from %.70s:%u; apply will point it at %.70s:%u, and fail if it does not stream from there",
+                facts->sender_host, facts->sender_port, host, node_replication_port(primary)),
+            "If replication has its own network, set nodes.replication_host in the specification.");
+    }
+}
+
 /* The changes are found by the functions that make them. */
 void adoption_announce(struct action *action, uint32_t node)
 {
@@ -17,6 +54,10 @@ void adoption_announce(struct action *action, uint32_t node)
     assert(out != NULL);
     (void)fprintf(out, "pgregent.stamp from 'none' to a value that identifies these controllers\n");
     if (!facts->in_recovery) {
+        if (inherits_login(action, node)) {
+            (void)fprintf(out,
+                          "primary_conninfo to the login options of its standbys, for when it becomes one\n");
+        }
         (void)fprintf(out, "synchronous_standby_names from '%s' to a list that pgregent keeps up to date\n%s",
                       facts->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value,
                       record_needs_slots(record) ? "a replication slot for each standby: pgregent_NAME" : "");
@@ -38,6 +79,7 @@ void adoption_announce(struct action *action, uint32_t node)
             "Put the password into the file replication.passfile, and certificates into"
             " ~postgres/.postgresql, on every node.");
     }
+    warn_of_login(action, node);
 }
 
 /* COMMAND_SURVEY: take the cluster over as it is, if nothing is in the way (R15). */

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "controller/check/inspection.h"
+#include "controller/executor/hooks.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,
@@ -149,7 +150,7 @@ static void add_hook_findings(struct action *action, const struct hook_result *r
 {
     static const char fix[] = "Fix what the hook reports. The controller's log has its full output.";
     const int prefix = (int)strlen(WARNING_PREFIX);
-    const char *line = result->output;
+    const char *line = hooks_output(action, result->name);
     unsigned n_errors = 0, n_warnings = 0;
     for (line = line[0] != '\0' ? line : result->output; *line != '\0'; line += strspn(line, "\n")) {
         int length = (int)strcspn(line, "\n");

@@ -41,6 +41,9 @@ struct facts {
     char server_address[ADDRESS_SIZE];     /* Where this controller reached it. */
     char controller_address[ADDRESS_SIZE]; /* This controller, as the node sees it. */
     char standby_address[ADDRESS_SIZE];    /* The node, as the primary sees it; empty: it does not stream. */
+    char replicator[64]; /* The role of its replication login; empty: libpq or a service file decides. */
+    char sender_host[HOST_SIZE]; /* Where it streams from; empty: it does not. */
+    uint32_t sender_port;
     struct setting_value settings[SETTING_NR];
     struct compared_value compared[COMPARED_NR];
     bool may_read_hba;

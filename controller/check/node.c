@@ -12,7 +12,18 @@ static const char facts_sql[] =
     "SELECT current_setting('server_version_num'), pg_is_in_recovery(), system_identifier,"
     " pg_postmaster_start_time(), coalesce(nullif(current_setting('pgregent.stamp', true), ''), 'none'),"
     " host(inet_server_addr()), host(inet_client_addr()), pg_conf_load_time(),"
-    " has_function_privilege('pg_hba_file_rules()', 'EXECUTE') FROM pg_control_system()";
+    " has_function_privilege('pg_hba_file_rules()', 'EXECUTE'),"
+    " (SELECT setting FROM pg_settings WHERE name = 'primary_conninfo'), sender_host, sender_port"
+    " FROM pg_control_system() LEFT JOIN pg_stat_wal_receiver ON true";
+
+/* The role of the node's replication login. An adoption replaces a superuser by the specification's role. With
+ * the default role, the primary inherits the role of its standbys. */
+#define REPLICATOR_SQL                                                                                        \
+    "SELECT CASE WHEN (SELECT rolsuper FROM pg_roles WHERE rolname = own) THEN specified"                     \
+    " WHEN own = 'replicator' AND NOT pg_is_in_recovery() THEN coalesce((SELECT usename"                      \
+    " FROM pg_stat_replication JOIN pg_roles ON rolname = usename JOIN pg_stat_activity USING (pid, usename)" \
+    " WHERE NOT rolsuper AND datid IS NULL AND flush_lsn IS NOT NULL ORDER BY usename <> own LIMIT 1), own)"  \
+    " ELSE own END FROM (SELECT %s::name AS own, %s::name AS specified) AS given"
 
 /* Databases, roles and subscriptions whose commits do not wait for a standby's flush: the object, the value
  * and the fix. These catalogs are replicated, so only the primary is asked. */
@@ -60,7 +71,7 @@ static void ask(struct action *action, const struct requirement *table, int next
             (size_t)snprintf(sql + used, sizeof sql - used, "%s%s", it == table ? "" : ", ", it->condition);
         assert(used < sizeof sql);
     }
-    (void)pg_literal_format(settings->replication_user, replicator, sizeof replicator);
+    (void)pg_literal_format(facts_of(action)->replicator, replicator, sizeof replicator);
     (void)pg_literal_format(settings->rewind_user, rewinder, sizeof rewinder);
     action_ask(
         action, action->look, next,
@@ -69,6 +80,15 @@ static void ask(struct action *action, const struct requirement *table, int next
         " current_setting('server_version_num')::int AS version) AS given",
         sql, count_nodes(&action->record), settings->acks, action->spec->name, replicator, rewinder,
         action->spec->promote == PROMOTE_NEVER ? "false" : "true", action->spec->sync ? "true" : "false");
+}
+
+static void ask_for_replicator(struct action *action, int next)
+{
+    char user[64], own[2 * sizeof user + 8], specified[2 * sizeof user + 8];
+    (void)pg_literal_format(conninfo_user(&action->record, action_text(action, 0, 9), user, sizeof user), own,
+                            sizeof own);
+    (void)pg_literal_format(action->record.settings.replication_user, specified, sizeof specified);
+    action_ask(action, action->look, next, REPLICATOR_SQL, own, specified);
 }
 
 static void add_answers(struct action *action, const struct requirement *table)
@@ -149,6 +169,8 @@ static void take_facts(struct action *action)
     (void)snprintf(facts->login.node, sizeof facts->login.node, "%s", action->spec->name);
     (void)snprintf(facts->login.loaded, sizeof facts->login.loaded, "%s", action_text(action, 0, 7));
     facts->may_read_hba = action_true(action, 0, 8);
+    (void)snprintf(facts->sender_host, sizeof facts->sender_host, "%s", action_text(action, 0, 10));
+    facts->sender_port = (uint32_t)strtoul(action_text(action, 0, 11), NULL, 10);
     if (!stamp_parse(stamp, &facts->stamp) || is_foreign(action, &facts->stamp)) {
         finding_set_fix(finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE, action->command.node,
                                     "another controller group manages this node: pgregent.stamp is %.180s",
@@ -217,7 +239,7 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum { START, ASK, SEEN, RIGHTS, SETTINGS, ASK_FILES, FILES, READ, COMPARED, DONE, FAILED };
+    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, READ, COMPARED, DONE, FAILED };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {
@@ -225,6 +247,10 @@ void run_inspection(struct action *action, int step)
     case ASK: action_ask(action, action->look, SEEN, "%s", facts_sql); return;
     case SEEN:
         take_facts(action);
+        ask_for_replicator(action, REPLICATOR);
+        return;
+    case REPLICATOR:
+        (void)snprintf(facts->replicator, sizeof facts->replicator, "%s", action_text(action, 0, 0));
         ask(action, rights_for(facts), RIGHTS);
         return;
     case RIGHTS:

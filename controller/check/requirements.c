@@ -183,17 +183,18 @@ const struct requirement required_settings[] = {
      "the controllers' logins fire an event trigger, which fails on a server that cannot commit",
      "ALTER ROLE @ SET event_triggers = off;"},
     {MUST, EFFECT_UNFIT,
-     "EXISTS (SELECT FROM pg_roles WHERE rolname = replicator AND (rolreplication OR rolsuper))",
-     "the role replication.user exists and may replicate",
-     "the role replication.user is missing or lacks REPLICATION, so standbys could not follow this node",
+     WHEN("replicator <> ''",
+          "EXISTS (SELECT FROM pg_roles WHERE rolname = replicator AND (rolreplication OR rolsuper))"),
+     "the standbys' replication role exists and may replicate",
+     "the standbys' replication role is missing or lacks REPLICATION, so standbys could not follow this node",
      "CREATE ROLE ... LOGIN REPLICATION PASSWORD '...'; -- or ALTER ROLE ... REPLICATION;"},
     {MUST, 0, "(SELECT NOT rolsuper FROM pg_roles WHERE rolname = replicator)",
-     "the role replication.user is not a superuser", "the role replication.user must not be a superuser",
-     "ALTER ROLE ... NOSUPERUSER REPLICATION;"},
+     "the standbys' replication role is not a superuser",
+     "the standbys' replication role must not be a superuser", "ALTER ROLE ... NOSUPERUSER REPLICATION;"},
     {SHOULD, EFFECT_UNFIT,
      "(SELECT rolcanlogin AND (rolvaliduntil > now()) IS NOT false FROM pg_roles WHERE rolname = replicator)",
-     "the role replication.user may log in",
-     "the role replication.user is NOLOGIN or its password has expired, so standbys could not follow this node",
+     "the standbys' replication role may log in",
+     "the standbys' replication role is NOLOGIN or its password has expired, so standbys could not follow this node",
      "ALTER ROLE ... LOGIN VALID UNTIL 'infinity';"},
     {SHOULD, EFFECT_SHOWN,
      WHEN(
@@ -219,6 +220,13 @@ const struct requirement required_settings[] = {
      "recovery_min_apply_delay is set on a candidate or synchronous standby, so a failover cancels the delay"
      " and waits for replay",
      "Set recovery_min_apply_delay = 0, or give this node \"promote: never\" and \"sync: false\"."},
+    {SHOULD, EFFECT_SHOWN,
+     WHEN("NOT may_lead AND NOT may_sync AND current_setting('recovery_min_apply_delay') <> '0'",
+          "current_setting('max_slot_wal_keep_size') <> '-1'"
+          " OR (SELECT setting <> '' FROM pg_settings WHERE name = 'restore_command') IS true"),
+     "this delayed standby can catch up from a slot or the archive; after a failover it first replays what it holds",
+     "this delayed standby has neither a slot nor a restore_command, so it may have to be re-cloned after a failover",
+     "Set max_slot_wal_keep_size on every node, which lets pgregent give it a slot."},
     {SHOULD, 0, WHEN("may_lead", "current_setting('max_standby_streaming_delay') <> '-1'"),
      "max_standby_streaming_delay is limited",
      "max_standby_streaming_delay is -1 on a candidate, so a query can hold up replay indefinitely",
@@ -287,7 +295,7 @@ const struct requirement required_files[] = {
      "the configuration files turn allow_alter_system off at the next reload",
      "Set allow_alter_system = on in postgresql.conf."},
     {SHOULD, 0,
-     WHEN("current_setting('pgregent.stamp', true) = 'none'",
+     WHEN("current_setting('pgregent.stamp', true) = 'none' AND (may_lead OR may_sync)",
           "NOT EXISTS (SELECT FROM pg_file_settings"
           " WHERE sourcefile LIKE '%postgresql.auto.conf' AND name IN ('recovery_min_apply_delay',"
           " 'max_standby_streaming_delay', 'restore_command', 'session_preload_libraries',"

@@ -22,7 +22,6 @@ class Site:
 
     def __init__(self, lab):
         self.servers = postgres.cluster(lab)
-        self.servers[0].sql(f"GRANT {HBA_GRANT} TO pgregent")
         self.pooler = lab.directory / "pooler"
         self.pooler.write_text(POOLER)
         self.pooler.chmod(0o755)
