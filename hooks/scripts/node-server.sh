@@ -90,7 +90,7 @@ end_other_walsenders() {
 
 # Waits for a fast shutdown. If that takes too much of BUDGET, sets `held_by` to the processes that are left.
 await_shutdown() { # PROCESS BUDGET_MS
-    local now begin phase next=$(($2 / 8 < 1000 ? $2 / 8 : 1000)) limit done_at=''
+    local now begin phase next=250 limit done_at=''
     read_clock
     begin=$now
     while is_postmaster "$1"; do
@@ -98,11 +98,12 @@ await_shutdown() { # PROCESS BUDGET_MS
         if ((now - begin >= next)); then
             next=$((now - begin + 100)) phase=$(shutdown_phase) limit=$(($2 / 2))
             if [[ $phase == running ]]; then
-                end_other_walsenders
+                ((now - begin < ($2 / 8 < 1000 ? $2 / 8 : 1000))) || end_other_walsenders
                 limit=$(($2 / 4 < 10000 ? $2 / 4 : 10000))
-            elif [[ $phase == 'done' ]]; then # Only the archiver and walsenders are left.
+            # Now only the archiver and walsenders are left. An asynchronous standby gets all the time there is.
+            elif [[ $phase == 'done' && (-z ${PGREGENT_ASYNCHRONOUS:-} || $(list_children) != *walsender*) ]]; then
                 done_at=${done_at:-$((now - begin))}
-                limit=$((done_at + 1500 < limit ? done_at + 1500 : limit))
+                limit=$((done_at + 1000 < limit ? done_at + 1000 : limit))
             fi
             if ((now - begin >= limit)); then
                 held_by=$(list_children | cut -d ' ' -f 2- | sed -E 's/^[^ ]*: //; s/ *$//' | paste -sd ,)

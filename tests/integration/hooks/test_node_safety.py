@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from lab import postgres, sshd
-from lab.controllers import SCRIPTS, Controllers, node_hooks
+from lab.controllers import Controllers, node_hooks
 from lab.hosts import wait_for
 from test_node import act, assert_follows, diverge, link_programs, promote, replace
 
@@ -46,6 +46,14 @@ def control(server, field):
     lines = subprocess.run([postgres.program("pg_controldata"), server.data], capture_output=True, text=True,
                            check=True, env={}).stdout.splitlines()
     return next(line.split(":", 1)[1].strip() for line in lines if line.startswith(field))
+
+
+def login(lab, user):
+    """A HOOK_SSH that logs in as @user."""
+    path = lab.directory / f"ssh-{user}"
+    path.write_text(f'#!/bin/sh\nexec {lab.ssh} "$1" setpriv --reuid {user} --regid postgres --init-groups "$2"\n')
+    path.chmod(0o755)
+    return path
 
 
 def said(capsys):
@@ -209,6 +217,31 @@ def test_rewind_and_clone_keep_what_belongs_to_the_node(servers, lab):
             "recovery_min_apply_delay", "max_standby_streaming_delay", "restore_command")] == ["1ms", "30s", "false"]
 
 
+@pytest.mark.parametrize("event", ["rejoin", "reclone"])
+def test_a_repair_that_is_killed_at_any_rename_is_resumed(servers, lab, event):
+    """Each try gets one rename further. A rewind that was cut off ends in a clone."""
+    pg1, pg2, pg3 = servers
+    (pg1.data / "log").mkdir()
+    (pg1.data / "log/own.log").write_text("pg1")
+    programs, left = link_programs(lab), lab.directory / "renames-left"
+    left.touch()
+    postgres.give(pg1.data / "log", pg1.data / "log/own.log", left)
+    (programs / "mv").write_text(
+        f'#!/bin/bash\n/bin/mv "$@" || exit\nn=$(<{left})\necho $((n - 1)) >{left}\n((n != 1)) || kill -KILL 0\n')
+    (programs / "mv").chmod(0o755)
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    statuses = []
+    while 0 not in statuses:
+        assert len(statuses) < 10, statuses
+        left.write_text(str(len(statuses) + 1))
+        statuses.append(act(pg1, "reclone" if 2 in statuses else event, 2, pg2, HOOK_SSH=login(lab, "postgres"),
+                            PATH=f"{programs}:/usr/sbin:/usr/bin"))
+    assert statuses.count(1) >= 3
+    assert_follows(pg1, pg2, 2)
+    assert (pg1.data / "log/own.log").read_text() == "pg1"
+
+
 def test_the_owner_may_log_in_and_keeps_its_password_off_command_lines(servers, lab, capsys):
     pg1, pg2, pg3 = servers
     secret = "it's a \\ secret"
@@ -222,16 +255,10 @@ def test_the_owner_may_log_in_and_keeps_its_password_off_command_lines(servers, 
     for name in ("psql", "pg_rewind", "pg_basebackup"):
         replace(programs, name, f'case "$*" in *secret*) exit 9 ;; esac\nexec {postgres.program(name)} "$@"')
 
-    def login(user):
-        path = lab.directory / f"ssh-{user}"
-        path.write_text(f'#!/bin/sh\nexec {lab.ssh} "$1" setpriv --reuid {user} --regid postgres --init-groups "$2"\n')
-        path.chmod(0o755)
-        return path
-
-    assert act(pg1, "fence", 2, pg2, HOOK_SSH=login("nobody")) == 2
+    assert act(pg1, "fence", 2, pg2, HOOK_SSH=login(lab, "nobody")) == 2
     assert "may not enter" in said(capsys)
     for epoch, event in enumerate(("rejoin", "reclone"), 2):
-        assert act(pg1, event, epoch, pg2, HOOK_SSH=login("postgres"), PGREGENT_NODE_BIN_DIR=programs,
+        assert act(pg1, event, epoch, pg2, HOOK_SSH=login(lab, "postgres"), PGREGENT_NODE_BIN_DIR=programs,
                    PGREGENT_PRIMARY_ROUTE=f"host='{pg2.address}' hostaddr='' application_name='pg1_e{epoch}'") == 0
         assert_follows(pg1, pg2, epoch)
         assert "secret" not in said(capsys)
@@ -331,24 +358,61 @@ def test_a_server_that_runs_as_postmaster_is_stopped_and_started(servers, lab):
         assert not pg1.pids()
 
 
-@pytest.mark.versions
-def test_a_busy_primary_is_asked_for_no_fast_checkpoint(servers, lab):
-    """It has more than 128 MB of dirty buffers, and its commits do not wait for the node."""
-    pg1, pg2, pg3 = servers
-    add_settings(pg1, "shared_buffers = 256MB\ncheckpoint_timeout = 1h\nlog_checkpoints = on")
-    restart(pg1)
-    hook, told = lab.directory / "reclone", lab.directory / "told"
-    hook.write_text(f"#!/bin/sh\necho $PGREGENT_CHECKPOINT >>{told}\nexec {SCRIPTS}/ssh-node\n")
-    hook.chmod(0o755)
-    group = Controllers(lab, hooks=[{**node_hooks(lab)[2], "command": str(hook)}], keeps_journal=False)
+def make_busy(servers, lab, *hooks):
+    """pg2 is the next primary, and may have more than 128 MB of dirty buffers. Returns the controllers."""
+    pg1, pg2, _ = servers
+    add_settings(pg2, "shared_buffers = 256MB\ncheckpoint_timeout = 1h\nlog_checkpoints = on")
+    restart(pg2)
+    group = Controllers(lab, hooks=[*node_hooks(lab), *hooks], keeps_journal=False)
     group.start()
-    group.apply(*servers)
-    group.cli("node", "reclone", "main", "pg3")
-    wait_for(lambda: told.exists() and group.is_whole(), "pg3 is cloned", timeout=60)
-    for _ in range(14):
+    nodes = group.specification(*servers)["nodes"]
+    nodes[2]["promote"] = "never"
+    group.apply(*servers, nodes=nodes, switchover={"deadline": "60s"})
+    pg1.sql("CREATE TABLE dirty AS SELECT generate_series(1, 1000000)")  # Makes a spread checkpoint last.
+    for _ in range(10):
         pg1.sql("SELECT pg_logical_emit_message(true, '', repeat('x', 10000000))")
-    group.cli("node", "reclone", "main", "pg2")
-    wait_for(lambda: told.read_text().split() == ["fast", "spread"], "the second clone begins")
-    wait_for(lambda: "checkpoint starting: force wait" in (pg1.host.directory / "postgres.log").read_text(),
-             "pg1 spreads its checkpoint")
-    assert pg2.pids() and pg3.pids()
+    end = pg1.value("SELECT pg_current_wal_lsn()")
+    wait_for(lambda: all(server.value("SELECT pg_last_wal_replay_lsn() >= %s", [end]) for server in servers[1:])
+             and group.is_whole(), "the standbys have caught up")
+    return group
+
+
+def log_as_primary(server):
+    return (server.host.directory / "postgres.log").read_text().split("received promote request")[-1]
+
+
+def assert_no_fast_checkpoint(server):
+    log = log_as_primary(server)
+    assert "FAST" not in log.upper() and "starting: immediate" not in log and "checkpoint complete" not in log
+
+
+def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(servers, lab):
+    """The switchover also has to pass a hook that is down."""
+    pg2 = servers[1]
+    group = make_busy(servers, lab, {"name": "broken", "command": "/bin/false", "events": ["pause"]})
+    group.cli("switchover", "main", "--to", "pg2", "--skip-hook", "broken")
+    wait_for(group.is_whole, "pg1 has rejoined", timeout=60)
+    group.cli("node", "reclone", "main", "pg1")
+    wait_for(lambda: "BASE_BACKUP" in log_as_primary(pg2), "the clone begins")
+    assert_no_fast_checkpoint(pg2)
+    pg2.sql("CHECKPOINT")
+    wait_for(group.is_whole, "pg1 is cloned", timeout=60)
+
+
+@pytest.mark.versions
+def test_a_rewind_requests_no_fast_checkpoint_of_a_busy_primary(servers, lab):
+    pg1, pg2, _ = servers
+    group = make_busy(servers, lab)
+    lab.isolate(pg1.host)
+    wait_for(lambda: not pg2.value("SELECT pg_is_in_recovery()"), "pg2 is promoted")
+    pg1.sql("SET synchronous_commit = local; CREATE TABLE lost ()")
+    pg1.crash()
+    lab.heal()
+    if int(postgres.version()) < 16:
+        wait_for(lambda: "first checkpoint" in group.ask("explain", "main")["reason"], "the rewind waits")
+        assert_no_fast_checkpoint(pg2)
+        pg2.sql("CHECKPOINT")
+    wait_for(group.is_whole, "pg1 has rejoined", timeout=90)
+    if int(postgres.version()) >= 16:
+        assert_no_fast_checkpoint(pg2)
+    assert "BASE_BACKUP" not in log_as_primary(pg2) and pg1.value("SELECT to_regclass('lost') IS NULL")
