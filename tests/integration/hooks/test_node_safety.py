@@ -128,7 +128,6 @@ def test_a_unit_of_another_data_directory_is_refused(servers, lab, capsys):
     assert calls.read_text() == "stop own\n"
 
 
-@pytest.mark.main
 def test_check_verifies_host_ops_on_each_host(servers, lab):
     """Also before adoption, and with a configuration that does not list the event."""
     _, pg2, pg3 = servers
