@@ -103,7 +103,8 @@ verify_address() {
 find_unit_directory() { # PROPERTIES
     if [[ $1 =~ pg_ctlcluster\ (--[a-z-]+\ )*([0-9]+)[-/\ ]([^\ ]+) ]]; then
         echo "/etc/postgresql/${BASH_REMATCH[2]}/${BASH_REMATCH[3]}"
-    elif [[ $1 =~ \ (-D\ ?|--pgdata[\ =])(/[^[:space:]]*) || $1 =~ [=\ ](PGDATA=)(/[^[:space:]]*) ||
+    elif [[ $1 =~ \ (-D\ ?|--pgdata[\ =])(/[^[:space:]]*) ||
+        ($1 != *EnvironmentFiles=/* && $1 =~ [=\ ](PGDATA=)(/[^[:space:]]*)) ||
         $1 =~ (PIDFile=)(/[^[:space:]]*)/postmaster\.pid ]]; then
         echo "${BASH_REMATCH[2]}"
     fi
@@ -111,9 +112,9 @@ find_unit_directory() { # PROPERTIES
 
 # Sets `is_own_unit` if UNIT is known to run this node's server. Refuses one that is known to run another.
 verify_unit() { # UNIT
-    local properties process=0 directory part
-    properties=$(systemctl show --property LoadState,MainPID,ExecStart,Environment,PIDFile,ConsistsOf "$1" 2>&1) ||
-        return 0
+    local properties process=0 directory configuration part
+    local names=LoadState,MainPID,ExecStart,Environment,EnvironmentFiles,PIDFile,ConsistsOf
+    properties=$(systemctl show --property "$names" "$1" 2>&1) || return 0
     [[ ! $properties =~ LoadState=(not-found) ]] || refuse_node "the unit $1 does not exist on $HOSTNAME"
     [[ ! $properties =~ MainPID=([0-9]+) ]] || process=${BASH_REMATCH[1]}
     if is_postgres "$process" && directory=$(readlink "/proc/$process/cwd"); then
@@ -123,7 +124,10 @@ verify_unit() { # UNIT
         directory=$(find_unit_directory "$properties")
     fi
     if [[ -n $directory && ! -e $directory/PG_VERSION && -e $directory/postgresql.conf ]]; then
+        configuration=$directory/postgresql.conf
         directory=$(as_owner show_setting data_directory "$(printf %q "$directory")")
+        # Our postgres may not understand the configuration of another major version.
+        [[ -n $directory ]] || directory=$(sed -nE "s/^ *data_directory *= *'([^']*)'.*/\1/p" "$configuration" | tail -n 1)
     fi
     if [[ -n $directory ]]; then
         [[ $(readlink -m "$directory") == "$(readlink -m "$node_data")" ]] ||

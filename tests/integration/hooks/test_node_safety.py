@@ -105,7 +105,7 @@ def test_a_unit_of_another_data_directory_is_refused(servers, lab, capsys):
     programs, calls = link_programs(lab), lab.directory / "calls"
     configuration = lab.directory / "etc"
     configuration.mkdir()
-    (configuration / "postgresql.conf").write_text(f"data_directory = '{pg1.data}'\n")
+    (configuration / "postgresql.conf").write_text(f"data_directory = '{pg1.data}'\nof_another_version = on\n")
     units = {
         "running": f"MainPID={pg1.postmaster}",
         "pgdg": "MainPID=0\nExecStart={ argv[]=/usr/bin/postmaster -D ${PGDATA} ; }\n"
