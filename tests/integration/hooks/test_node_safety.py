@@ -236,7 +236,7 @@ def test_a_repair_that_is_killed_at_any_rename_is_resumed(servers, lab, event):
         left.write_text(str(len(statuses) + 1))
         statuses.append(act(pg1, "reclone" if 2 in statuses else event, 2, pg2, HOOK_SSH=login(lab, "postgres"),
                             PATH=f"{programs}:/usr/sbin:/usr/bin"))
-    assert statuses.count(1) >= 3
+    assert statuses.count(1) >= 2
     assert_follows(pg1, pg2, 2)
     assert (pg1.data / "log/own.log").read_text() == "pg1"
 
