@@ -150,7 +150,7 @@ def test_standby_ends_a_trial_by_itself_when_the_controllers_are_gone(lab):
     group, before = start_controllers(lab), conninfo(pg2)
     with concurrent.futures.ThreadPoolExecutor() as background:
         applying = background.submit(try_apply, group, servers, replication={"passfile": "/missing"})
-        wait_for(lambda: pg2.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "the trial is under way")
+        wait_for(lambda: pg2.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "the trial is under way")
         for member in group:
             member.kill()
         assert not senders(pg1) and applying.result().returncode != 0
@@ -200,7 +200,7 @@ def adopt_with_delay(lab, servers):
     wait_for(lambda: pg3.value("SELECT to_regclass('precious') IS NOT NULL"), "pg3 has the table")
     pg3.configure(recovery_min_apply_delay="1h")
     pg1.sql("DROP TABLE precious")
-    wait_for(lambda: pg3.sql("SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay'"), "pg3 waits")
+    wait_for(lambda: pg3.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay'"), "pg3 waits")
     group = start_controllers(lab)
     nodes = group.specification(*servers)["nodes"]
     nodes[2].update(promote="never", sync=False)
@@ -232,7 +232,7 @@ def test_delayed_standby_that_diverged_is_reported_and_left_alone(lab, servers):
     group = adopt_with_delay(lab, servers)
     group.cli("pause", CLUSTER, "--reason", "pg2 is to miss something")
     pg2.configure(primary_conninfo="")
-    wait_for(lambda: not pg2.sql("SELECT FROM pg_stat_wal_receiver"), "pg2 is detached")
+    wait_for(lambda: not pg2.sql("SELECT 1 FROM pg_stat_wal_receiver"), "pg2 is detached")
     pg1.sql("CREATE TABLE only_for_pg3 ()", options="-c synchronous_commit=local")
     end = pg1.value("SELECT pg_current_wal_lsn()")
     wait_for(lambda: pg3.value("SELECT pg_last_wal_receive_lsn() >= %s", [end]), "pg3 has received it")
