@@ -97,6 +97,11 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
                        *node == '\0' ? "" : ": ", message);
     }
     (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s", text_of(ret_reply->json, "hint"));
+    if (status == 409 && *ret_reply->hint == '\0' && strstr(message, "HINT: ") == NULL &&
+        strstr(message, "pgregent ") == NULL) {
+        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
+                       "Nothing was changed. Run \"pgregent status\" to see the current state.");
+    }
 }
 
 static const char *suggest_remedy(CURLcode code, bool may_be_done)

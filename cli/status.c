@@ -327,7 +327,7 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
     } else if (is_set(cluster, "busy")) {
         say("applying a change to the servers\n");
     } else if (n_problems > 0 || !is_set(json_object_get(cluster, "failover_ready"), "ready")) {
-        say("monitoring; it cannot fix the problems above by itself, so follow their hints\n");
+        say("monitoring the servers; the problems above need your attention\n");
     } else {
         say("monitoring; no action is needed\n");
     }

@@ -87,7 +87,7 @@ static bool is_new(const struct wait *wait, const char *message)
     return !was_told;
 }
 
-/* Prints each problem of the subject once. Returns whether one of them is an error. */
+/* Prints each error of the subject once, and each piece of work that can be waited for. Returns whether one of them is an error. */
 static bool tell_problems(const struct wait *wait, const json_t *cluster)
 {
     const json_t *item;
@@ -103,7 +103,8 @@ static bool tell_problems(const struct wait *wait, const json_t *cluster)
         has_error |= is_error;
         if (is_error && is_new(wait, message)) {
             show_problem(stderr, item);
-        } else if (strcmp(level, "notice") == 0 && is_new(wait, message)) {
+        } else if (strcmp(level, "notice") == 0 && strstr(text_of(item, "hint"), "--wait") != NULL &&
+                   is_new(wait, message)) {
             say_in(stderr, COLOR_NONE, "%s\n", message);
         }
     }

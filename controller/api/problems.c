@@ -553,8 +553,7 @@ json_t *problems_find(const struct api_source *source, const struct core *core,
     report_hooks(&report);
     /* Whatever else the leader is stuck on. */
     if (core->leads && *core->reason != '\0' && !report.is_reason_told && !has_errors_or_warnings(&report)) {
-        problem(&report, LEVEL_NOTICE, NULL, "pgregent is waiting");
-        cause(&report, core->reason);
+        problem(&report, LEVEL_NOTICE, NULL, "pgregent is waiting: %s", core->reason);
     }
     if (record->settings.forced[0] != '\0') {
         problem(&report, LEVEL_WARNING, NULL, "applied with --force: %s", record->settings.forced);
@@ -565,7 +564,7 @@ json_t *problems_find(const struct api_source *source, const struct core *core,
         problem(&report, LEVEL_WARNING, NULL, "%s", readiness->warnings[i]);
         list_as_warning(&report);
         if (strstr(readiness->warnings[i], "HINT: ") == NULL &&
-            strstr(readiness->warnings[i], "pgregent check") == NULL) {
+            strstr(readiness->warnings[i], "Run ") == NULL) {
             hint(&report, "Run \"pgregent check %s\" for the fix.", core->cluster);
         }
     }

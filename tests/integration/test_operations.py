@@ -145,7 +145,7 @@ def test_check_finds_what_only_another_controller_sees(group):
     wait_for(lambda: problems(0) == set(), "nobody complains")
     follower = next(member for member in group if member is not group.leader())
     (directory / follower.name).touch()
-    assert problems(3) == {f"as {follower.name} sees it, hook pooler@{follower.name}: it does not answer"}
+    assert problems(3) == {f"from controller {follower.name}: hook pooler@{follower.name}: it does not answer"}
     (directory / follower.name).unlink()
     follower.kill()
     assert problems(0) == {f"controller {follower.name} does not answer"}
