@@ -11,7 +11,7 @@ enum { IPV4_OFFSET = 12 }; /* In an IPv4-mapped address. */
 
 bool host_to_ip(const char *host, struct in6_addr *ret_ip)
 {
-    *ret_ip = (struct in6_addr){.s6_addr = {[IPV4_OFFSET - 2] = 0xff, 0xff}};
+    (void)inet_pton(AF_INET6, "::ffff:0.0.0.0", ret_ip);
     return inet_pton(AF_INET, host, &ret_ip->s6_addr[IPV4_OFFSET]) == 1 ||
            inet_pton(AF_INET6, host, ret_ip) == 1;
 }
