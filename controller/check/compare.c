@@ -114,18 +114,24 @@ static void compare_limit_with_primary(struct action *action, uint32_t node, enu
 static void compare_limit_as_primary(struct action *action, uint32_t node, enum compared setting)
 {
     long own = number(value_of(action, node, setting)->running);
+    /* From PostgreSQL 14 on, such a standby pauses replay but still acknowledges commits, so a failover succeeds.
+     * Before, it shuts down. */
+    bool do_standbys_survive = action->inspection->nodes[node].version >= 140000;
     for (uint32_t other = 0; other < NODES_MAX; other++) {
         /* The old primary is restarted before it follows. */
         const struct compared_value *value = value_of(action, other, setting);
         long others = number(other == action->record.primary ? value->configured : value->running);
         if (action->inspection->nodes[other].is_read && other != node && others < own) {
-            finding_set_fix(finding_add(action, FINDING_WARNING, effects_of_losing(action, other), node,
-                                        "%s is %ld here but %ld on %s, which could not replay this node's WAL"
-                                        " after a promotion",
-                                        compared_names[setting], own, others, name_of(action, other)),
-                            "Set %s to %ld on %s%s, or lower it on %s and restart that node.",
-                            compared_names[setting], own, name_of(action, other),
-                            other == action->record.primary ? "" : " and restart it", name_of(action, node));
+            finding_set_fix(
+                finding_add(action, FINDING_WARNING,
+                            do_standbys_survive ? EFFECT_NO_SWITCHOVER_TO : effects_of_losing(action, other),
+                            node,
+                            "%s is %ld here but %ld on %s, which could not replay this node's WAL"
+                            " after a promotion",
+                            compared_names[setting], own, others, name_of(action, other)),
+                "Set %s to %ld on %s%s, or lower it on %s and restart that node.", compared_names[setting],
+                own, name_of(action, other), other == action->record.primary ? "" : " and restart it",
+                name_of(action, node));
         }
     }
 }

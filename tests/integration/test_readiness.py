@@ -206,7 +206,10 @@ def test_a_limit_is_raised_by_restarting_the_standbys_and_switching_over(site):
             file.write("max_locks_per_transaction = 80\n")
     first.stop()
     first.start()
-    site.wait_not_ready(first.name, "max_locks_per_transaction", second.name)
+    if int(postgres.version()) >= 14:
+        site.wait_warning(f"{first.name}: max_locks_per_transaction is 80 here but 64 on {second.name}")
+    else:
+        site.wait_not_ready(first.name, "max_locks_per_transaction", second.name)
     assert "max_locks_per_transaction" in site.refusal("--to", first.name)
     second.stop()
     second.start()
