@@ -436,7 +436,8 @@ def test_r14_forced_failover_states_its_price(cluster):
     wait_for(lambda: re.search(reasons, cluster.explain()["reason"]), "it says why it does nothing", every=POLL)
     cluster.group.cli("failover", "main", expect=3)
     forced = cluster.group.run("failover", "main", "--accept-data-loss", "--yes")
-    assert forced.returncode == 0 and re.search(r"may lose commits: \d+ bytes known .* not heard", forced.stderr), forced
+    assert forced.returncode == 0 and re.search(
+        r"may lose commits: (an unknown amount: anything|at least \d+ bytes).* unavailable standbys", forced.stderr), forced
     cluster.wait_write(far)
     cluster.lab.heal()
     near.start()
@@ -472,7 +473,7 @@ def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
     old.start()
     command = ("failover", "main", "--to", old.name, "--accept-data-loss", "--yes")
     forced = wait_for(lambda: (run := cluster.group.run(*command)).returncode == 0 and run, "its return is noticed", every=POLL)
-    assert re.search(r"may lose commits: (\d+ bytes known|nobody can tell)", forced.stderr), forced
+    assert re.search(r"may lose commits: (an unknown amount|at least \d+ bytes)", forced.stderr), forced
     begin = cluster.wait_write(old).begin
     # A successor acknowledges a moment before it is settled. Killed then, its standby has no duty, and no hook starts it.
     duties = {node["name"]: node["duty"] for node in cluster.group.status()["nodes"]}
