@@ -10,13 +10,26 @@
 /* A pooler that has no server yet holds its clients. It is asked again soon, and others come after it. */
 enum { DOOR_TIMEOUT_MS = 2000 };
 
-static void report(struct action *action, const char *problem)
+/* As the exit codes of a hook. */
+enum outcome { OUTCOME_DONE, OUTCOME_RETRY, OUTCOME_FINAL };
+
+/* Whether `switchover --skip-hook` names the frontend, with or without the prefix that `pgregent hooks` shows. */
+static bool is_skipped(const struct action *action, const struct frontend_spec *frontend)
+{
+    char list[TEXT_SIZE + 2], plain[NAME_SIZE + 2], prefixed[HOOK_NAME_SIZE + 2];
+    (void)snprintf(list, sizeof list, ",%s,", action->command.skip_hooks);
+    (void)snprintf(plain, sizeof plain, ",%s,", frontend->name);
+    (void)snprintf(prefixed, sizeof prefixed, "," FRONTEND_PREFIX "%s,", frontend->name);
+    return strstr(list, plain) != NULL || strstr(list, prefixed) != NULL;
+}
+
+static void report(struct action *action, enum outcome outcome, const char *problem)
 {
     const struct frontend_spec *frontend = &action->record.settings.frontends[action->count++];
     char name[HOOK_NAME_SIZE];
     (void)snprintf(name, sizeof name, FRONTEND_PREFIX "%s", frontend->name);
-    hooks_report(action, name, action->command.hook, NULL, problem == NULL ? 0 : 1, 0,
-                 problem == NULL ? "" : problem);
+    hooks_report(action, name, action->command.hook, NULL, (int)outcome, 0,
+                 outcome == OUTCOME_DONE ? "" : problem);
 }
 
 void run_frontends(struct action *action, int step)
@@ -25,6 +38,10 @@ void run_frontends(struct action *action, int step)
     const struct record *record = &action->record;
     switch (step) {
     case START:
+        while (action->count < record->settings.n_frontends &&
+               is_skipped(action, &record->settings.frontends[action->count])) {
+            action->count++;
+        }
         if (action->count == record->settings.n_frontends) {
             action_return(action);
             return;
@@ -47,15 +64,21 @@ void run_frontends(struct action *action, int step)
             snprintf(expected, sizeof expected, "%s/%s/%s/", action->executor->options.group,
                      record->settings.cluster, record->nodes[record_acting_primary(record)].spec.name);
         bool is_there = strncmp(stamp, expected, (size_t)length) == 0 && !action_true(action, 0, 1);
-        (void)snprintf(problem, sizeof problem, "leads to %s, not to the primary", stamp);
-        report(action, is_there ? NULL : problem);
+        (void)snprintf(
+            problem, sizeof problem,
+            "leads to %s with the stamp \"%.100s\", not to the primary. Check the hook that routes it.",
+            action_true(action, 0, 1) ? "a standby" : "a server", stamp);
+        report(action, is_there ? OUTCOME_DONE : OUTCOME_RETRY, problem);
         action_go(action, START);
         return;
     }
     case FAILED:
-        report(action, action->error.code == ERR_INVALID
-                           ? "its dsn is wrong, or holds a password: use the passfile"
-                           : action->error.message);
+        /* The specification does not say which hook serves which frontend. So once an operator has skipped a
+         * hook, a frontend that is down is reported but does not keep the switchover open. */
+        report(action, action->command.skip_hooks[0] == '\0' ? OUTCOME_RETRY : OUTCOME_FINAL,
+               action->error.code == ERR_INVALID
+                   ? "its dsn is invalid or contains a password, which belongs in the passfile"
+                   : action->error.message);
         action_go(action, START);
         return;
     default: return;
