@@ -45,12 +45,16 @@ static void keep_tail(struct hook_run *run)
 static void make_printable(struct hook_run *run)
 {
     keep_tail(run);
+    size_t used = 0;
     for (size_t i = 0; i < run->output_used; i++) {
         unsigned char c = (unsigned char)run->output[i];
-        if ((c < ' ' && c != '\n' && c != '\t') || c >= 0x7f) {
-            run->output[i] = '?';
+        if (c == '\r' && (i + 1 == run->output_used || run->output[i + 1] == '\n')) {
+            continue; /* ssh ends its messages with CR LF. */
         }
+        bool is_printable = (c >= ' ' || c == '\n' || c == '\t') && c < 0x7f;
+        run->output[used++] = is_printable ? (char)c : '?';
     }
+    run->output_used = used;
     run->output[run->output_used] = '\0';
 }
 

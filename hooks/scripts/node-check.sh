@@ -62,7 +62,7 @@ check_node() { # FILE: for the output, which a process on a silent host could ke
     on_node check_host &>"$1" &
     wait $! || status=$?
     grep '^warning: ' "$1" || :
-    said=$(grep -v -e '^warning: ' -e '^ssh-node: ' "$1" | tail -n 1) || :
+    said=$(grep -v -e '^warning: ' -e '^ssh-node: ' "$1" | tail -n 1 | tr -d '\r') || :
     if ((status == 0)); then
         return
     elif ((SECONDS - begin >= limit)); then

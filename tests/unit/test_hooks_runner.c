@@ -155,9 +155,9 @@ static void test_keeps_the_tail_of_a_flood(void **state)
 
 static void test_output_is_made_printable(void **state)
 {
-    run_script(*state, "printf 'a\\000b\\033[1m\\377\\tz\\n'", (struct hook_input){.timeout_ms = 30000});
+    run_script(*state, "printf 'a\\000b\\033[1m\\377\\tz\\r\\na\\rb\\r'", (struct hook_input){.timeout_ms = 30000});
     struct fixture *f = *state;
-    assert_string_equal(f->run.output, "a?b?[1m?\tz\n");
+    assert_string_equal(f->run.output, "a?b?[1m?\tz\na?b");
 }
 
 static void test_says_why_it_cannot_run(void **state)
