@@ -51,3 +51,4 @@ test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net
 test('core_pure', find_program('test_core_pure.sh'), args: [core, base_pure], suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')
 subdir('daemon')
+test('hba', executable('test_hba', 'test_hba.c', dependencies: [executor_dep, cmocka]), suite: 'unit')
