@@ -138,45 +138,60 @@ static void tell_promoted(const struct core *core)
     }
 }
 
-static double seconds_since_begin(const struct recovery *recovery, const struct entry *entry)
+/* Two leaders with different clocks may have written the two times. */
+static double seconds_between(int64_t from_ms, int64_t to_ms)
 {
-    /* Two leaders with different clocks may have written the two times. */
-    return entry->time_ms > recovery->began_ms ? (double)(entry->time_ms - recovery->began_ms) / 1000 : 0;
+    return to_ms > from_ms ? (double)(to_ms - from_ms) / 1000 : 0;
+}
+
+static double seconds_until_commits(const struct recovery *recovery)
+{
+    return seconds_between(recovery->began_ms, recovery->step_time_ms[STEP_COMMITTED]);
 }
 
 static void tell_settled(const struct core *core)
 {
     const struct record *record = &core->record;
+    const struct recovery *recovery = &record->recovery;
     const struct rule *rule = record_newest_rule(record);
     char names[NAMES_SIZE];
-    tell(core, LOG_LEVEL_INFO, STEP_EVENT(&record->recovery, "committed"), record->primary,
-         "%s can commit writes, with %s%s", name_of(core, record->primary),
+    tell(core, LOG_LEVEL_INFO, STEP_EVENT(recovery, "committed"), record->primary,
+         "%s can commit writes %.1f s after the %s started, with %s%s", name_of(core, record->primary),
+         seconds_until_commits(recovery), recovery_kind_names[recovery->kind],
          rule->acks > 0 ? "synchronous replication to " : "asynchronous replication",
          rule->acks > 0 ? names_of(core, rule_members(rule), names) : "");
 }
 
-static void tell_closed(const struct story *story, const struct core *core, const struct entry *entry)
+static void tell_closed(const struct story *story, const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
     const char *kind = recovery_kind_names[recovery->kind], *primary = recovery->candidate_name;
-    const double seconds = seconds_since_begin(recovery, entry);
-    bool is_back = recovery->candidate == recovery->old_primary;
+    /* One unreachable pooler can hold up the end long after the database is writable. */
+    double routing =
+        seconds_between(recovery->step_time_ms[STEP_COMMITTED], recovery->step_time_ms[STEP_CLOSED]);
+    char took[TEXT_SIZE];
+    (void)snprintf(took, sizeof took, "in %.1f s", seconds_until_commits(recovery) + routing);
+    if (routing >= 1) {
+        (void)snprintf(took, sizeof took, "in %.1f s, plus %.1f s until the last hook had routed clients",
+                       seconds_until_commits(recovery), routing);
+    }
     /* A switchover that went as planned has waited for all WAL of the old primary. */
     bool is_planned = recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1;
     bool is_lossy = !is_planned && may_lose_commits(story, recovery);
-    const char *loss = !is_lossy ? "; no acknowledged commit was lost"
-                       : is_back ? ""
-                                 : "; acknowledged commits may have been lost: ";
-    const char *detail = !is_lossy || is_back        ? ""
-                         : recovery->loss[0] != '\0' ? recovery->loss
-                                                     : "replication was asynchronous";
-    if (is_back) {
+    const char *nothing_lost = "; no acknowledged commit was lost";
+    if (recovery->candidate == recovery->old_primary) {
         tell(core, LOG_LEVEL_WARNING, STEP_EVENT(recovery, "rolled_back"), recovery->candidate,
-             "%s was rolled back after %.1f s: %s is still the primary%s", kind, seconds, primary, loss);
+             "%s was rolled back %s: %s is still the primary%s", kind, took, primary,
+             is_lossy ? "" : nothing_lost);
+    } else if (is_lossy) {
+        tell(core, LOG_LEVEL_WARNING, STEP_EVENT(recovery, "completed"), recovery->candidate,
+             "%s completed %s: %s replaced %s as the primary; acknowledged commits may have been lost: %s",
+             kind, took, primary, recovery->old_primary_name,
+             recovery->loss[0] != '\0' ? recovery->loss : "replication was asynchronous");
     } else {
-        tell(core, is_lossy ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, STEP_EVENT(recovery, "completed"),
-             recovery->candidate, "%s completed in %.1f s: %s replaced %s as the primary%s%s", kind, seconds,
-             primary, recovery->old_primary_name, loss, detail);
+        tell(core, LOG_LEVEL_INFO, STEP_EVENT(recovery, "completed"), recovery->candidate,
+             "%s completed %s: %s replaced %s as the primary%s", kind, took, primary,
+             recovery->old_primary_name, nothing_lost);
     }
 }
 
@@ -236,11 +251,11 @@ static void tell_proven(struct story *story, const struct core *core)
 static void tell_repair_started(struct story *story, const struct core *core, const struct command *command)
 {
     const uint32_t node = command->node;
+    story->repair_since_ms[node] = core->now_ms;
     if (story->repairs[node] == command->hook) {
         return; /* Another attempt. */
     }
     story->repairs[node] = command->hook;
-    story->repair_since_ms[node] = core->now_ms;
     bool is_clone = command->hook == HOOK_RECLONE;
     tell(core, LOG_LEVEL_INFO, is_clone ? "clone.started" : "rewind.started", node,
          "%s %s from primary %s so that it can be a standby again", is_clone ? "re-cloning" : "rewinding",
@@ -255,14 +270,14 @@ static void tell_duty(struct story *story, const struct core *core, const struct
         bool is_clone = entry->duty == DUTY_RECLONE;
         tell(core, LOG_LEVEL_WARNING, is_clone ? "clone.needed" : "rewind.needed", node, "%s must be %s: %s",
              name_of(core, node), is_clone ? "re-cloned" : "rewound", entry->text);
-    } else if (repair == HOOK_NONE) {
+    } else if (repair == HOOK_NONE || story->tasks[COMMAND_REJOIN][node].has_failed) {
         tell(core, LOG_LEVEL_INFO, "standby.rejoined", node, "%s has rejoined as a standby",
              name_of(core, node));
     } else {
         tell(core, LOG_LEVEL_INFO, repair == HOOK_RECLONE ? "clone.completed" : "rewind.completed", node,
-             "%s has rejoined as a standby, %.1f s after its %s started", name_of(core, node),
-             (double)(core->now_ms - story->repair_since_ms[node]) / 1000,
-             repair == HOOK_RECLONE ? "clone" : "rewind");
+             "%s has rejoined as a standby; the %s took %.1f s", name_of(core, node),
+             repair == HOOK_RECLONE ? "clone" : "rewind",
+             (double)(core->now_ms - story->repair_since_ms[node]) / 1000);
     }
     story->repairs[node] = HOOK_NONE;
     story->down |= NODE_BIT(node); /* Until it is seen streaming. */
@@ -288,7 +303,7 @@ static void tell_entry(struct story *story, const struct core *core, const struc
     case ENTRY_REVOKED: tell_revoked(story, core); break;
     case ENTRY_CHOSEN: tell_chosen(core); break;
     case ENTRY_PROMOTED: tell_promoted(core); break;
-    case ENTRY_CLOSED: tell_closed(story, core, entry); break;
+    case ENTRY_CLOSED: tell_closed(story, core); break;
     case ENTRY_RULE: tell_rule(story, core, entry); break;
     case ENTRY_DUTY: tell_duty(story, core, entry); break;
     case ENTRY_PAUSE: tell_pause(core, entry); break;
@@ -367,6 +382,7 @@ static const char *describe(enum command_kind kind)
 static void tell_result(struct story_task *task, const struct core *core, const struct event *event,
                         uint32_t node, const char *action, const char *object)
 {
+    task->has_failed = event->code != ERR_OK;
     if (event->code == ERR_OK) {
         task->warned_ms = 0;
         return;

@@ -14,6 +14,7 @@
 /* The newest command of one kind for one node. */
 struct story_task {
     uint64_t id;
+    bool has_failed;
     uint64_t
         warned_ms; /* When its failure was last a warning; 0: it has not failed since its last success. */
 };
@@ -27,7 +28,7 @@ struct story {
     bool is_degraded;      /* A warning said that commits wait for too few standbys. */
 
     enum hook_event repairs[NODES_MAX]; /* The rewind or clone that was logged as started. */
-    uint64_t repair_since_ms[NODES_MAX];
+    uint64_t repair_since_ms[NODES_MAX]; /* When its newest attempt started. */
     nodeset down;         /* Nodes that were logged as down, or as replaced. */
     uint32_t waiting_row; /* Of the core's reason for waiting; 0: none. */
     bool is_blocked;      /* That reason keeps the cluster without a primary. */

@@ -1,6 +1,6 @@
 """A group of release 0.1.0 is upgraded one controller at a time, while clients write."""
-import json
 import pathlib
+import struct
 import subprocess
 
 import pytest
@@ -84,6 +84,8 @@ def test_rolling_upgrade_under_writes(lab, released):
     fail_over(group, servers, writer)
     refused = apply_new_key(group, servers)
     assert refused.returncode != 0 and "c3 runs 0.1.0" in refused.stdout + refused.stderr
+    listed = group.ask("controller", "list")
+    assert (listed["format"], listed["controllers"][2]["version"]) == (1, "0.1.0")
     hand_over(group, c3)
     assert len(group.ask("history", CLUSTER)) == 2
 
@@ -132,6 +134,55 @@ def test_old_release_cannot_join_a_group_that_has_moved_on(lab, released):
     assert done.returncode != 0 and "c2 runs pgregent 0.1.0" in done.stderr and "upgrade" in done.stderr
     restart(c2, CURRENT)
     group.add(c2)
-    listed = json.dumps(group.ask("controller", "list"))
-    assert listed.count('"version": "0.') == 2
+    listed = group.ask("controller", "list")
+    version = c1.host.run([CURRENT, "--version"]).stdout.split()[1]
+    releases = [(member["version"], member["format"]) for member in listed["controllers"]]
+    assert releases == 2 * [(version, listed["format"])]
+    group.stop()
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+    return crc ^ 0xFFFFFFFF
+
+
+def rewrite_log(member, old, new):
+    """Replace text of the same length in a stopped controller's Raft log (raftlog/logfile.h), and return the file."""
+    path = pathlib.Path(member.config["data_dir"]) / "log"
+    assert old in path.read_bytes()
+    data, start = bytearray(path.read_bytes().replace(old, new)), 0
+    while any(data[start:start + 32]):
+        end = start + 32 + (struct.unpack_from("<I", data, start + 4)[0] + 7) // 8 * 8
+        struct.pack_into("<I", data, start, crc32c(data[start + 4:end]))
+        start = end
+    path.write_bytes(data)
+    return path
+
+
+def test_controller_stops_cleanly_at_what_a_later_release_wrote(lab):
+    group = Controllers(lab, keeps_journal=False)
+    group.start()
+    group.apply(*postgres.cluster(lab))
+    leader = group.leader()
+    member = next(member for member in group if member is not leader)
+    wait_for(lambda: " format.raised " in member.log, "the format is raised")
+    group.cli("pause", CLUSTER, "--reason", "kept")
+    wait_for(lambda: " cluster.paused " in member.log, "the pause is applied")
+    member.stop()
+
+    for known, unknown, event in [(b'"kind":"pause"', b'"kind":"later"', "entry.unreadable"),
+                                  (b'"$format":2', b'"$format":9', "snapshot.unreadable")]:
+        log = rewrite_log(member, known, unknown)
+        done = member.host.run([CURRENT, "--config", member.configure()], timeout=30)
+        assert done.returncode == 2 and f" {event} " in done.stderr and "upgrade this controller" in done.stderr
+        assert unknown in log.read_bytes()
+        rewrite_log(member, unknown, known)
+
+    member.start()
+    hand_over(group, member)
+    assert group.status()["phase"] == "paused"
     group.stop()
