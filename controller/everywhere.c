@@ -131,10 +131,21 @@ static void add_result(struct round *round, uint32_t controller_id, int code, co
     }
 }
 
-static bool is_configured(const struct config *config, const char *cluster, enum hook_event event)
+static bool is_skipped(const struct command *command, const struct hook_config *hook)
+{
+    char list[sizeof command->skip_hooks + 2], name[sizeof hook->name + 2];
+    (void)snprintf(list, sizeof list, ",%s,", command->skip_hooks);
+    (void)snprintf(name, sizeof name, ",%s,", hook->name);
+    return strstr(list, name) != NULL;
+}
+
+/* A skipped hook must not make the command wait for the controller on a lost host. */
+static bool is_configured(const struct config *config, const char *cluster, const struct command *command)
 {
     for (unsigned i = 0; i < config->n_hooks; i++) {
-        if (config->hooks[i].run_on == RUN_ON_EVERY && hook_serves(&config->hooks[i], cluster, event)) {
+        const struct hook_config *hook = &config->hooks[i];
+        if (hook->run_on == RUN_ON_EVERY && hook_serves(hook, cluster, command->hook) &&
+            !is_skipped(command, hook)) {
             return true;
         }
     }
@@ -160,7 +171,7 @@ static void tell_commit(struct daemon *daemon)
 void everywhere_ask(struct everywhere *everywhere, const struct core *core, const struct command *command)
 {
     struct daemon *daemon = everywhere->daemon;
-    if (command->kind != COMMAND_HOOKS || !is_configured(&daemon->config, core->cluster, command->hook)) {
+    if (command->kind != COMMAND_HOOKS || !is_configured(&daemon->config, core->cluster, command)) {
         return;
     }
     struct round *round = allocate(sizeof *round);
