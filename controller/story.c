@@ -154,12 +154,13 @@ static void tell_settled(const struct core *core)
     const struct record *record = &core->record;
     const struct recovery *recovery = &record->recovery;
     const struct rule *rule = record_newest_rule(record);
+    const nodeset standbys = rule->acks > 0 ? rule_members(rule) : 0;
     char names[NAMES_SIZE];
     tell(core, LOG_LEVEL_INFO, STEP_EVENT(recovery, "committed"), record->primary,
-         "%s can commit writes %.1f s after the %s started, with %s%s", name_of(core, record->primary),
-         seconds_until_commits(recovery), recovery_kind_names[recovery->kind],
-         rule->acks > 0 ? "synchronous replication to " : "asynchronous replication",
-         rule->acks > 0 ? names_of(core, rule_members(rule), names) : "");
+         "%s can commit writes %.1f s after the %s started, with %s replication%s%s",
+         name_of(core, record->primary), seconds_until_commits(recovery), recovery_kind_names[recovery->kind],
+         rule->acks > 0 ? "synchronous" : "asynchronous", standbys == 0 ? "" : " to ",
+         names_of(core, standbys, names));
 }
 
 static void tell_closed(const struct story *story, const struct core *core)
