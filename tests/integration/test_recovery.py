@@ -66,7 +66,7 @@ def test_r2_release_that_breaks_off_is_taken_back():
         assert primary.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg1_e2", "pg3_e2")'
         assert primary.value("SELECT count(*) FROM pg_replication_slots WHERE active") == 2
         events = cluster.group.run("events", "main").stdout
-        assert "waits for: 0" not in events and "needs a reclone" not in events
+        assert "asynchronous" not in events and "has to be re-cloned" not in events
 
 
 def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
@@ -236,8 +236,8 @@ def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(clu
     cluster.wait_write(old)
     cluster.group.cli("resume", CLUSTER)
     wait_for(lambda: ahead.name not in old.value("SHOW synchronous_standby_names"), "no rule needs the other one")
-    wait_for(lambda: "not on record" in cluster.group.run("status").stdout, "people are told", every=POLL)
-    assert "not on record" in cluster.group.run("switchover", CLUSTER).stderr
+    wait_for(lambda: "has not adopted" in cluster.group.run("status").stdout, "people are told", every=POLL)
+    assert "has not adopted" in cluster.group.run("switchover", CLUSTER).stderr
     assert cluster.node(ahead.name)["duty"] == "none"
     cluster.group.cli("node", "reclone", CLUSTER, ahead.name)
     cluster.wait_whole()
@@ -254,7 +254,7 @@ def test_r15_primary_that_people_have_put_on_a_new_timeline_is_replaced_like_any
     old.sql("SELECT pg_promote()")
     cluster.wait_write(old)
     cluster.group.cli("resume", CLUSTER)
-    wait_for(lambda: f"put {old.name} on timeline" in cluster.group.run("events", CLUSTER).stdout, "it is adopted", every=POLL)
+    wait_for(lambda: f"{old.name} moved to timeline" in cluster.group.run("events", CLUSTER).stdout, "it is adopted", every=POLL)
     cluster.wait_whole()
     old.kill()
     cluster.wait_successor(old)
@@ -272,7 +272,7 @@ def test_r5_most_advanced_standby_is_waited_for(cluster):
     ahead.kill()
     leader.kill()
     leader.start()
-    wait_for(lambda: f"may be on {ahead.name} only" in cluster.explain()["reason"],
+    wait_for(lambda: f"may be only on {ahead.name}," in cluster.explain()["reason"],
              "it is missed", every=POLL)
     ahead.start()
     cluster.lab.heal()
@@ -288,7 +288,7 @@ def test_r6_primary_that_is_back_goes_on_when_nobody_else_may(cluster):
     dead.kill()
     leader.kill()
     leader.start()
-    wait_for(lambda: f"frozen: {standby.name}; under 1 of 1 rules" in cluster.explain()["reason"],
+    wait_for(lambda: "failover is blocked" in cluster.explain()["reason"],
              "one standby is not enough", every=POLL)
     old.start()
     cluster.wait_write(old)
@@ -432,7 +432,7 @@ def test_r14_forced_failover_states_its_price(cluster):
     old.kill()
     near.kill()
     # It depends on who was missed first whether the failover has begun.
-    reasons = "has failed and is not replaced|others could still acknowledge"
+    reasons = "failover is blocked"
     wait_for(lambda: re.search(reasons, cluster.explain()["reason"]), "it says why it does nothing", every=POLL)
     cluster.group.cli("failover", "main", expect=3)
     forced = cluster.group.run("failover", "main", "--accept-data-loss", "--yes")
@@ -456,7 +456,7 @@ def test_r14_price_does_not_rise_while_the_question_is_open(cluster):
         near.kill()
         wait_for(lambda: cluster.node(near.name)["health"] == "down", "its loss is noticed", every=POLL)
         said = operator.communicate("y\n", timeout=60)[1]
-    assert operator.returncode == 3 and "more would be lost than you were told" in said, said
+    assert operator.returncode == 3 and "more would be lost than you accepted" in said, said
     cluster.lab.heal()
     near.start()
     cluster.judge()
