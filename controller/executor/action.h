@@ -341,6 +341,9 @@ bool conninfo_has_own_login(const struct record *record, const char *own);
 /* The role that the node will log in as; "": libpq or a service file decides. */
 char *conninfo_user(const struct record *record, const char *own, char *ret_user, size_t size);
 bool conninfo_has_password(const char *conninfo);
+/* For a primary, whose @own may be empty or have a password that has changed since it was a standby: what a
+ * standby's @working value adds to it. */
+char *conninfo_inherit(const char *own, const char *working, char *ret_text, size_t size);
 
 /* A value that works like @new, and that every function here reads as @old. False: it does not fit. */
 bool conninfo_trial(const char *old, const char *new, char *ret_text, size_t size);

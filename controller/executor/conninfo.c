@@ -192,6 +192,23 @@ bool conninfo_has_password(const char *conninfo)
     return get(&options, "password")[0] != '\0';
 }
 
+char *conninfo_inherit(const char *own, const char *working, char *ret_text, size_t size)
+{
+    struct pg_conninfo options, sample;
+    (void)parse(own, &options);
+    (void)parse(working, &sample);
+    if (options.n == 0) {
+        options = sample;
+    } else if (get(&sample, "password")[0] != '\0' &&
+               strcmp(get(&options, "user"), get(&sample, "user")) == 0) {
+        set(&options, "password", get(&sample, "password"));
+    }
+    if (!pg_conninfo_format(&options, ret_text, size)) {
+        (void)snprintf(ret_text, size, "%s", own);
+    }
+    return ret_text;
+}
+
 /* --- Whole connection strings */
 
 static void set_address(struct pg_conninfo *conninfo, const struct node_spec *node)

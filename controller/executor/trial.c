@@ -365,15 +365,16 @@ void run_prepare_primary(struct action *action, int step)
     enum { START, CLAIMED, LOOK, SEEN, DONE };
     struct rollout *it = action->rollout;
     const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value;
+    char login[CONNINFO_SIZE];
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED: action_call(action, run_examine_login, LOOK); return;
     case LOOK: action_ask(action, action->server->session, SEEN, "SELECT pg_is_in_recovery()"); return;
     case SEEN:
         /* Under management an empty value means that the specification has the whole login. */
-        (void)conninfo_park(&action->record, login_replaces(action, settings_before(action)),
-                            own[0] == '\0' && !it->is_managed ? it->sample : own, PARK_DETACHED, it->wanted,
-                            sizeof it->wanted);
+        (void)conninfo_inherit(own, it->is_managed ? "" : it->sample, login, sizeof login);
+        (void)conninfo_park(&action->record, login_replaces(action, settings_before(action)), login,
+                            PARK_DETACHED, it->wanted, sizeof it->wanted);
         if (action_true(action, 0, 0) || strcmp(it->wanted, own) == 0 ||
             (it->wanted[0] == '\0' && !it->is_managed && !conninfo_has_own_login(&action->record, own))) {
             action_return(action);

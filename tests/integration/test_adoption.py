@@ -70,7 +70,7 @@ def expect_refusal(group, words, *servers, **settings):
 
 
 def test_node_of_another_cluster_is_refused(group, servers, stranger):
-    expect_refusal(group, "pg4: this is no copy", stranger, *servers)
+    expect_refusal(group, "pg4: it is not a copy", stranger, *servers)
 
 
 def test_r15_adoption_changes_what_check_announced_and_nothing_else(group, servers):
@@ -94,8 +94,8 @@ def test_r15_adoption_changes_what_check_announced_and_nothing_else(group, serve
 def test_apply_refuses_errors_of_its_own_making(group, servers, stranger):
     expect_refusal(group, "pg1: login refused", *servers, login={"user": "pgergent"})
     expect_refusal(group, "pg1: login refused", *servers, login={"dbname": "postgers"})
-    expect_refusal(group, "pg1: the role of `replication` must exist", *servers, replication={"user": "replicater"})
-    expect_refusal(group, "pg4: this is no copy", stranger, *servers)
+    expect_refusal(group, "pg1: the standbys' replication role is missing", *servers, replication={"user": "replicater"})
+    expect_refusal(group, "pg4: it is not a copy", stranger, *servers)
 
 
 @pytest.mark.usefixtures("adopted")

@@ -88,6 +88,14 @@ def test_password_and_network_survive_adoption_failover_and_clone(lab, servers):
     group.apply(*servers, nodes=nodes, replication={})
     wait_primary(group, pg1)
 
+    # A standby that the controllers cannot reach, and that streams from its replication address, is no impostor.
+    pg3.host.run(["nft", "add table ip cut; add chain ip cut input { type filter hook input priority 0; };"
+                         "add rule ip cut input ip saddr 10.0.0.0/24 drop"]).check_returncode()
+    wait_for(lambda: "pg3" not in pg1.value("SHOW synchronous_standby_names"), "commits do without pg3")
+    assert not any("node.impostor" in member.log for member in group)
+    pg3.host.run(["nft", "delete table ip cut"]).check_returncode()
+    wait_primary(group, pg1)
+
     pg1.crash()
     wait_for(lambda: senders(pg2) == [("shipper", "10.7.0.3")], "pg3 follows pg2", timeout=60)
     assert "keepalives_idle='7'" in conninfo(pg3)

@@ -187,6 +187,19 @@ static void test_the_specification_overrides_what_it_sets(void **state)
                         "host='wal1' port='5432' hostaddr='' user='other' application_name='pg2'");
 }
 
+static void test_a_primary_inherits_a_working_login(void **state)
+{
+    (void)state;
+    char text[CONNINFO_SIZE];
+    const char *working = "user=rep password=new sslcert=pg2.crt";
+    assert_string_equal(conninfo_inherit("", working, text, sizeof text),
+                        "user='rep' password='new' sslcert='pg2.crt'");
+    assert_string_equal(conninfo_inherit("user=rep password=old sslcert=pg1.crt", working, text, sizeof text),
+                        "user='rep' password='new' sslcert='pg1.crt'");
+    assert_string_equal(conninfo_inherit("user=own password=old", working, text, sizeof text),
+                        "user='own' password='old'");
+}
+
 static void test_a_trial_that_was_cut_off_reads_as_the_old_value(void **state)
 {
     (void)state;
@@ -327,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_conninfo_lost_names_what_an_adoption_drops),
         cmocka_unit_test(test_conninfo_show_cuts_what_does_not_fit),
         cmocka_unit_test(test_pg_conninfo_keeps_options_of_a_newer_libpq),
+        cmocka_unit_test(test_a_primary_inherits_a_working_login),
         cmocka_unit_test(test_a_login_survives_a_freeze),
         cmocka_unit_test(test_the_specification_overrides_what_it_sets),
         cmocka_unit_test(test_a_trial_that_was_cut_off_reads_as_the_old_value),

@@ -96,8 +96,8 @@ def test_check_warns_of_what_would_hold_up_a_candidate_and_of_a_wrong_name(serve
         pg3.start()
         return {finding["what"] for finding in leader.check() if finding["node"] == "pg3"}
 
-    hold_up = "on a node that may be promoted queries should not hold up replay for ever"
-    name = "cluster_name should be the name of the node"
+    hold_up = "max_standby_streaming_delay is -1 on a candidate, so a query can hold up replay indefinitely"
+    name = "cluster_name differs from the name of the node"
     assert warnings(max_standby_streaming_delay=-1, cluster_name="pg1") >= {hold_up, name}
     leader.record["nodes"][PG3]["spec"]["promote"] = "never"
     assert not warnings(cluster_name="pg3") & {hold_up, name}
@@ -133,7 +133,7 @@ def test_check_says_what_an_adoption_changes(servers, leader):
     pg2.configure(primary_conninfo=f"{before} password=secret")
     warning, = leader.check()
     assert (warning["node"], warning["level"], warning["what"]) == (
-        "pg2", "warning", "its primary_conninfo will be without password")
+        "pg2", "warning", "primary_conninfo contains a password, which PostgreSQL logs at each change")
     changes = {finding["node"]: finding["mend"] for finding in leader.findings() if "adopting" in finding["what"]}
     assert f"synchronous_standby_names from '{PLAIN_LIST}' to a list that" in changes["pg1"]
     assert "application_name='pg2'\" to \"" in changes["pg2"] and "application_name='pg2_e1'" in changes["pg2"]
@@ -155,7 +155,7 @@ def test_check_asks_the_hooks(hooked):
     assert hooked.check() == []
     script.write_text("#!/bin/sh\necho the pooler does not answer\nexit 1\n")
     assert hooked.check() == [{"level": "error", "what": "hook hook: the pooler does not answer",
-                               "mend": "See hooks/README.md"}]
+                               "mend": "Fix what the hook reports. The controller's log has its full output."}]
 
 
 # --- Adoption (R15)
