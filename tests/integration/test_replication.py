@@ -158,7 +158,7 @@ def test_standby_ends_a_trial_by_itself_when_the_controllers_are_gone(lab):
     group, before = start_controllers(lab), conninfo(pg2)
     with concurrent.futures.ThreadPoolExecutor() as background:
         applying = background.submit(try_apply, group, servers, replication={"passfile": "/missing"})
-        wait_for(lambda: pg2.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "the trial is under way")
+        wait_for(lambda: pg2.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "the trial runs")
         for member in group:
             member.kill()
         assert not senders(pg1) and applying.result().returncode != 0

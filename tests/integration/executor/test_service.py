@@ -337,6 +337,7 @@ def test_rejoin_tells_the_hook_where_the_node_belongs(hooked):
 def test_r6_clone_gives_way_to_the_promotion_of_its_node(hooked):
     """It was ordered in an earlier epoch, and would take away the files of the new primary."""
     (hooked.directory / "hook").write_text(f"#!/bin/sh\necho run >>{hooked.directory}/runs\nsleep 60\n")
+    hooked.record["rules"] = [rule(PG1, [PG2])]
     clone = hooked.start("rejoin", PG3, upstream=PG1, hook="reclone")
     wait_for((hooked.directory / "runs").read_text, "it has begun")
     hooked.do("freeze", PG3, epoch=2)
