@@ -38,6 +38,9 @@ static void check_struct(const struct schema *schema, const json_t *json)
     struct error err = {0};
     void *object = calloc(1, schema->size);
     assert(object != NULL);
+    const char *unknown = fields_find_unknown(schema, json);
+    assert(unknown == NULL ||
+           strlen(unknown) < SIZE_MAX); /* It points into json: the sanitizer checks that. */
     if (fields_decode(schema, json, object, &err) == ERR_OK) {
         char *text = fields_to_text(schema, object);
         assert(text != NULL && fields_from_text(schema, text, strlen(text), object, &err) == ERR_OK);
