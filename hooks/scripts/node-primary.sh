@@ -10,22 +10,38 @@ take_option() {
 }
 
 # Sets `node_conninfo`, the node's next primary_conninfo. Passwords and certificates never leave the host, so the
-# controller sends only the route, and the other options are those that the node has now. Also sets `node_login`, which
-# is the same without `node_password`: every user of the host can read a command line.
+# controller sends only the route, and the other options are those that the node has now.
 choose_conninfo() {
     local rest keyword value routed=' ' kept=''
-    node_conninfo=$PGREGENT_PRIMARY_CONNINFO node_login='' node_password=''
+    use_conninfo "$PGREGENT_PRIMARY_CONNINFO"
     rest=${PGREGENT_PRIMARY_ROUTE:-}
+    [[ -n $rest ]] || return 0
     while take_option; do
         routed+="$keyword "
     done
     rest=$(read_setting primary_conninfo)
+    [[ $rest != "$node_conninfo" ]] || return 0 # An earlier run chose it.
     rest=${rest%%" fallback_application_name='pgregent_trial'"*} # What follows was never proven to work.
     while take_option; do
         [[ $routed == *" $keyword "* ]] || kept+="$keyword=$value "
     done
-    [[ -z $kept || -z ${PGREGENT_PRIMARY_ROUTE:-} ]] || node_conninfo=$kept$PGREGENT_PRIMARY_ROUTE
-    rest=$node_conninfo
+    [[ -n $kept ]] || return 0
+    use_conninfo "$kept$PGREGENT_PRIMARY_ROUTE"
+    # A former primary may have options from its time as a standby that no longer work.
+    if ! can_log_in && (use_conninfo "$PGREGENT_PRIMARY_CONNINFO" && can_log_in); then
+        echo "$PGREGENT_NODE_NAME: the login in its primary_conninfo fails; using the one in the specification"
+        use_conninfo "$PGREGENT_PRIMARY_CONNINFO"
+    fi
+}
+
+can_log_in() {
+    (as_owner ask_primary replication=true IDENTIFY_SYSTEM) &>/dev/null
+}
+
+# Also sets `node_login`, which is CONNINFO without `node_password`: every user of the host can read a command line.
+use_conninfo() { # CONNINFO
+    local rest=$1 keyword value
+    node_conninfo=$1 node_login='' node_password=''
     while take_option; do
         if [[ $keyword == password ]]; then
             node_password=$(sed -E "s/^'(.*)'\$/\\1/; s/\\\\(.)/\\1/g" <<<"$value")

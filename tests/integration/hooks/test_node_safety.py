@@ -263,6 +263,11 @@ def test_the_owner_may_log_in_and_keeps_its_password_off_command_lines(servers, 
         assert "secret" not in said(capsys)
     assert pg1.value("SHOW primary_conninfo").count("application_name") == 1
 
+    # A login that no longer works gives way to the specified one.
+    pg2.sql("ALTER ROLE replicator PASSWORD %s", [postgres.password("replicator")])
+    assert act(pg1, "rejoin", 4, pg2, PGREGENT_PRIMARY_ROUTE=f"host='{pg2.address}' application_name='pg1_e4'") == 0
+    assert_follows(pg1, pg2, 4)
+
 
 @pytest.mark.versions
 def test_a_prepared_transaction_survives_rewind_and_clone(servers, lab):
