@@ -25,8 +25,8 @@ SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse\(|give_up\(|wait_because\(|
                     re.MULTILINE | re.DOTALL)
 # What nobody in the simulated world asks for. All but the first, which cannot be, is in tests/unit/test_core*.c.
 UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run again",
-           "a recovery is in progress, and would leave servers fenced or clients held: try again ",
-           "no standby is up: name a server that is (--to NODE), if any is left"}
+           "a failover or switchover is in progress, and a release would leave nodes fenced or ",
+           "no standby is up. HINT: Start one, or name a running node with \\"}
 KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
 # After 600 events a schedule ends, and its cluster may have to get well: 1,000 in all. Some defects take a longer chain of accidents.
 # To explore is to go on from whatever led to a rare situation; at first from what once broke an invariant, for where there was one

@@ -118,7 +118,7 @@ static void note_observation(struct core *core, const struct event *event)
         /* Its host was set up anew, or its address leads elsewhere. Our node it is not. */
         opinion->verdict = VERDICT_DOWN;
         (void)snprintf(opinion->message, sizeof opinion->message,
-                       "another database cluster answers at its address");
+                       "a server with a different system identifier answers at its address");
         return;
     }
     struct seen *seen = &core->seen[node];
@@ -263,21 +263,38 @@ static bool respect_another(struct core *core)
     if (node != NO_NODE) {
         (void)wait_because(
             core,
-            "%s was made the primary without these controllers, which leave the cluster alone: "
-            "`pgregent forget`, then apply the specification without %s",
-            view_name(core, node), view_name(core, core->record.primary));
+            "%s was promoted outside pgregent, which no longer changes this cluster. HINT: Remove "
+            "%s from the specification, run \"pgregent forget %s\", then apply it again.",
+            view_name(core, node), view_name(core, core->record.primary), core->cluster);
     }
     return node != NO_NODE;
 }
 
 /* The wall clock keeps the announced end across a change of leader. The leader's own count covers a clock that was set back. */
-static bool pause_has_ended(const struct core *core)
+static uint64_t pause_left_ms(const struct core *core)
 {
     const struct record *record = &core->record;
-    bool is_past = record->pause_time_ms != 0 && core->wall_ms > record->pause_time_ms &&
-                   (uint64_t)core->wall_ms - (uint64_t)record->pause_time_ms >= record->pause_for_ms;
-    return record->pause_for_ms != 0 &&
-           (is_past || core->now_ms - core->pause_since_ms >= record->pause_for_ms);
+    uint64_t passed_ms = core->now_ms - core->pause_since_ms;
+    if (record->pause_time_ms != 0 && core->wall_ms > record->pause_time_ms) {
+        uint64_t by_wall_ms = (uint64_t)core->wall_ms - (uint64_t)record->pause_time_ms;
+        passed_ms = by_wall_ms > passed_ms ? by_wall_ms : passed_ms;
+    }
+    return passed_ms < record->pause_for_ms ? record->pause_for_ms - passed_ms : 0;
+}
+
+char *pause_describe(const struct core *core, char *ret_text, size_t size)
+{
+    const struct record *record = &core->record;
+    char end[48] = "until it is resumed";
+    if (record->pause_for_ms != 0) {
+        (void)snprintf(end, sizeof end, "for another %llu s",
+                       (unsigned long long)(pause_left_ms(core) + 999) / 1000);
+    }
+    (void)snprintf(ret_text, size,
+                   "the cluster is paused%s%.40s (%.80s) %s. HINT: Run \"pgregent resume %s\".",
+                   record->pause_operator[0] == '\0' ? "" : " by ", record->pause_operator,
+                   record->pause_reason, end, core->cluster);
+    return ret_text;
 }
 
 static bool keep_still(struct core *core, struct commands *out)
@@ -286,15 +303,17 @@ static bool keep_still(struct core *core, struct commands *out)
     if (!record->paused) {
         return respect_another(core);
     }
-    if (!pause_has_ended(core)) {
+    if (record->pause_for_ms == 0 || pause_left_ms(core) > 0) {
+        char pause[TEXT_SIZE];
+        (void)pause_describe(core, pause, sizeof pause);
         if (record_is_unsettled(record)) {
-            (void)wait_because(core, "paused in the middle of a %s, so that no primary is settled: %.180s",
-                               recovery_kind_names[record->recovery.kind], record->pause_reason);
+            (void)wait_because(core, "%s is blocked halfway, with no primary: %s",
+                               recovery_kind_names[record->recovery.kind], pause);
         } else if (view_is_dead(core, record->primary)) {
-            (void)wait_because(core, "%s is down; paused: %.180s", view_name(core, record->primary),
-                               record->pause_reason);
+            (void)wait_because(core, "%s has failed and failover is blocked: %s",
+                               view_name(core, record->primary), pause);
         }
-        (void)wait_because(core, "paused: %.240s", record->pause_reason);
+        (void)wait_because(core, "%s", pause);
         return true; /* Observe, do not act. */
     }
     struct entry *entry;
@@ -314,12 +333,14 @@ static bool adopt(struct core *core, struct commands *out)
     struct command *command;
     const struct task *task = task_run(core, out, COMMAND_SURVEY, NO_NODE, core->record.version, &command);
     if (task->state != TASK_DONE) {
-        (void)wait_because(core, "looking at the nodes for the first time: %.200s", task->text);
+        (void)wait_because(core, "adoption has started and is inspecting the nodes%s%.190s",
+                           colon_before(task->text), task->text);
         return true;
     }
     const struct seen *primary = view_latest(core, core->survey.node);
     if (primary == NULL || primary->observation.in_recovery) {
-        (void)wait_because(core, "%s was not probed yet", view_name(core, core->survey.node));
+        (void)wait_because(core, "adoption is waiting for the first health check of %s",
+                           view_name(core, core->survey.node));
         return true;
     }
     struct entry *entry;
@@ -338,15 +359,17 @@ static bool adopt(struct core *core, struct commands *out)
 }
 
 static const struct row first_rows[] = {
-    {ROW_REQUEST, UINT32_MAX, request_continue, "what an operator asked for"},
-    {102, UINT32_MAX, request_end_release, "a release is recorded: take the stamps away, and forget (R1)"},
-    {105, UINT32_MAX, news_notify, "tell people"},
-    {110, UINT32_MAX, keep_still, "paused, or somebody else has moved the primary: nothing else"},
-    {120, UINT32_MAX, adopt, "a new cluster (R15)"},
+    {ROW_REQUEST, UINT32_MAX, request_continue, "carry out an operator's request"},
+    {102, UINT32_MAX, request_end_release,
+     "finish a recorded release: remove the stamps and stop managing (R1)"},
+    {105, UINT32_MAX, news_notify, "run the notify hooks"},
+    {110, UINT32_MAX, keep_still, "do nothing while paused or after a promotion outside pgregent"},
+    {120, UINT32_MAX, adopt, "adopt a new cluster (R15)"},
     {0, 0, NULL, NULL},
 };
 static const struct row last_rows[] = {
-    {900, UINT32_MAX, record_hook_results, "how the hooks ended"},
+    {900, UINT32_MAX, record_hook_results, "record the results of hooks"},
+    {ROW_SHORTFALL, WHEN_STEADY, shortfall_explain, "say which node is not healthy"},
     {0, 0, NULL, NULL},
 };
 
@@ -399,8 +422,11 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
         break;
     case EVENT_ROLE:
         if (core->waiting.id != 0) {
-            task_reply(ret_commands, core->waiting.id, ERR_UNKNOWN,
-                       "leadership changed hands: look at `pgregent status`");
+            task_reply(
+                ret_commands, core->waiting.id, ERR_UNKNOWN,
+                "the leading controller changed, so the outcome is unknown. HINT: Run \"pgregent status "
+                "%s\".",
+                core->cluster);
             core->waiting.id = 0;
         }
         note_role(core, event);
@@ -421,7 +447,7 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
         if (core->leads) {
             request_take(core, event->request, ret_commands);
         } else {
-            task_reply(ret_commands, event->request->id, ERR_NOT_LEADER, "this controller does not lead");
+            task_reply(ret_commands, event->request->id, ERR_NOT_LEADER, "this controller is not the leader");
         }
         break;
     case EVENT_NONE:

@@ -352,6 +352,12 @@ void core_node_status(const struct core *core, uint32_t node, struct node_status
  * not, or which failures beside its own would prevent it. */
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size);
 
+/* core->reason without a leading "... is blocked: ", for a caller that says so in its own words. */
+const char *core_reason_cause(const struct core *core);
+
+/* Does core->reason say what the leader waits for, rather than describe a lasting state such as a standby that is down? */
+bool core_is_waiting(const struct core *core);
+
 /* The standby that a plain switchover would promote, apart from @excluded; NO_NODE: none. */
 uint32_t core_switchover_candidate(const struct core *core, nodeset excluded);
 

@@ -113,7 +113,7 @@ static bool follow(struct core *core, struct commands *out)
             command->upstream = primary;
         }
         if (last->failures > 0) {
-            (void)wait_because(core, "%s does not follow %s: %.180s", view_name(core, i),
+            (void)wait_because(core, "%s does not follow %s: %.230s", view_name(core, i),
                                view_name(core, primary), last->text);
         }
     }
@@ -129,10 +129,10 @@ static bool assign_duty(struct core *core, struct commands *out)
             continue;
         }
         const struct task *task = &core->tasks[COMMAND_FOLLOW][i];
-        const char *why = is_locked_up(core, i) ? "is starting up, and lets nobody in"
+        const char *why = is_locked_up(core, i) ? "it is stuck in startup and refuses connections"
                           : task->state == TASK_FAILED && task->diverged
                               ? task->text
-                              : "is out of recovery, but not the primary";
+                              : "it is out of recovery but is not the primary";
         struct entry *entry;
         (void)task_propose(core, out, ENTRY_DUTY, &entry);
         entry->node = i;
@@ -248,7 +248,11 @@ static bool rejoin(struct core *core, struct commands *out)
             return true;
         }
         if (is_final) {
-            (void)wait_because(core, "%s could not be cloned: %.180s", view_name(core, i), outcome->output);
+            (void)wait_because(
+                core,
+                "%s could not be re-cloned: %.130s. HINT: Fix the cause, then run \"pgregent node "
+                "reclone %s %s\".",
+                view_name(core, i), outcome->output, core->cluster, view_name(core, i));
             continue;
         }
         const struct task *tried = &core->tasks[COMMAND_FOLLOW][i];
@@ -273,8 +277,9 @@ static bool rejoin(struct core *core, struct commands *out)
             command->deadline_ms = REJOIN_DEADLINE_MS + core->hook_time_ms[command->hook];
         }
         if (last->failures > 0) { /* Also while it is being tried again. */
-            (void)wait_because(core, "%s has to be %s: %.180s", view_name(core, i),
-                               node->duty == DUTY_RECLONE ? "cloned" : "rewound", last->text);
+            (void)wait_because(core, "%s has to be %s, and the last attempt failed: %.170s",
+                               view_name(core, i), node->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
+                               last->text);
         }
     }
     return false;
@@ -285,8 +290,11 @@ static bool announce_replicas(struct core *core, struct commands *out)
     if (clients_are_moving(core) || !view_is_heard(core, core->record.primary)) {
         return false; /* Nobody else knows who streams. Until then readers stay where they are. */
     }
+    /* Once more after a switchover that skipped a hook, so that its frontend is corrected when it returns. */
+    bool is_partial = record_is_recovering(&core->record) && core->record.recovery.skip_hooks[0] != '\0';
     (void)task_hooks(core, out, HOOK_REPLICAS,
-                     (uint64_t)core->record.committed_epoch << 32 | view_readable(core));
+                     (uint64_t)core->record.committed_epoch << 32 | (uint64_t)is_partial << NODES_MAX |
+                         view_readable(core));
     return false;
 }
 
@@ -348,9 +356,9 @@ static bool adopt_timeline(struct core *core, struct commands *out)
         char names[TEXT_SIZE / 2];
         return wait_because(
             core,
-            "somebody has put %s on a new timeline, and not all have followed (%s): bring them back, or give up "
-            "what they hold with `pgregent node reclone`",
-            view_name(core, record->primary), view_names(core, missing, names, sizeof names));
+            "%s moved to a new timeline outside pgregent, and not all standbys have followed (%s). "
+            "HINT: Start them, or discard their data with \"pgregent node reclone %s NODE\".",
+            view_name(core, record->primary), view_names(core, missing, names, sizeof names), core->cluster);
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_TIMELINE, &entry);
@@ -359,14 +367,14 @@ static bool adopt_timeline(struct core *core, struct commands *out)
 }
 
 const struct row follower_rows[] = {
-    {610, WHEN_SERVING | WHEN_PROMOTED, follow, "standbys follow the primary (R9)"},
-    {620, WHEN_SERVING | WHEN_PROMOTED, assign_duty, "a node that diverged has to be mended (R9, R10)"},
-    {625, WHEN_SERVING, fence_strays, "nobody but the primary serves clients (R11)"},
-    {630, WHEN_SERVING | WHEN_PROMOTED, rejoin, "mend it: rewind or clone (R11)"},
+    {610, WHEN_SERVING | WHEN_PROMOTED, follow, "point the standbys at the primary (R9)"},
+    {620, WHEN_SERVING | WHEN_PROMOTED, assign_duty, "mark a diverged node for rewind or re-clone (R9, R10)"},
+    {625, WHEN_SERVING, fence_strays, "fence every other node that could serve writes (R11)"},
+    {630, WHEN_SERVING | WHEN_PROMOTED, rejoin, "rewind or re-clone a node (R11)"},
     {640, WHEN_SERVING, announce_replicas, "tell the frontends which standbys can be read"},
-    {642, WHEN_STEADY, run_hooks_again, "an operator wants a hook to run again"},
-    {650, WHEN_SERVING, chase_unrevoked, "what a forced failover left behind (R14)"},
+    {642, WHEN_STEADY, run_hooks_again, "run a hook again at an operator's request"},
+    {650, WHEN_SERVING, chase_unrevoked, "retire the rules that a forced failover left unblocked (R14)"},
     {660, WHEN_SERVING, adopt_timeline,
-     "all have followed the primary onto a timeline that people began (R15)"},
+     "adopt a timeline that an operator started, once all standbys follow (R15)"},
     {0, 0, NULL, NULL},
 };

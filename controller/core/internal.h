@@ -208,6 +208,14 @@ uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const ch
 /* @entry took effect: add what people should hear of. @acks: how many standbys commits waited for before. */
 void notices_add(struct record *record, const struct entry *entry, uint32_t acks);
 
+/* --- shortfall.c */
+
+/* The last row: nothing is waited for, but say which node is not healthy. */
+bool shortfall_explain(struct core *core, struct commands *out);
+
+/* Commits wait for more standbys than stream. Always false, like wait_because(). */
+bool shortfall_explain_shortage(struct core *core, nodeset eligible);
+
 /* --- news.c */
 
 /* Say it to people, by the `notify` hooks. */
@@ -221,6 +229,15 @@ bool news_notify(struct core *core, struct commands *out);
 
 /* Why nothing goes on, for `explain`. Always false, for `return`. */
 bool wait_because(struct core *core, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* What goes before the optional @text of a task in such a reason. */
+static inline const char *colon_before(const char *text)
+{
+    return text[0] == '\0' ? "" : ": ";
+}
+
+/* "paused by ann (new disks) for another 90 s", with the command that ends it. */
+char *pause_describe(const struct core *core, char *ret_text, size_t size);
 
 /* A rule for @primary that lists @names by priority, as the policy wants it. */
 void rule_compose(const struct core *core, uint32_t primary, uint32_t epoch, nodeset names, uint32_t acks,

@@ -1,5 +1,6 @@
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "controller/core/internal.h"
 
@@ -19,12 +20,25 @@ void news_tell(struct core *core, const char *format, ...)
     core->news++;
 }
 
+const char *core_reason_cause(const struct core *core)
+{
+    static const char blocked[] = " is blocked: ";
+    /* Only before the first colon: what follows may quote a hook or an operator. */
+    const char *words = strstr(core->reason, blocked), *colon = strchr(core->reason, ':');
+    return words != NULL && colon > words ? words + strlen(blocked) : core->reason;
+}
+
+bool core_is_waiting(const struct core *core)
+{
+    return core->reason[0] != '\0' && core->reason_row != ROW_SHORTFALL;
+}
+
 void news_of_waiting(struct core *core)
 {
     const struct record *record = &core->record;
     /* A pause is known, unless the primary fails meanwhile. */
     bool is_known = record->paused && !view_is_dead(core, record->primary);
-    uint32_t row = core->reason[0] == '\0' || is_known ? 0 : core->reason_row;
+    uint32_t row = !core_is_waiting(core) || is_known ? 0 : core->reason_row;
     if (row != core->waiting_row) {
         core->waiting_row = row;
         core->waiting_since_ms = core->now_ms;

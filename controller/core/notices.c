@@ -10,6 +10,35 @@ static const char *name_of(const struct record *record, uint32_t node)
     return node < NODES_MAX ? record->nodes[node].spec.name : "nobody";
 }
 
+static void describe_rule(const struct record *record, const struct entry *entry, char *ret_text)
+{
+    const char *primary = name_of(record, entry->rule.primary);
+    uint32_t acks = entry->rule.acks, wanted = record->settings.acks;
+    if (entry->text[0] != '\0') {
+        (void)snprintf(ret_text, TEXT_SIZE, "commits on %s may be asynchronous: %.180s", primary,
+                       entry->text);
+    } else if (acks == 0) {
+        (void)snprintf(
+            ret_text, TEXT_SIZE, "commits on %s are now asynchronous%s", primary,
+            wanted > 0
+                ? " because no synchronous standby streams; automatic failover is off until one returns"
+                : "");
+    } else {
+        (void)snprintf(ret_text, TEXT_SIZE, "commits on %s now wait for %u standby%s%s", primary, acks,
+                       acks == 1 ? "" : "s",
+                       acks < wanted ? ", fewer than durability.acks, because no more are streaming" : "");
+    }
+}
+
+static void describe_pause(const struct entry *entry, char *ret_text)
+{
+    char end[32] = "until resumed";
+    if (entry->duration_ms != 0) {
+        (void)snprintf(end, sizeof end, "for %llu s", (unsigned long long)(entry->duration_ms + 999) / 1000);
+    }
+    (void)snprintf(ret_text, TEXT_SIZE, "paused by %s %s: %.145s", entry->operator_name, end, entry->text);
+}
+
 /* False: nothing that people should hear of. @acks: how many standbys commits waited for before. */
 static bool describe(const struct record *record, const struct entry *entry, uint32_t acks, char *ret_text)
 {
@@ -17,42 +46,48 @@ static bool describe(const struct record *record, const struct entry *entry, uin
     const char *node = name_of(record, entry->node), *kind = recovery_kind_names[recovery->kind];
     switch (entry->kind) {
     case ENTRY_SPEC:
-        (void)snprintf(ret_text, TEXT_SIZE, "specified by %s", entry->operator_name);
+        (void)snprintf(ret_text, TEXT_SIZE, "specification applied by %s", entry->operator_name);
         return true;
     case ENTRY_ADOPT:
         (void)snprintf(ret_text, TEXT_SIZE, "now managed: %s is the primary", node);
         return true;
     case ENTRY_TIMELINE:
         (void)snprintf(ret_text, TEXT_SIZE,
-                       "somebody has put %s on timeline %u, and its standbys have followed",
+                       "%s moved to timeline %u outside pgregent, and its standbys have followed",
                        name_of(record, record->primary), record->timeline);
         return true;
-    case ENTRY_RULE:
-        (void)snprintf(ret_text, TEXT_SIZE, "standbys that each commit waits for: %u%s%.180s",
-                       entry->rule.acks, entry->text[0] == '\0' ? "" : "; ", entry->text);
-        return entry->rule.acks != acks;
-    case ENTRY_BEGIN: (void)snprintf(ret_text, TEXT_SIZE, "%s: %.200s", kind, recovery->cause); return true;
+    case ENTRY_RULE: describe_rule(record, entry, ret_text); return entry->rule.acks != acks;
+    case ENTRY_BEGIN:
+        (void)snprintf(ret_text, TEXT_SIZE, "%s started: %.200s", kind, recovery->cause);
+        return true;
     case ENTRY_AGAIN:
-        (void)snprintf(ret_text, TEXT_SIZE, "%s, once more: %.200s", kind, entry->text);
+        (void)snprintf(ret_text, TEXT_SIZE, "%s %s: %.200s", kind,
+                       entry->flag ? "is trying to roll back" : "starts another attempt", entry->text);
         return true;
     case ENTRY_CLOSED:
-        (void)snprintf(ret_text, TEXT_SIZE, "%s is the primary", name_of(record, record->primary));
+        (void)snprintf(ret_text, TEXT_SIZE, "%s %s: %s is the primary", kind,
+                       recovery->rolled_back ? "rolled back" : "finished", name_of(record, record->primary));
         return true;
     case ENTRY_DUTY:
         (void)snprintf(ret_text, TEXT_SIZE,
-                       entry->duty == DUTY_NONE ? "%s is repaired" : "%s needs a %s: %.180s", node,
-                       duty_names[entry->duty], entry->text);
+                       entry->duty == DUTY_NONE ? "%s is repaired" : "%s has to be %s%s%.180s", node,
+                       entry->duty == DUTY_RECLONE ? "re-cloned" : "rewound", colon_before(entry->text),
+                       entry->text);
         return true;
     case ENTRY_DRAIN:
-        (void)snprintf(ret_text, TEXT_SIZE, "%s is %s by %s", node, entry->flag ? "drained" : "taken back",
-                       entry->operator_name);
+        (void)snprintf(ret_text, TEXT_SIZE, "%s is %s by %s", node,
+                       entry->flag ? "drained" : "returned to service", entry->operator_name);
         return true;
     case ENTRY_FENCE:
         (void)snprintf(ret_text, TEXT_SIZE, "%s is %s by %s", node, entry->flag ? "fenced" : "unfenced",
                        entry->operator_name);
         return true;
-    case ENTRY_PAUSE: (void)snprintf(ret_text, TEXT_SIZE, "paused: %.240s", entry->text); return true;
-    case ENTRY_RESUME: (void)snprintf(ret_text, TEXT_SIZE, "resumed"); return true;
+    case ENTRY_PAUSE: describe_pause(entry, ret_text); return true;
+    case ENTRY_RESUME:
+        (void)snprintf(ret_text, TEXT_SIZE, "resumed%s%s",
+                       entry->operator_name[0] == '\0' ? ": the pause has expired" : " by ",
+                       entry->operator_name);
+        return true;
     case ENTRY_FORGET: (void)snprintf(ret_text, TEXT_SIZE, "no longer managed"); return true;
     case ENTRY_NONE:
     case ENTRY_RELEASED:

@@ -384,7 +384,7 @@ static bool apply_again(struct record *record, const struct entry *entry)
                (is_former(record, candidate) || record->nodes[candidate].duty == DUTY_RECLONE)) {
         /* Whatever timeline it is on, it has a new stamp there. So a clone from before does not do. */
         set_duty(record, &record->nodes[candidate], DUTY_RECLONE,
-                 "was chosen with a history of its own, and did not go on (R10)");
+                 "it was chosen with a diverged history and did not become the primary");
     }
     new_epoch(record, entry);
     return true;
@@ -507,12 +507,12 @@ static const char *why_apart(const struct record *record, uint32_t candidate)
     bool was_given_up = its->duty == DUTY_RECLONE && (its->promoted_epoch <= record->committed_epoch ||
                                                       its->frozen_epoch == 0 || its->frozen.timeline == 0);
     if (was_given_up || is_former(record, candidate)) {
-        return "the primary is one that had been given up (R10)";
+        return "the new primary is a node that had been given up, so timelines cannot be compared";
     }
     /* It lacks a whole timeline, on which nothing was acknowledged, or an operator forces it, and gets that number. */
     bool lacks_timeline = was_frozen_now && its->frozen.timeline < record->timeline;
     if (lacks_timeline || is_number_taken(record, candidate)) {
-        return "two primaries had a timeline of the same number (R10)";
+        return "two primaries used the same timeline ID";
     }
     return NULL;
 }
@@ -556,12 +556,11 @@ static bool apply_promoting(struct record *record, const struct entry *entry)
             continue;
         }
         if (is_left_behind(record, node, &record->nodes[candidate])) {
-            set_duty(record, node, DUTY_RECLONE, "followed a primary that was never settled (R10)");
+            set_duty(record, node, DUTY_RECLONE, "it followed a candidate whose promotion was abandoned");
         } else if (node->promoted_epoch != 0 && !MUTANT("r10-candidate-forgiven")) {
-            set_duty(record, node, DUTY_RECLONE,
-                     "promoted earlier in this recovery, but never settled (R10)");
+            set_duty(record, node, DUTY_RECLONE, "it was promoted, and that promotion was abandoned");
         } else if (i == record->recovery.old_primary && node->duty == DUTY_NONE) {
-            set_duty(record, node, DUTY_REJOIN, "was the primary before");
+            set_duty(record, node, DUTY_REJOIN, "it was the primary before");
         }
     }
     if (apart != NULL) {
@@ -604,10 +603,10 @@ static bool apply_promoted(struct record *record, const struct entry *entry)
     bool was_standby = record->nodes[candidate].frozen_epoch == record->recovery.epoch;
     bool is_new = was_standby || !record_is_its_own(record, candidate, entry->position.timeline);
     if (entry->flag) {
-        quarantine_others(record, "somebody had changed the primary before it was promoted (R10)");
+        quarantine_others(record, "the new primary was changed outside pgregent before its promotion");
     } else if (is_new && !is_parent_recorded(record, candidate, entry->parent)) {
         /* Who is on that number, and out of reach now, may have come by another one. */
-        quarantine_others(record, "the primary's history has a promotion that nobody recorded (R10)");
+        quarantine_others(record, "the new primary's history contains an unrecorded promotion");
     }
     /* In a history of its own the parent's number may mean another timeline than it does here. That may have been found in an
      * earlier epoch of this recovery, and whoever was cloned since has the same history. */

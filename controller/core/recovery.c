@@ -84,7 +84,7 @@ static bool roll_back_when_late(struct core *core, struct commands *out)
         return false;
     }
     char why[TEXT_SIZE];
-    (void)snprintf(why, sizeof why, "rolled back: the deadline passed: %.200s", core->reason);
+    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core->reason);
     return again(core, out, true, why);
 }
 
@@ -97,10 +97,10 @@ static bool pause_frontends(struct core *core, struct commands *out)
     const struct task *task = task_hooks(core, out, HOOK_PAUSE, recovery->epoch);
     if (task->state == TASK_FAILED) {
         char why[TEXT_SIZE];
-        (void)snprintf(why, sizeof why, "rolled back: a pause hook failed: %.200s", task->text);
+        (void)snprintf(why, sizeof why, "a pause hook failed: %.200s", task->text);
         return again(core, out, true, why);
     }
-    return task->state != TASK_DONE && wait_because(core, "waiting for the pause hooks");
+    return task->state != TASK_DONE && wait_because(core, "waiting for the pause hooks to hold the clients");
 }
 
 static bool halt_old_primary(struct core *core, struct commands *out)
@@ -114,12 +114,13 @@ static bool halt_old_primary(struct core *core, struct commands *out)
         task_run(core, out, COMMAND_HALT, recovery->old_primary, recovery->epoch, &command);
     if (task->state == TASK_FAILED) {
         char why[TEXT_SIZE];
-        (void)snprintf(why, sizeof why, "rolled back: %s could not be halted: %.180s",
+        (void)snprintf(why, sizeof why, "%s could not be stopped: %.180s",
                        view_name(core, recovery->old_primary), task->text);
         return again(core, out, true, why);
     }
     return task->state != TASK_DONE &&
-           wait_because(core, "halting %s", view_name(core, recovery->old_primary));
+           wait_because(core, "waiting for the old primary %s to stop accepting writes",
+                        view_name(core, recovery->old_primary));
 }
 
 /* Standbys may be detached once the old primary has sent them all it wrote. */
@@ -183,7 +184,8 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
     const struct node *it = &core->record.nodes[node];
     if (record_was_restored(&core->record, node, position) && !record_is_forced(&core->record, node)) {
         return it->duty != DUTY_RECLONE &&
-               quarantine(core, out, node, "does not hold all that it has acknowledged: restored?");
+               quarantine(core, out, node,
+                          "it lacks WAL that it has acknowledged; it may have been restored from a backup");
     }
     bool has_strayed = may_have_strayed(&core->record, node, position);
     bool was_alone = it->duty == DUTY_RECLONE && it->frozen_epoch > core->record.committed_epoch &&
@@ -192,8 +194,8 @@ static bool take_position(struct core *core, struct commands *out, uint32_t node
                     record_is_forced(&core->record, node);
     if (is_alone && it->duty != DUTY_RECLONE) {
         return quarantine(core, out, node,
-                          has_strayed ? "may have fetched WAL of a promotion that nobody recorded (R10)"
-                                      : "was promoted, and then restarted as a standby");
+                          has_strayed ? "it may have fetched WAL from an unrecorded promotion"
+                                      : "it was promoted and then restarted as a standby");
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_FROZEN, &entry);
@@ -300,17 +302,56 @@ static bool is_fenced(const struct core *core)
            (fence->state == TASK_DONE && fence->key == core->record.recovery.epoch);
 }
 
-/* "; pg2: it has the stamp of pg3…": why one of the standbys cannot be frozen. */
-static char *freeze_trouble(const struct core *core, char *ret_text, size_t size)
+/* The first standby whose freeze has failed; NO_NODE: none. */
+static uint32_t find_freeze_failure(const struct core *core)
 {
-    ret_text[0] = '\0';
-    for (uint32_t i = 0; i < core->n_slots && ret_text[0] == '\0'; i++) {
+    for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct task *task = &core->tasks[COMMAND_FREEZE][i];
         if (task->text[0] != '\0' && task->code != ERR_OK) {
-            (void)snprintf(ret_text, size, "; %s: %.200s", view_name(core, i), task->text);
+            return i;
         }
     }
-    return ret_text;
+    return NO_NODE;
+}
+
+static bool wait_for_freeze(struct core *core, nodeset missing)
+{
+    char names[TEXT_SIZE / 2];
+    uint32_t failed = find_freeze_failure(core);
+    if (failed != NO_NODE) {
+        return wait_because(core, "%s could not be detached from the old primary yet: %.170s",
+                            view_name(core, failed), core->tasks[COMMAND_FREEZE][failed].text);
+    }
+    return wait_because(core, "detaching %s from the old primary",
+                        view_names(core, missing, names, sizeof names));
+}
+
+/* Too few standbys are frozen. Those in @missing still may be. */
+static bool wait_for_revocation(struct core *core, nodeset missing)
+{
+    const struct record *record = &core->record;
+    const char *kind = is_planned(core) ? "switchover" : "failover";
+    uint32_t failed = find_freeze_failure(core);
+    if (failed != NO_NODE) {
+        return wait_because(core, "%s is blocked: %s could not be detached from the old primary: %.160s",
+                            kind, view_name(core, failed), core->tasks[COMMAND_FREEZE][failed].text);
+    }
+    if (missing != 0) {
+        return wait_for_freeze(core, missing);
+    }
+    nodeset needed = 0;
+    for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
+        nodeset frozen = record_frozen_since(record, rule->epoch);
+        nodeset holders = rule->acks == 0 ? NODE_BIT(rule->primary) : rule_members(rule);
+        needed |= rule_is_blocked(rule, frozen) ? 0 : holders & ~frozen;
+    }
+    char names[TEXT_SIZE / 2];
+    return wait_because(
+        core,
+        "%s is blocked: acknowledged commits may be only on %s, which cannot take part. HINT: Start the missing "
+        "nodes. If they are lost, run \"pgregent failover %s --accept-data-loss\".",
+        kind, view_names(core, needed != 0 ? needed : NODE_BIT(record->primary), names, sizeof names),
+        core->cluster);
 }
 
 static bool revoke(struct core *core, struct commands *out)
@@ -322,33 +363,37 @@ static bool revoke(struct core *core, struct commands *out)
     uint64_t waited_ms = core->now_ms - (halted_ms > core->epoch_since_ms ? halted_ms : core->epoch_since_ms);
     nodeset missing = find_unfrozen(core);
     unsigned unblocked = choice_count_unblocked(core);
-    char names[TEXT_SIZE / 2], trouble[TEXT_SIZE];
-    view_names(core, frozen, names, sizeof names);
-    (void)freeze_trouble(core, trouble, sizeof trouble);
-    if (!may_freeze(core) || frozen == 0) {
-        return wait_because(core, "no standby is frozen yet%s", trouble);
+    if (!may_freeze(core)) {
+        return false; /* Row 312 or 314 has said why. */
+    }
+    if (frozen == 0 && !is_going_back(core)) {
+        return wait_for_revocation(core, missing);
     }
     if (is_going_back(core)) {
-        return wait_because(core, "going back to %s", view_name(core, recovery->old_primary));
+        return wait_because(core, "rolling back to the old primary %s",
+                            view_name(core, recovery->old_primary));
     }
     if (missing != 0 && (waited_ms < FREEZE_GRACE_MS || is_awaited(core, missing, frozen))) {
-        return wait_because(core, "freezing the standbys%s", trouble);
+        return wait_for_freeze(core, missing);
     }
     if (unblocked > 0 && !recovery->accept_loss) {
-        return wait_because(
-            core, "frozen: %s; under %u of %u rules in force others could still acknowledge commits%s", names,
-            unblocked, core->record.n_rules, trouble);
+        return wait_for_revocation(core, missing);
     }
     if (!is_fenced(core)) {
-        return wait_because(core, "waiting for a required fence hook: %.180s", core->hooks[HOOK_FENCE].text);
+        return wait_because(core, "waiting for the required fence hook to cut off %s%s%.150s",
+                            view_name(core, recovery->old_primary),
+                            colon_before(core->hooks[HOOK_FENCE].text), core->hooks[HOOK_FENCE].text);
     }
     if (unblocked > 0 && missing != 0) {
-        return wait_because(core, "freezing the standbys");
+        return wait_for_freeze(core, missing);
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_REVOKED, &entry);
-    (void)snprintf(entry->text, sizeof entry->text, "frozen: %s; %u of %u rules in force are blocked", names,
-                   core->record.n_rules - unblocked, core->record.n_rules);
+    char names[TEXT_SIZE / 2];
+    (void)snprintf(
+        entry->text, sizeof entry->text, "frozen: %s; %s", view_names(core, frozen, names, sizeof names),
+        unblocked == 0 ? "no standby is left that the old primary's commits depend on"
+                       : "the old primary may still acknowledge commits, and their loss was accepted");
     return true;
 }
 
@@ -419,8 +464,9 @@ static bool go_back(struct core *core, struct commands *out)
             continue;
         }
         if (node->duty != DUTY_RECLONE && has_left_its_timeline(core, i, seen->position.timeline)) {
-            return quarantine(core, out, i,
-                              "has left its timeline: restored from a backup, or promoted by hand?");
+            return quarantine(
+                core, out, i,
+                "it left its timeline; it may have been restored from a backup or promoted by hand");
         }
         bool has_lost =
             (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&
@@ -432,7 +478,9 @@ static bool go_back(struct core *core, struct commands *out)
         /* It may write anew on the same timeline, which pg_rewind would not notice. */
         if (has_lost && i == core->record.primary && node->duty != DUTY_RECLONE &&
             suspicion_better_standby(core) != NO_NODE) {
-            return quarantine(core, out, i, "holds less than a standby did before: restored from a backup?");
+            return quarantine(
+                core, out, i,
+                "it lacks WAL that a standby received; it may have been restored from a backup");
         }
     }
     /* It was halted, or a hook has stopped it, and it has to be there to go on. */
@@ -469,8 +517,9 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
         return choose(core, out, may_choose_best ? best : candidate);
     }
     if (task->state != TASK_DONE) {
-        return wait_because(core, "%s fetches what %s has more%s%.150s", view_name(core, candidate),
-                            view_name(core, best), task->text[0] == '\0' ? "" : ": ", task->text);
+        return wait_because(core, "%s is fetching the WAL that it lacks from %s%s%.130s",
+                            view_name(core, candidate), view_name(core, best), colon_before(task->text),
+                            task->text);
     }
     const struct position reached = task->position;
     task_reset(&core->tasks[COMMAND_FORWARD][candidate]); /* Somebody may turn up who has even more. */
@@ -480,11 +529,11 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
 static bool wait_for_new_price(struct core *core)
 {
     char lsn[LSN_TEXT_SIZE];
-    return wait_because(
-        core,
-        "nobody who could be chosen holds the log up to %s, so more would be lost than was accepted: "
-        "`pgregent failover --accept-data-loss` states a new price",
-        lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn));
+    return wait_because(core,
+                        "failover is blocked: no candidate has WAL up to %s, so more would be lost than was "
+                        "accepted. HINT: To see the possible loss now, run \"pgregent failover %s "
+                        "--accept-data-loss\".",
+                        lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn), core->cluster);
 }
 
 /* None of @ready is known to hold all that was acknowledged. Names whom people could bring back, if there is one. */
@@ -495,12 +544,18 @@ static bool wait_for_holder(struct core *core, nodeset ready)
     if (missing == 0 && view_is_up(core, last)) {
         return wait_because(
             core,
-            "no server that answers is known to hold all acknowledged commits: bring back the others, or see "
-            "what `pgregent failover --accept-data-loss` would cost");
+            "failover is blocked: no reachable node is known to have all acknowledged commits. "
+            "HINT: Start the other nodes. If they are lost, run \"pgregent failover %s "
+            "--accept-data-loss\".",
+            core->cluster);
     }
     char names[TEXT_SIZE / 2];
-    return wait_because(core, "the last acknowledged commits may be on %s only, which cannot be reached",
-                        view_names(core, missing != 0 ? missing : NODE_BIT(last), names, sizeof names));
+    return wait_because(
+        core,
+        "failover is blocked: the last acknowledged commits may be only on %s, which cannot be "
+        "reached. HINT: Start the missing nodes. If they are lost, run "
+        "\"pgregent failover %s --accept-data-loss\".",
+        view_names(core, missing != 0 ? missing : NODE_BIT(last), names, sizeof names), core->cluster);
 }
 
 static bool choose_best_heard(struct core *core, struct commands *out)
@@ -517,7 +572,8 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         record->recovery.accept_loss && view_is_up(core, wanted) ? view_latest(core, wanted) : NULL;
     if (seen != NULL && !seen->observation.in_recovery) {
         return choice_keeps_the_price(record, wanted, &seen->observation)
-                   ? wait_because(core, "%s is out of recovery, and about to go on", view_name(core, wanted))
+                   ? wait_because(core, "%s is already out of recovery and will become the primary",
+                                  view_name(core, wanted))
                    : wait_for_new_price(core);
     }
     uint32_t best = choice_find_best(core, ready);
@@ -526,19 +582,23 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     }
     uint32_t candidate = choice_find_candidate(core, ready, best);
     if (candidate == NO_NODE && choice_is_unfit(core, best)) {
-        return wait_because(core, "%s: %.200s", view_name(core, best),
+        return wait_because(core, "failover is blocked: %s cannot be promoted: %.190s", view_name(core, best),
                             core->tasks[COMMAND_INSTALL][best].text);
     }
     if (candidate == NO_NODE) {
-        return wait_because(core, "no standby that is up may be promoted");
+        return wait_because(
+            core,
+            "failover is blocked: no reachable standby may be promoted. HINT: Start, undrain or "
+            "unfence a standby; \"pgregent status %s\" lists them.",
+            core->cluster);
     }
     if (record->recovery.accept_loss && wanted != NO_NODE && candidate != wanted &&
         record->nodes[wanted].promoted_epoch > record->committed_epoch) {
         return wait_because(
             core,
-            "what %s wrote since its promotion was to be kept: if it does not go on, force the failover anew, "
-            "without --to",
-            view_name(core, wanted));
+            "failover is blocked: only %s has the commits made since its promotion. HINT: Start "
+            "it, or run \"pgregent failover %s --accept-data-loss\" without --to.",
+            view_name(core, wanted), core->cluster);
     }
     bool is_behind =
         record_compare(record, record->nodes[candidate].frozen, record->nodes[best].frozen) == -1;
@@ -557,7 +617,8 @@ static bool replace_candidate(struct core *core, struct commands *out)
     bool is_spared =
         recovery->step != STEP_CHOSEN && cooldown_patience_s(core, recovery->candidate, &doubt) > 0;
     if (view_is_dead(core, recovery->candidate) && !is_spared) {
-        (void)snprintf(why, sizeof why, "%s died at step %s", name, step_names[recovery->step]);
+        (void)snprintf(why, sizeof why, "the candidate %s failed at step \"%s\"", name,
+                       step_names[recovery->step]);
         return again(core, out, is_planned(core) && recovery->step == STEP_CHOSEN, why);
     }
     if (recovery->step == STEP_CHOSEN && choice_is_unfit(core, recovery->candidate)) {
@@ -572,19 +633,20 @@ static bool replace_candidate(struct core *core, struct commands *out)
     }
     const struct observation *seen = view_after(core, recovery->candidate, core->step_since_ms + TICK_MS);
     if (recovery->step == STEP_PROMOTED && seen != NULL && seen->in_recovery) {
-        (void)snprintf(why, sizeof why, "%s was promoted, and then restarted as a standby", name);
+        (void)snprintf(why, sizeof why, "%s was promoted and then restarted as a standby", name);
         return again(core, out, false, why);
     }
     /* Settled on a timeline that it has left, its standbys would compare with nothing in the next recovery (R10). */
     const struct task *prove = &core->tasks[COMMAND_PROVE][recovery->candidate];
     if (recovery->step == STEP_PROMOTED && prove->state == TASK_DONE && prove->key >= recovery->rule_number &&
         prove->position.timeline != recovery->timeline) {
-        (void)snprintf(why, sizeof why, "%s was restarted as a standby, and promoted once more", name);
+        (void)snprintf(why, sizeof why, "%s was restarted as a standby and promoted again outside pgregent",
+                       name);
         return again(core, out, false, why);
     }
     if (recovery->step != STEP_PROMOTED &&
         core->now_ms - core->step_since_ms > core->record.settings.promote_deadline_ms) {
-        (void)snprintf(why, sizeof why, "%s missed its deadline at step %s: %.150s", name,
+        (void)snprintf(why, sizeof why, "%s missed failover.promote_deadline at step \"%s\": %.140s", name,
                        step_names[recovery->step], core->reason);
         return again(core, out, false, why);
     }
@@ -601,8 +663,8 @@ static bool install_candidate(struct core *core, struct commands *out)
         rule_tell(&core->record, command);
     }
     if (task->state != TASK_DONE && !MUTANT("r13-list-comes-later")) {
-        return wait_because(core, "installing the new rule on %s: %.180s", view_name(core, candidate),
-                            task->text);
+        return wait_because(core, "setting synchronous_standby_names on %s%s%.160s",
+                            view_name(core, candidate), colon_before(task->text), task->text);
     }
     struct entry *entry;
     return task_propose(core, out, ENTRY_PROMOTING, &entry);
@@ -628,12 +690,14 @@ static bool promote(struct core *core, struct commands *out)
         command->deadline_ms = core->record.settings.promote_deadline_ms;
     }
     if (task->state != TASK_DONE) {
-        return wait_because(core, "promoting %s: %.180s", view_name(core, recovery->candidate), task->text);
+        return wait_because(core, "promoting %s%s%.180s", view_name(core, recovery->candidate),
+                            colon_before(task->text), task->text);
     }
     bool is_as_frozen = began_where_frozen(core, task);
     if (!is_as_frozen && !recovery->accept_loss) {
         char why[TEXT_SIZE];
-        (void)snprintf(why, sizeof why, "%s was changed by somebody between its freeze and its promotion",
+        (void)snprintf(why, sizeof why,
+                       "%s was changed outside pgregent between its freeze and its promotion",
                        view_name(core, recovery->candidate));
         (void)again(core, out, false, why);
         out->entry.duty = DUTY_RECLONE;
@@ -670,14 +734,14 @@ static bool close_recovery(struct core *core, struct commands *out)
         const struct task *lift = task_run(core, out, COMMAND_LIFT, recovery->candidate,
                                            core->record.committed_epoch | 1ULL << 32, &command);
         if (lift->state != TASK_DONE) {
-            return wait_because(core, "%s is the primary; clients are not let in yet: %.180s", primary,
-                                lift->text);
+            return wait_because(core, "%s is the primary but is still fenced%s%.160s", primary,
+                                colon_before(lift->text), lift->text);
         }
     }
     const struct task *hooks = lead_clients(core, out);
     if (hooks->state != TASK_DONE || core->n_results > 0) {
-        return wait_because(core, "%s is the primary; hooks are not done yet%s%.180s", primary,
-                            hooks->text[0] == '\0' ? "" : ": ", hooks->text);
+        return wait_because(core, "%s is the primary; waiting for the hooks that redirect clients%s%.150s",
+                            primary, colon_before(hooks->text), hooks->text);
     }
     struct entry *entry;
     return task_propose(core, out, ENTRY_CLOSED, &entry);
@@ -685,19 +749,20 @@ static bool close_recovery(struct core *core, struct commands *out)
 
 const struct row recovery_rows[] = {
     {305, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN | WHEN_PROMOTING | WHEN_PROMOTED, make_way,
-     "a controller that reaches more nodes is to lead"},
+     "hand leadership to a controller that reaches more nodes"},
     {310, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN, roll_back_when_late,
-     "a planned move that is late goes back"},
-    {312, WHEN_BEGUN, pause_frontends, "hold the clients of a planned move"},
-    {314, WHEN_BEGUN, halt_old_primary, "stop the writes of a planned move"},
-    {320, WHEN_BEGUN | WHEN_REVOKED, freeze_standbys, "freeze every standby, record its position (R3, R4)"},
+     "roll back a switchover that misses its deadline"},
+    {312, WHEN_BEGUN, pause_frontends, "hold the clients during a switchover"},
+    {314, WHEN_BEGUN, halt_old_primary, "stop writes on the old primary during a switchover"},
+    {320, WHEN_BEGUN | WHEN_REVOKED, freeze_standbys,
+     "freeze the standbys and record their WAL positions (R3, R4)"},
     {325, WHEN_BEGUN, fence_old_primary, "fence the old primary alongside (R11)"},
-    {330, WHEN_BEGUN, revoke, "every rule in force is blocked"},
-    {335, WHEN_BEGUN | WHEN_REVOKED, go_back, "a primary that is back goes on (R6)"},
-    {340, WHEN_REVOKED, choose_best_heard, "choose the best heard (R5)"},
+    {330, WHEN_BEGUN, revoke, "record that the old primary can acknowledge no more commits"},
+    {335, WHEN_BEGUN | WHEN_REVOKED, go_back, "keep a primary that has returned (R6)"},
+    {340, WHEN_REVOKED, choose_best_heard, "choose a candidate that has all acknowledged commits (R5)"},
     {350, WHEN_CHOSEN | WHEN_PROMOTING | WHEN_PROMOTED, replace_candidate,
-     "the candidate died: a new epoch (R7)"},
-    {355, WHEN_CHOSEN, install_candidate, "its rule is in force before it is promoted (R13)"},
+     "start a new epoch when the candidate fails (R7)"},
+    {355, WHEN_CHOSEN, install_candidate, "set synchronous_standby_names before the promotion (R13)"},
     {360, WHEN_PROMOTING, promote, "promote"},
     {380, WHEN_COMMITTED, close_recovery, "run the hooks, then close"},
     {0, 0, NULL, NULL},

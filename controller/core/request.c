@@ -41,35 +41,67 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
             continue;
         }
         if (next == NULL && slot == primary) {
-            (void)snprintf(ret_why, size,
-                           "%s is the primary and cannot be removed: run `pgregent switchover` first",
-                           now->name);
+            (void)snprintf(
+                ret_why, size,
+                "%s is the primary and cannot be removed. HINT: Run \"pgregent switchover %s\" first.",
+                now->name, record->settings.cluster);
             return true;
         }
         if (next == NULL && is_moving && (named & NODE_BIT(slot)) != 0) {
-            (void)snprintf(ret_why, size,
-                           "%s may hold commits that the %s under way needs: try again afterwards", now->name,
-                           recovery_kind_names[record->recovery.kind]);
+            (void)snprintf(
+                ret_why, size,
+                "%s cannot be removed: it may have commits that the running %s needs. HINT: Try again "
+                "afterwards.",
+                now->name, recovery_kind_names[record->recovery.kind]);
             return true;
         }
         if (next != NULL && (is_moving || (named & NODE_BIT(slot)) != 0) &&
             (strcmp(next->host, now->host) != 0 || next->port != now->port)) {
             (void)snprintf(
                 ret_why, size,
-                "the address of %s cannot change while commits depend on it: run `pgregent node drain` first",
-                now->name);
+                "the address of %s cannot change while commits depend on it. HINT: Run \"pgregent node "
+                "drain %s %s\" first.",
+                now->name, record->settings.cluster, now->name);
             return true;
         }
         n_slots += next == NULL;
     }
     if (n_slots > NODES_MAX) {
-        (void)snprintf(
-            ret_why, size,
-            "old and new nodes together are %u, and there is room for %d: remove the old ones first", n_slots,
-            NODES_MAX);
+        (void)snprintf(ret_why, size,
+                       "the old and new nodes add up to %u, and the limit is %d. HINT: Remove the old nodes "
+                       "first.",
+                       n_slots, NODES_MAX);
         return true;
     }
     return false;
+}
+
+static bool refuse_unknown_node(const struct core *core, struct commands *out, const struct request *request)
+{
+    return refuse(out, request,
+                  "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.",
+                  request->node, core->cluster);
+}
+
+static bool refuse_candidate(const struct core *core, struct commands *out, const struct request *request,
+                             const struct node *node)
+{
+    const char *name = request->node;
+    if (node->drained) {
+        return refuse(
+            out, request,
+            "%s may not be promoted: it is drained. HINT: Run \"pgregent node drain %s %s --undo\".", name,
+            core->cluster, name);
+    }
+    if (node->fenced) {
+        return refuse(out, request,
+                      "%s may not be promoted: it is fenced. HINT: Run \"pgregent node unfence %s %s\".",
+                      name, core->cluster, name);
+    }
+    return refuse(out, request, "%s may not be promoted: %s. HINT: Name another node with --to.", name,
+                  node->leaving                ? "it was removed from the specification"
+                  : node->duty == DUTY_RECLONE ? "it has to be re-cloned"
+                                               : "it is specified with promote: never");
 }
 
 static bool check_spec(struct core *core, struct commands *out, const struct request *request)
@@ -82,19 +114,22 @@ static bool check_spec(struct core *core, struct commands *out, const struct req
 static bool check_forced(struct core *core, struct commands *out, const struct request *request,
                          uint32_t wanted)
 {
-    char why[TEXT_SIZE], loss[TEXT_SIZE];
+    char loss[TEXT_SIZE];
     /* A former primary or candidate may be all that is left. */
     bool is_possible = (view_standbys(core) & ~view_delayed(core)) != 0 || wanted != NO_NODE;
     for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
         is_possible |= view_is_up(core, i);
     }
     if (!is_possible) {
-        return refuse(out, request, "no standby is up: name a server that is (--to NODE), if any is left");
+        return refuse(out, request,
+                      "no standby is up. HINT: Start one, or name a running node with \"pgregent failover %s "
+                      "--accept-data-loss --to NODE\".",
+                      core->cluster);
     }
     if (core_loss_bound(core, wanted, loss, sizeof loss) < request->kept_lsn) {
-        (void)snprintf(why, sizeof why,
-                       "more would be lost than you were told; ask again to accept this: %.180s", loss);
-        return refuse(out, request, "%s", why);
+        return refuse(out, request,
+                      "more would be lost than you accepted. DETAIL: %.170s HINT: Run the command again.",
+                      loss);
     }
     return true;
 }
@@ -155,37 +190,38 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     char why[TEXT_SIZE];
     uint32_t wanted = record_find(record, request->node);
     if (request->committed_epoch != 0 && request->committed_epoch != record->committed_epoch) {
-        (void)snprintf(why, sizeof why, "%s has become the primary since you looked: see `pgregent status`",
-                       view_name(core, record->primary));
-        return refuse(out, request, "%s", why);
+        return refuse(
+            out, request,
+            "%s has become the primary since the command started. HINT: Run \"pgregent status %s\".",
+            view_name(core, record->primary), core->cluster);
     }
     if (record_is_unsettled(record) && !forced) {
-        (void)snprintf(why, sizeof why, "recovery %llu is in progress: %.180s",
-                       (unsigned long long)record->recovery.id, core->reason);
-        return refuse(out, request, "%s", why);
+        return refuse(out, request, "%s %llu is in progress: %.200s",
+                      recovery_kind_names[record->recovery.kind], (unsigned long long)record->recovery.id,
+                      core->reason);
     }
-    if (request->node[0] != '\0' && (wanted == NO_NODE || (!forced && !view_may_lead(core, wanted)))) {
-        (void)snprintf(why, sizeof why, "%s %s", request->node,
-                       wanted == NO_NODE
-                           ? "is not a node of this cluster"
-                           : "may not be promoted (promote: never, drained, fenced or to be mended)");
-        return refuse(out, request, "%s", why);
+    if (request->node[0] != '\0' && wanted == NO_NODE) {
+        return refuse_unknown_node(core, out, request);
+    }
+    if (wanted != NO_NODE && !forced && !view_may_lead(core, wanted)) {
+        return refuse_candidate(core, out, request, &record->nodes[wanted]);
     }
     if (wanted != NO_NODE && wanted == record->primary && !record_is_unsettled(record)) {
-        return refuse(out, request, "it is the primary already");
+        return refuse(out, request, "%s is already the primary", request->node);
     }
     if (forced && wanted != NO_NODE && !view_is_up(core, wanted)) {
-        return refuse(out, request, "the chosen node does not answer");
+        return refuse(out, request, "%s does not answer. HINT: Start it, or name another node with --to.",
+                      request->node);
     }
     /* PostgreSQL itself pauses one whose settings are too low for its primary's, and it ends when that is resumed. */
     for (uint32_t i = 0; request->kind == REQUEST_SWITCHOVER && i < NODES_MAX; i++) {
         const struct seen *seen = view_exists(core, i) && view_is_up(core, i) ? view_latest(core, i) : NULL;
         if (seen != NULL && seen->observation.replay_paused && !core_keeps_delay(core, i)) {
-            (void)snprintf(
-                why, sizeof why,
-                "replay is paused on %s: see its log, and restart it or SELECT pg_wal_replay_resume()",
+            return refuse(
+                out, request,
+                "WAL replay is paused on %s. HINT: Read its PostgreSQL log. Restart it if a setting "
+                "such as max_connections is too low; otherwise run SELECT pg_wal_replay_resume() there.",
                 view_name(core, i));
-            return refuse(out, request, "%s", why);
         }
     }
     if (forced) {
@@ -201,16 +237,19 @@ static bool check_node(struct core *core, struct commands *out, const struct req
 {
     uint32_t node = record_find(&core->record, request->node);
     if (node == NO_NODE) {
-        return refuse(out, request, "there is no such node in this cluster");
+        return refuse_unknown_node(core, out, request);
     }
     bool takes_back = request->kind == REQUEST_UNFENCE || (request->kind == REQUEST_DRAIN && !request->flag);
     if (node == record_acting_primary(&core->record) && !takes_back) {
-        return refuse(out, request, "it is the primary: run `pgregent switchover` first");
+        return refuse(out, request, "%s is the primary. HINT: Run \"pgregent switchover %s\" first.",
+                      request->node, core->cluster);
     }
     bool rebuilds = request->kind == REQUEST_REJOIN || request->kind == REQUEST_RECLONE;
     if (rebuilds && record_is_unsettled(&core->record)) {
         return refuse(out, request,
-                      "a recovery is in progress and may need what that node holds: try again afterwards");
+                      "a failover or switchover is in progress and may need the WAL on %s. HINT: Try again "
+                      "afterwards.",
+                      request->node);
     }
     return true;
 }
@@ -228,31 +267,32 @@ static bool is_undisputed(const struct core *core)
 
 static bool check_release(struct core *core, struct commands *out, const struct request *request)
 {
-    char why[TEXT_SIZE];
     if (request->flag && record_is_recovering(&core->record)) {
         return refuse(out, request,
-                      "a recovery is in progress, and would leave servers fenced or clients held: try again "
-                      "afterwards");
+                      "a failover or switchover is in progress, and a release would leave nodes fenced or "
+                      "clients paused. HINT: Try again afterwards.");
     }
     for (uint32_t i = 0; request->flag && i < NODES_MAX; i++) {
-        const char *problem = !view_exists(core, i)  ? NULL
-                              : !view_is_up(core, i) ? "does not answer: start it"
-                              : i != core->record.primary && !view_is_streaming(core, i)
-                                  ? "does not stream from the primary, and would be left as it is: mend it"
-                                  : NULL;
+        const char *problem =
+            !view_exists(core, i)  ? NULL
+            : !view_is_up(core, i) ? "does not answer. HINT: Start it"
+            : i != core->record.primary && !view_is_streaming(core, i)
+                ? "does not stream from the primary and would stay that way. HINT: Repair it"
+                : NULL;
         if (problem != NULL) {
-            (void)snprintf(why, sizeof why,
-                           "%s %s, take it out of the specification, or forget without --release",
-                           view_name(core, i), problem);
-            return refuse(out, request, "%s", why);
+            return refuse(out, request,
+                          "%s %s, remove it from the specification, or run \"pgregent forget %s\" without "
+                          "--release.",
+                          view_name(core, i), problem, core->cluster);
         }
     }
     if (request->flag && !is_undisputed(core) &&
         core->now_ms - core->role_since_ms > view_stale_after_ms(core)) {
         return refuse(
             out, request,
-            "a controller has not been heard since the last election, and might still change the servers: "
-            "see `pgregent controller list`, and start or remove it, or forget without --release");
+            "a controller has not reported since the last election and might still change the "
+            "nodes. HINT: Find it with \"pgregent controller list\" and start or remove it, or omit "
+            "--release.");
     }
     return true;
 }
@@ -263,19 +303,21 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     if (core->record.released) {
         return refuse(
             out, request,
-            "the cluster is released, and about to be forgotten: apply its specification afterwards");
+            "the cluster is being released. HINT: Run \"pgregent apply\" once it has left \"pgregent "
+            "status\".");
     }
     if (!core->record.adopted && request->kind != REQUEST_APPLY && request->kind != REQUEST_FORGET) {
-        return refuse(out, request, "the cluster is not adopted yet: see `pgregent explain`");
+        return refuse(out, request, "the cluster is not adopted yet. HINT: Run \"pgregent explain %s\".",
+                      core->cluster);
     }
     if (request->skip_hooks[0] != '\0' && core->format < 2) {
-        return refuse(
-            out, request,
-            "--skip-hook needs every controller to run this release: see `pgregent controller list` "
-            "and upgrade the others");
+        return refuse(out, request,
+                      "--skip-hook is not supported by every controller. HINT: Upgrade the older ones; "
+                      "\"pgregent controller list\" shows their versions.");
     }
     if (core->record.paused && is_move) {
-        return refuse(out, request, "the cluster is paused: run `pgregent resume` first");
+        return refuse(out, request, "the cluster is paused. HINT: Run \"pgregent resume %s\" first.",
+                      core->cluster);
     }
     switch (request->kind) {
     case REQUEST_APPLY: return check_spec(core, out, request);
@@ -306,7 +348,9 @@ static void begin_work(struct core *core)
 void request_take(struct core *core, const struct request *request, struct commands *out)
 {
     if (core->waiting.id != 0) {
-        (void)refuse(out, request, "another request is being worked on: try again");
+        (void)refuse(out, request,
+                     "another request (%s by %s) is still running. HINT: Try again when it has finished.",
+                     request_names[core->waiting.kind], core->waiting.operator_name);
     } else if (is_acceptable(core, out, request)) {
         core->waiting = *request;
         begin_work(core);
@@ -342,7 +386,7 @@ static bool veto_is_answered(struct core *core, struct commands *out)
     /* Automatic failovers ask by the epoch. */
     const struct task *veto = task_hooks(core, out, HOOK_VETO, core->waiting.id | 1ULL << 32);
     if (veto->state == TASK_FAILED) {
-        return give_up(core, out, "a veto hook objects", veto->text);
+        return give_up(core, out, "a veto hook refused", veto->text);
     }
     return veto->state == TASK_DONE;
 }
@@ -354,7 +398,7 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
     const struct task *check = task_hooks(core, out, HOOK_CHECK, core->waiting.id);
     struct command *command;
     if (check->state == TASK_FAILED) {
-        return give_up(core, out, "a check hook objects", check->text);
+        return give_up(core, out, "a check hook failed (--skip-hook NAME leaves one out)", check->text);
     }
     if (core->waiting.flag) {
         return check->state == TASK_DONE;
@@ -365,7 +409,8 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
         command->deadline_ms = REQUEST_DEADLINE_MS;
     }
     if (checkpoint->state == TASK_FAILED) {
-        return give_up(core, out, "the primary could not write a checkpoint", checkpoint->text);
+        return give_up(core, out, "CHECKPOINT on the primary failed, so the switchover did not start",
+                       checkpoint->text);
     }
     return check->state == TASK_DONE && checkpoint->state == TASK_DONE;
 }
@@ -456,9 +501,11 @@ static void note_stamps_left(struct core *core)
         left |= view_exists(core, i) && core->tasks[COMMAND_RELEASE][i].state != TASK_DONE ? NODE_BIT(i) : 0;
     }
     if (left != 0) {
-        (void)snprintf(core->waiting.text, sizeof core->waiting.text,
-                       "; the stamp may still be on %s: ALTER SYSTEM RESET pgregent.stamp there, and reload",
-                       view_names(core, left, names, sizeof names));
+        (void)snprintf(
+            core->waiting.text, sizeof core->waiting.text,
+            "; pgregent.stamp may still be set on %s: run ALTER SYSTEM RESET pgregent.stamp there, "
+            "and reload",
+            view_names(core, left, names, sizeof names));
     }
 }
 
@@ -489,8 +536,7 @@ static void describe_move(struct core *core, const struct request *request, stru
     (void)snprintf(recovery->skip_hooks, TEXT_SIZE, "%s", planned ? request->skip_hooks : "");
     view_testify(core, recovery);
     (void)snprintf(recovery->operator_name, OPERATOR_SIZE, "%s", request->operator_name);
-    (void)snprintf(recovery->cause, TEXT_SIZE, "%s by %s", planned ? "switchover" : "failover",
-                   request->operator_name);
+    (void)snprintf(recovery->cause, TEXT_SIZE, "requested by %s", request->operator_name);
     if (recovery->accept_loss) {
         recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }
@@ -506,16 +552,15 @@ static bool propose_hook_again(struct core *core, struct commands *out, const st
         last = strcmp(result->name, request->text) == 0 && is_asked_for ? result : last;
     }
     if (last == NULL && request->event == HOOK_NONE) {
-        return give_up(core, out, "nothing to run again",
-                       "no failed run of a hook with this name is on record");
+        return give_up(core, out, "nothing to run again", "no hook of this name has a failed run on record");
     }
     enum hook_event event = last != NULL ? last->event : request->event;
     if (event == HOOK_PAUSE) {
         return give_up(core, out, "not run again",
-                       "a pause hook holds the clients, and only a switchover would let them go on");
+                       "a pause hook would hold the clients, and only a switchover releases them");
     }
     if (event == HOOK_NOTIFY) {
-        news_tell(core, "%s tries out the notify hooks", request->operator_name);
+        news_tell(core, "%s is testing the notify hooks", request->operator_name);
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_HOOKS, &entry);
@@ -605,15 +650,20 @@ void request_entry_ended(struct core *core, struct commands *out, int code)
         bool is_move = core->waiting.kind == REQUEST_SWITCHOVER || core->waiting.kind == REQUEST_FAILOVER;
         bool is_left = core->waiting.kind == REQUEST_PAUSE && record_is_unsettled(&core->record);
         char warning[TEXT_SIZE];
-        task_reply(out, core->waiting.id, ERR_OK, "%s%llu%s", is_move ? "recovery " : "version ",
-                   (unsigned long long)(is_move ? core->record.recovery.id : core->record.version),
-                   is_left ? ": until `pgregent resume` a recovery stays open, and no primary is settled"
-                   : core->waiting.kind == REQUEST_FORGET ? core->waiting.text
-                   : is_move                              ? cooldown_warning(core, warning, sizeof warning)
-                                                          : "");
+        task_reply(
+            out, core->waiting.id, ERR_OK, "%s%llu%s", is_move ? "recovery " : "version ",
+            (unsigned long long)(is_move ? core->record.recovery.id : core->record.version),
+            is_left ? "; warning: a failover or switchover is unfinished, and there is no primary until you "
+                      "run \"pgregent resume\""
+            : core->waiting.kind == REQUEST_FORGET ? core->waiting.text
+            : is_move                              ? cooldown_warning(core, warning, sizeof warning)
+                                                   : "");
         core->waiting.id = 0;
     } else if (code != ERR_OK) {
-        task_reply(out, core->waiting.id, code, "leadership changed hands: look at `pgregent status`");
+        task_reply(out, core->waiting.id, code,
+                   "the leading controller changed, so the outcome is unknown. HINT: Run \"pgregent status "
+                   "%s\".",
+                   core->cluster);
         core->waiting.id = 0;
     } else { /* Overtaken by another entry, after which it may have to be refused. */
         (void)is_still_acceptable(core, out);

@@ -27,25 +27,32 @@ bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, s
     char names[TEXT_SIZE / 2];
     nodeset off_record = find_off_record(core, reachable);
     if (off_record != 0 && move_is_barred(core, reachable & ~off_record, ret_why, size)) {
-        (void)snprintf(
-            ret_why, size,
-            "%s got onto a timeline that is not on record, and would not count: see `pgregent explain`",
-            view_names(core, off_record, names, sizeof names));
+        (void)snprintf(ret_why, size,
+                       "%s moved to a timeline that pgregent has not adopted, and cannot take part. HINT: "
+                       "Run \"pgregent explain %s\".",
+                       view_names(core, off_record, names, sizeof names), core->cluster);
         return true;
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
         const struct rule *rule = &record->rules[i];
         if (rule->acks == 0 && record->settings.acks > 0 && !MUTANT("r13-degraded-fails-over")) {
-            (void)snprintf(ret_why, size,
-                           "commits wait for no standby at present, so acknowledged ones could be lost");
+            (void)snprintf(
+                ret_why, size,
+                "commits are asynchronous, so a standby may lack acknowledged ones. HINT: Restore a "
+                "standby. If the primary is lost, run \"pgregent failover %s --accept-data-loss\".",
+                core->cluster);
             return true;
         }
         if (rule->acks > 0 && !rule_is_blocked(rule, reachable)) {
             nodeset missing = rule_members(rule) & ~reachable;
+            bool is_one = nodeset_count(missing) == 1;
             (void)snprintf(
                 ret_why, size,
-                "%s out of reach: commits acknowledged by the old primary may be there and nowhere else",
-                view_names(core, missing, names, sizeof names));
+                "synchronous standby%s %s %s unreachable and may have acknowledged commits that no other "
+                "standby has. HINT: Start %s. If the primary is lost too, run "
+                "\"pgregent failover %s --accept-data-loss\".",
+                is_one ? "" : "s", view_names(core, missing, names, sizeof names), is_one ? "is" : "are",
+                is_one ? "it" : "them", core->cluster);
             return true;
         }
     }
@@ -54,7 +61,10 @@ bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, s
             return false;
         }
     }
-    (void)snprintf(ret_why, size, "no standby that is up may be promoted");
+    (void)snprintf(ret_why, size,
+                   "no reachable standby may be promoted. HINT: Start, undrain or unfence a standby; "
+                   "\"pgregent status %s\" lists them.",
+                   core->cluster);
     return true;
 }
 
@@ -75,15 +85,19 @@ bool failover_is_barred(const struct core *core, nodeset reachable, char *ret_wh
     const struct record *record = &core->record;
     uint64_t lag_bytes = least_lag(core, reachable & ~view_delayed(core));
     if (record->paused) {
-        (void)snprintf(ret_why, size, "paused: %s", record->pause_reason);
+        (void)pause_describe(core, ret_why, size);
     } else if (record->settings.failover_mode == FAILOVER_MANUAL) {
-        (void)snprintf(ret_why, size, "failover is manual: `pgregent failover` begins one");
+        (void)snprintf(ret_why, size,
+                       "failover.mode is manual. HINT: If the primary is down, run \"pgregent failover %s\".",
+                       core->cluster);
     } else if (cooldown_bars_failover(core, ret_why, size) ||
                move_is_barred(core, reachable, ret_why, size)) {
         return true;
     } else if (record->settings.acks == 0 && lag_bytes > record->settings.max_lag_bytes) {
-        (void)snprintf(ret_why, size, "the best standby is %llu bytes behind, more than max_lag",
-                       (unsigned long long)lag_bytes);
+        (void)snprintf(ret_why, size,
+                       "the best standby is %llu bytes behind, more than failover.max_lag. HINT: If the "
+                       "primary is lost, run \"pgregent failover %s --accept-data-loss\".",
+                       (unsigned long long)lag_bytes, core->cluster);
     } else {
         return false;
     }
@@ -130,16 +144,27 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     const struct record *record = &core->record;
     char why[TEXT_SIZE];
     if (core->now_ms < core->awake_since_ms + record->settings.down_after_ms) {
-        return wait_because(core, "watching for a while after a stall or a change of leader");
+        return wait_because(
+            core,
+            "%s seems to have failed; confirming that, because this controller has just started or "
+            "stalled",
+            view_name(core, record->primary));
     }
     if (failover_is_barred(core, view_standbys(core), why, sizeof why)) {
-        return wait_because(core, "%s has failed and is not replaced: %.180s",
+        return wait_because(core, "%s has failed and failover is blocked: %s",
                             view_name(core, record->primary), why);
     }
     const struct task *veto = task_hooks(core, out, HOOK_VETO, veto_key(core, cause));
+    if (veto->state != TASK_DONE && veto->failures > 0) {
+        return wait_because(
+            core,
+            "%s has failed and failover is blocked: a veto hook refused: %.110s. HINT: Resolve what the hook reports; "
+            "it is asked again.",
+            view_name(core, record->primary), veto->text);
+    }
     if (veto->state != TASK_DONE) {
-        return wait_because(core, "%s has failed; asking the veto hooks: %.150s",
-                            view_name(core, record->primary), veto->text);
+        return wait_because(core, "%s has failed; asking the veto hooks before the failover",
+                            view_name(core, record->primary));
     }
     return true;
 }
@@ -182,9 +207,9 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
         return view_verdict(core, primary) == VERDICT_DOWN &&
                wait_because(
                    core,
-                   "%s does not answer the controllers, but its standbys hear from it, so it is not replaced: "
-                   "`pgregent failover` does that",
-                   view_name(core, primary));
+                   "%s does not answer the controllers but still reaches its standbys, so it is not "
+                   "replaced. HINT: Check the network. To replace it anyway, run \"pgregent failover %s\".",
+                   view_name(core, primary), core->cluster);
     }
     const char *doubt;
     uint64_t patience_s = better == NO_NODE ? cooldown_patience_s(core, primary, &doubt) : 0;
@@ -204,7 +229,8 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
         return begin_failover(core, out, DUTY_NONE, cause);
     }
     if (better != NO_NODE) {
-        (void)snprintf(cause, sizeof cause, "%s holds less than %s did before: restored from a backup?",
+        (void)snprintf(cause, sizeof cause,
+                       "%s lacks WAL that %s received from it; it may have been restored from a backup",
                        view_name(core, primary), view_name(core, better));
         /* It may have written anew since, on the same timeline, which pg_rewind would not notice. */
         return begin_failover(core, out, DUTY_RECLONE, cause);
@@ -265,13 +291,13 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
         return false;
     }
     char cause[TEXT_SIZE], names[TEXT_SIZE / 2];
-    (void)snprintf(cause, sizeof cause, "%s answers, but %s cannot reach it",
+    (void)snprintf(cause, sizeof cause, "%s answers the controllers, but %s cannot reach it",
                    view_name(core, record->primary), view_names(core, lonely, names, sizeof names));
     return begin_failover(core, out, DUTY_NONE, cause);
 }
 
 const struct row suspicion_rows[] = {
-    {410, WHEN_SERVING, replace_dead_primary, "the primary is down: fail over (R12)"},
-    {415, WHEN_SERVING, replace_lonely_primary, "no standby can reach the primary: move it"},
+    {410, WHEN_SERVING, replace_dead_primary, "fail over when the primary is down (R12)"},
+    {415, WHEN_SERVING, replace_lonely_primary, "fail over when no standby can reach the primary"},
     {0, 0, NULL, NULL},
 };

@@ -190,8 +190,10 @@ static bool change_rule(struct core *core, struct commands *out)
     }
     if (!view_is_heard(core, record_acting_primary(record))) {
         core->shortage_since_ms = 0;
-        return wait_because(core, "%s answers no controller, so nobody knows who streams from it",
-                            view_name(core, record_acting_primary(record)));
+        return wait_because(core,
+                            "%s refuses the controllers' connections, so its standbys are unknown. HINT: Run "
+                            "\"pgregent check %s\".",
+                            view_name(core, record_acting_primary(record)), core->cluster);
     }
     nodeset eligible = eligible_standbys(core);
     uint32_t acks = record->settings.acks;
@@ -221,8 +223,7 @@ static bool change_rule(struct core *core, struct commands *out)
             return wait_because(core, "%s: %.220s", view_name(core, ahead),
                                 core->tasks[COMMAND_FOLLOW][ahead].text);
         } else {
-            return wait_because(core, "%u standbys stream, %u have to acknowledge each commit",
-                                nodeset_count(eligible), acks);
+            return shortfall_explain_shortage(core, eligible);
         }
     }
     struct rule wanted;
@@ -275,15 +276,16 @@ static bool prove_rule(struct core *core, struct commands *out)
         rule_tell(record, command);
     }
     if (install->state != TASK_DONE && !MUTANT("r2-not-installed")) {
-        return wait_because(core, "changing the list on %s: %.180s", view_name(core, primary), install->text);
+        return wait_because(core, "changing synchronous_standby_names on %s%s%.160s",
+                            view_name(core, primary), colon_before(install->text), install->text);
     }
     const struct task *prove = task_run(core, out, COMMAND_PROVE, primary, rule->number, &command);
     if (command != NULL) {
         command->rule = *rule;
     }
     if (prove->state != TASK_DONE && !MUTANT("r7-no-marker")) {
-        return wait_because(core, "waiting for %u standbys of %s to hold all that is written: %.150s",
-                            rule->acks, view_name(core, primary), prove->text);
+        return wait_because(core, "waiting for %u standby(s) of %s to confirm its WAL%s%.150s", rule->acks,
+                            view_name(core, primary), colon_before(prove->text), prove->text);
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_PROVEN, &entry);
@@ -294,8 +296,10 @@ static bool prove_rule(struct core *core, struct commands *out)
 }
 
 const struct row synchronous_rows[] = {
-    {510, WHEN_SERVING | WHEN_PROMOTED, notice_drift, "the list was changed by hand (R2)"},
-    {520, WHEN_SERVING | WHEN_PROMOTED, change_rule, "the list follows the standbys there are (R2, R13)"},
-    {530, WHEN_SERVING | WHEN_PROMOTED, prove_rule, "the newest rule is installed and proven (R2, R7)"},
+    {510, WHEN_SERVING | WHEN_PROMOTED, notice_drift,
+     "notice a manual change of synchronous_standby_names (R2)"},
+    {520, WHEN_SERVING | WHEN_PROMOTED, change_rule,
+     "adapt the synchronous set to the standbys that stream (R2, R13)"},
+    {530, WHEN_SERVING | WHEN_PROMOTED, prove_rule, "install and prove the newest synchronous set (R2, R7)"},
     {0, 0, NULL, NULL},
 };

@@ -427,8 +427,7 @@ static const char *unrest(const struct world *world)
             return why;
         }
     }
-    if (world->gone == 0 &&
-        (record->n_unrevoked > 0 || leader->reason[0] != '\0' || leader->waiting.id != 0)) {
+    if (world->gone == 0 && (record->n_unrevoked > 0 || core_is_waiting(leader) || leader->waiting.id != 0)) {
         return "the leader waits for something";
     }
     if (world->pooler.server != record->primary || world->pooler.paused) {

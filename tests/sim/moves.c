@@ -163,7 +163,7 @@ static const struct move {
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
     {"report", SYSTEM, 12, {CONTROLLER, CONTROLLER, SERVER}, .among = probe_report},
     {"commit", SYSTEM, 30, {NOTHING}, .happen = raft_commit, .log = MODEL},
-    {"apply", SYSTEM, 60, {CONTROLLER}, .to = raft_apply, .log = MODEL},
+    {"apply", SYSTEM, 60, {CONTROLLER}, .to = raft_deliver_entry, .log = MODEL},
     {"tell", SYSTEM, 20, {CONTROLLER}, .to = raft_tell, .log = MODEL},
     {"deliver", SYSTEM, 120, {CONTROLLER, CONTROLLER, NUMBER}, .among = engine_deliver, .log = ENGINES},
     {"sync", SYSTEM, 50, {CONTROLLER}, .to = engine_sync, .log = ENGINES},

@@ -140,7 +140,7 @@ void raft_end_proposal(struct world *world, unsigned at, int code)
     controller_step(world, at, &(struct event){.kind = EVENT_DONE, .id = id, .code = code});
 }
 
-bool raft_apply(struct world *world, unsigned at)
+bool raft_deliver_entry(struct world *world, unsigned at)
 {
     const struct raft *raft = &world->raft;
     struct controller *controller = &world->controllers[at];
@@ -293,7 +293,7 @@ bool raft_work(struct world *world)
     bool busy = raft_commit(world);
     for (unsigned c = 0; c < CONTROLLERS; c++) {
         busy |= raft_tell(world, c);
-        busy |= raft_apply(world, c);
+        busy |= raft_deliver_entry(world, c);
     }
     return busy;
 }

@@ -527,7 +527,7 @@ bool raft_is_pending(const struct world *world, enum entry_kind kind);
 bool raft_work(struct world *world);
 /* The moves of the model: */
 bool raft_commit(struct world *world);
-bool raft_apply(struct world *world, unsigned at);
+bool raft_deliver_entry(struct world *world, unsigned at);
 bool raft_elect(struct world *world, unsigned to, unsigned kept);
 /* If it is gone. */
 void raft_replace_leader(struct world *world);

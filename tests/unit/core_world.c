@@ -42,6 +42,15 @@ struct spec the_spec(void)
     return spec;
 }
 
+static unsigned count_listed(const struct world *w, const struct rule *rule)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < rule->n_names; i++) {
+        count += w->servers[rule->names[i]].alive && w->servers[rule->names[i]].follows == rule->primary;
+    }
+    return count;
+}
+
 /* What a real node would do, done at once. */
 static int carry_out(struct world *w, const struct command *command, struct result *ret_result)
 {
@@ -109,6 +118,9 @@ static int carry_out(struct world *w, const struct command *command, struct resu
                 holder->position = w->servers[i].position;
                 (void)snprintf(holder->node, NAME_SIZE, "pg%u", i + 1);
             }
+        }
+        if (w->counts_holders && count_listed(w, &command->rule) < command->rule.acks) {
+            return ERR_TIMEOUT;
         }
         return server->in_recovery ? ERR_REFUSED : ERR_OK;
     case COMMAND_HALT:
@@ -187,6 +199,8 @@ static void observe(struct world *w)
                                     .answer_took_ms = s->took_ms,
                                     .system_identifier = s->is_foreign ? 8 : 7,
                                     .replay_paused = s->replay_paused,
+                                    .apply_delay_ms = s->apply_delay_ms,
+                                    .settings_damaged = s->settings_damaged,
                                     .receiver_silent_ms = s->silent_ms,
                                     .in_recovery = s->in_recovery,
                                     .position = s->position,

@@ -30,6 +30,8 @@ struct server {
     bool is_hung;           /* Its storage or its postmaster. */
     bool is_foreign;        /* It belongs to another database cluster. */
     bool replay_paused;
+    uint64_t apply_delay_ms;
+    bool settings_damaged;
     bool is_catching_up;        /* Connected, and not streaming yet. */
     uint64_t silent_ms;         /* Since it heard from its upstream. */
     unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */
@@ -49,6 +51,7 @@ struct world {
     char told[1024]; /* By the `notify` hooks, one line each. */
     int reply_code;
     char reply[TEXT_SIZE];
+    bool counts_holders;       /* A marker needs as many standbys as its rule says. */
     enum command_kind stuck;   /* Commands of this kind never end. */
     enum command_kind failing; /* Those of this one fail. */
     enum hook_event slow;      /* Its hooks never end. */

@@ -33,11 +33,12 @@ static void test_row_105_people_hear_what_happens(void **state)
     (void)state;
     struct world *w = new_world();
     expect_told(
-        w, "specified by ann\nnow managed: pg1 is the primary\nstandbys that each commit waits for: 1\n");
+        w,
+        "specification applied by ann\nnow managed: pg1 is the primary\ncommits on pg1 now wait for 1 standby\n");
     w->servers[PG1].alive = false;
     pass(w, 10000);
-    expect_told(w, "failover: pg1 is down: connection refused (2 of 3 controllers)\npg2 is the primary\npg1 "
-                   "is repaired\n");
+    expect_told(w, "failover started: pg1 is down: connection refused (2 of 3 controllers)\n"
+                   "failover finished: pg2 is the primary\npg1 is repaired\n");
 }
 
 static void test_row_105_people_hear_when_they_are_needed(void **state)
@@ -49,18 +50,20 @@ static void test_row_105_people_hear_when_they_are_needed(void **state)
     pass(w, 9000);
     expect_told(w, "");
     pass(w, 60000);
-    expect_told(w, "pg1 has failed and is not replaced: pg2 out of reach: commits acknowledged by the old "
-                   "primary may be there and nowhere else\n");
+    expect_told(w, "pg1 has failed and failover is blocked: synchronous standby pg2 is unreachable and may "
+                   "have acknowledged commits that no other standby has. HINT: Start it. If the primary is "
+                   "lost too, run \"pgregent failover main --accept-data-loss\".\n");
 
     w = new_world();
     w->told[0] = '\0';
     ask(w, REQUEST_PAUSE, "", false);
     pass(w, 60000);
-    expect_told(w, "paused: new disks\n");
-    expect_not_ready(w, "paused: new disks");
+    expect_told(w, "paused by ann until resumed: new disks\n");
+    expect_not_ready(w, "the cluster is paused by ann (new disks)");
     w->servers[PG1].alive = false;
     pass(w, 60000);
-    expect_told(w, "pg1 is down; paused: new disks\n");
+    expect_told(w, "pg1 has failed and failover is blocked: the cluster is paused by ann (new disks) until "
+                   "it is resumed. HINT: Run \"pgregent resume main\".\n");
 }
 
 /* All controllers were down, pg1 was lost, and people did what docs/without-pgregent.md says. */
@@ -79,7 +82,7 @@ static void test_row_110_a_primary_that_was_promoted_by_hand_is_left_alone(void 
     assert_int_equal(w->core.record.epoch, 1);
     assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
     assert_int_equal(w->ran[COMMAND_FENCE] + w->ran[COMMAND_FREEZE], 0);
-    assert_non_null(strstr(w->core.reason, "pg2 was made the primary without these controllers"));
+    assert_non_null(strstr(w->core.reason, "pg2 was promoted outside pgregent"));
 }
 
 /* Nobody was probed since before the switchover, when pg1 was the primary and pg2 a standby. */
@@ -149,7 +152,7 @@ static void test_row_120_adopts_the_primary_that_probes_show_too(void **state)
     w->servers[PG1].in_recovery = true;
     ask(w, REQUEST_APPLY, "", false);
     pass(w, 1000);
-    expect_not_ready(w, "not adopted yet: pg1 was not probed yet");
+    expect_not_ready(w, "not adopted yet: adoption is waiting for the first health check of pg1");
     struct spec spec = the_spec();
     spec.nodes[PG1].port++; /* Nothing rests on it yet. */
     apply(w, spec);
@@ -164,7 +167,7 @@ static void test_row_105_a_new_leader_repeats_only_recent_news(void **state)
     struct world *w = new_world();
     w->told[0] = '\0';
     lead(w, 7);
-    expect_told(w, "standbys that each commit waits for: 1\n");
+    expect_told(w, "commits on pg1 now wait for 1 standby\n");
     pass(w, 60000);
     lead(w, 8);
     expect_told(w, "");
@@ -198,6 +201,24 @@ static void test_what_was_seen_of_a_node_is_not_taken_for_the_next_one_in_its_sl
     assert_int_equal(status.verdict, VERDICT_UNKNOWN);
 }
 
+static void test_row_110_pause_keeps_its_author_and_its_end_under_a_new_leader(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct request request = {
+        .id = 1, .kind = REQUEST_PAUSE, .operator_name = "ann", .text = "new disks", .duration_ms = 60000};
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    pass(w, 40000);
+    restart(w);
+    pass(w, TICK_MS);
+    expect_reason(w, "the cluster is paused by ann (new disks) for another 20 s");
+    pass(w, 19000);
+    assert_true(w->core.record.paused);
+    pass(w, 2000);
+    assert_false(w->core.record.paused);
+    assert_non_null(strstr(w->told, "resumed: the pause has expired"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -212,6 +233,7 @@ int main(void)
         cmocka_unit_test(test_row_105_a_new_leader_repeats_only_recent_news),
         cmocka_unit_test(test_what_fails_is_tried_again_ever_more_rarely),
         cmocka_unit_test(test_what_was_seen_of_a_node_is_not_taken_for_the_next_one_in_its_slot),
+        cmocka_unit_test(test_row_110_pause_keeps_its_author_and_its_end_under_a_new_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

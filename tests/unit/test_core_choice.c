@@ -19,7 +19,7 @@ static void test_row_320_freezes_no_server_that_is_out_of_recovery(void **state)
     is_standby(w, PG3, 1, 0x100);
     assert_int_equal(chosen(w), NO_NODE);
     assert_int_equal(w->ran[COMMAND_FREEZE], 1);
-    expect_reason(w, "frozen: pg3; under 1 of 1 rules in force others could still acknowledge");
+    expect_reason(w, "failover is blocked: acknowledged commits may be only on pg2, which cannot take part");
 }
 
 static void test_row_320_who_came_by_another_promotion_is_cloned_and_not_waited_for(void **state)
@@ -142,7 +142,7 @@ static void test_row_330_without_acknowledgements_waits_for_who_holds_too_much_t
     (void)state;
     struct world *w = new_failover_with_a_straggler(0);
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "freezing the standbys; pg4: it refuses");
+    expect_reason(w, "pg4 could not be detached from the old primary yet: it refuses");
     w = new_failover_with_a_straggler(0);
     w->servers[PG4].position.lsn = 0x1000 + w->core.record.settings.max_lag_bytes;
     assert_int_equal(chosen(w), PG2);
@@ -248,7 +248,7 @@ static void test_r5_who_never_got_onto_the_timeline_has_acknowledged_nothing_the
     freeze(PG2, 0, 0x900); /* Nobody can tell where that is. */
     is_standby(w, PG3, 2, 0x200);
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "the last acknowledged commits may be on pg2 only");
+    expect_reason(w, "the last acknowledged commits may be only on pg2,");
 }
 
 static void test_r5_a_lost_candidate_has_acknowledged_nothing_by_who_never_followed_it(void **state)
@@ -323,7 +323,7 @@ static void test_r5_who_is_still_fetching_is_not_in_the_first_list(void **state)
     w->stuck = COMMAND_FORWARD;
     take_over(w);
     pass(w, 1000);
-    expect_reason(w, "pg2 fetches what pg3 has more");
+    expect_reason(w, "pg2 is fetching the WAL that it lacks from pg3");
     w->core.record.nodes[PG4].spec.promote = PROMOTE_PREFER;
     w->stuck = COMMAND_INSTALL;
     pass(w, 100);
@@ -359,7 +359,7 @@ static void test_row_340_asks_people_to_bring_back_no_server_that_answers(void *
         is_standby(w, i, 2, 0x200);
     }
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "no server that answers is known to hold all acknowledged commits");
+    expect_reason(w, "no reachable node is known to have all acknowledged commits");
 }
 
 static void test_row_340_says_why_the_only_standby_cannot_be_promoted(void **state)
@@ -371,7 +371,7 @@ static void test_row_340_says_why_the_only_standby_cannot_be_promoted(void **sta
     w->servers[PG2].diverged = COMMAND_INSTALL;
     take_over(w);
     pass(w, 1000);
-    assert_string_equal(w->core.reason, "pg2: it has diverged");
+    assert_string_equal(w->core.reason, "failover is blocked: pg2 cannot be promoted: it has diverged");
 }
 
 static void test_row_350_a_candidate_that_holds_more_than_was_frozen_begins_a_new_epoch(void **state)
@@ -402,10 +402,10 @@ test_r3_a_lost_candidate_that_is_frozen_blocks_its_own_rule_and_the_old_primary_
     is_standby(w, PG1, 1, 0x100);
     is_standby(w, PG2, 1, 0x100);
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "others could still acknowledge");
+    expect_reason(w, "which cannot take part");
     freeze(PG3, 1, 0x200);
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "may be on pg3 only");
+    expect_reason(w, "may be only on pg3,");
 }
 
 static void test_r13_a_policy_without_acknowledgements_gives_up_none_from_before(void **state)
@@ -528,7 +528,7 @@ static void test_r5_nor_was_who_got_onto_its_later_timeline_with_a_lower_number(
     freeze(PG3, 2, 0x200);
     is_standby(w, PG4, 2, 0x140);
     assert_int_equal(chosen(w), NO_NODE);
-    expect_reason(w, "may be on pg2, pg3 only");
+    expect_reason(w, "may be only on pg2, pg3,");
 }
 
 /* pg2 has other files by now. pg4 may have acknowledged its commits, and is out of reach. */
@@ -709,7 +709,7 @@ static void test_row_350_settles_nobody_on_another_timeline_than_its_promotion_m
     take_over(w);
     pass(w, 1000);
     assert_string_equal(w->core.record.recovery.again,
-                        "pg2 was restarted as a standby, and promoted once more");
+                        "pg2 was restarted as a standby and promoted again outside pgregent");
     assert_int_not_equal(w->core.record.committed_epoch, 2);
 }
 

@@ -36,7 +36,8 @@ static void test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_s
     pass(w, 20000);
     assert_int_equal(w->ran[COMMAND_REJOIN], 1);
     assert_in_range(w->hook_deadline_ms, 24 * 3600000, 25 * 3600000); /* Terabytes take their time. */
-    assert_string_equal(w->core.reason, "pg2 could not be cloned: no space");
+    assert_string_equal(w->core.reason, "pg2 could not be re-cloned: no space. HINT: Fix the cause, then run "
+                                        "\"pgregent node reclone main pg2\".");
     ask_hook_again(w);
     pass(w, 5000);
     assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
@@ -49,7 +50,7 @@ static void test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back(
     w->refused = HOOK_RECLONE;
     ask(w, REQUEST_RECLONE, "pg2", false);
     pass(w, 3000);
-    assert_non_null(strstr(w->core.reason, "pg2 could not be cloned: no space"));
+    assert_non_null(strstr(w->core.reason, "pg2 could not be re-cloned: no space"));
     w->servers[PG2] = w->servers[PG1]; /* As pg_basebackup leaves it. */
     w->servers[PG2].in_recovery = true;
     /* One from before the promotion may need more than to follow. */
@@ -286,7 +287,7 @@ static void test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive(v
         pass(w, 5000);
         assert_int_equal(w->repaired, cases[i].repair);
         assert_non_null(strstr(w->told, cases[i].in_recovery ? "it has diverged"
-                                                             : "is out of recovery, but not the primary"));
+                                                             : "is out of recovery but is not the primary"));
     }
 }
 
@@ -385,7 +386,7 @@ static void test_row_630_says_why_a_repair_fails(void **state)
     w->failing = COMMAND_REJOIN;
     ask(w, REQUEST_RECLONE, "pg3", false);
     pass(w, 1000);
-    expect_reason(w, "pg3 has to be cloned: it refuses");
+    expect_reason(w, "pg3 has to be re-cloned, and the last attempt failed: it refuses");
 }
 
 /* Each has the stamp that the primary got. */
@@ -568,7 +569,7 @@ static void test_row_660_a_timeline_is_adopted_when_all_have_followed(void **sta
     struct world *w = new_world_on_another_timeline(NODE_BIT(PG2) | NODE_BIT(PG3));
     pass(w, 1000);
     assert_int_equal(w->core.record.timeline, 2);
-    assert_non_null(strstr(w->told, "somebody has put pg1 on timeline 2"));
+    assert_non_null(strstr(w->told, "pg1 moved to timeline 2 outside pgregent"));
     w->servers[PG1].alive = false;
     pass(w, 5000);
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
@@ -582,10 +583,11 @@ static void test_row_660_no_move_rests_on_a_timeline_that_a_standby_has_not_foll
     struct world *w = new_world_on_another_timeline(NODE_BIT(PG2));
     pass(w, 20000);
     assert_int_equal(rule_members(record_newest_rule(&w->core.record)), NODE_BIT(PG2));
-    expect_reason(w, "somebody has put pg1 on a new timeline, and not all have followed (pg3)");
-    expect_not_ready(w, "pg2 got onto a timeline that is not on record");
+    expect_reason(w,
+                  "pg1 moved to a new timeline outside pgregent, and not all standbys have followed (pg3)");
+    expect_not_ready(w, "pg2 moved to a timeline that pgregent has not adopted");
     ask(w, REQUEST_SWITCHOVER, "", false);
-    expect_refusal(w, "pg2 got onto a timeline that is not on record");
+    expect_refusal(w, "pg2 moved to a timeline that pgregent has not adopted");
     w->servers[PG1].alive = false;
     w->servers[PG1].is_unheard = true;
     take_over(w);
@@ -638,7 +640,7 @@ static void test_row_660_to_follow_is_to_stream_that_timeline_from_the_primary(v
         w->servers[PG3].follows = timeline == 1 ? PG1 : NO_NODE;
         pass(w, 1000);
         assert_int_equal(w->core.record.timeline, 1);
-        expect_not_ready(w, "got onto a timeline that is not on record");
+        expect_not_ready(w, "moved to a timeline that pgregent has not adopted");
     }
 }
 

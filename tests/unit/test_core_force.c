@@ -66,7 +66,7 @@ static void test_r14_force_goes_back_to_nobody_but_whom_it_names(void **state)
     is_serving(w, PG1, 1, 0x100);
     is_standby(w, PG2, 1, 0x100);
     assert_int_equal(chosen_within(w, 1000), NO_NODE);
-    expect_reason(w, "pg1 is out of recovery, and about to go on");
+    expect_reason(w, "pg1 is already out of recovery and will become the primary");
     assert_int_equal(chosen(w), PG1);
 }
 

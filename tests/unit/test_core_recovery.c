@@ -104,7 +104,7 @@ static void test_row_410_waits_when_a_member_is_missing(void **state)
     w->servers[PG1].alive = w->servers[PG2].alive = false;
     pass(w, 3000);
     assert_int_equal(w->core.record.epoch, 1);
-    assert_non_null(strstr(w->core.reason, "pg2 out of reach"));
+    assert_non_null(strstr(w->core.reason, "synchronous standby pg2 is unreachable"));
 
     /* R14: until an operator accepts a stated loss. */
     ask(w, REQUEST_FAILOVER, "", true);
@@ -369,7 +369,7 @@ static void test_row_330_waits_for_a_required_fence_until_somebody_mends_it(void
     w->servers[PG1].alive = false;
     pass(w, 20000);
     assert_int_equal(w->core.record.recovery.step, STEP_BEGUN);
-    assert_string_equal(w->core.reason, "waiting for a required fence hook: no space");
+    assert_string_equal(w->core.reason, "waiting for the required fence hook to cut off pg1: no space");
     assert_int_equal(w->hook_deadline_ms, 60000);
     ask_hook_again(w);
     pass(w, 1000);
@@ -495,7 +495,7 @@ static void test_r14_a_forced_failover_keeps_what_the_last_primary_wrote(void **
     assert_int_equal(w->core.record.primary, PG3);
 }
 
-/* As an operator would rebuild it from the only server that is left: what it acknowledged may be on pg2 only. */
+/* As an operator would rebuild it from the only server that is left: what it acknowledged may be only on pg2,. */
 static void test_r4_a_primary_made_from_a_copy_does_not_count_as_what_it_was(void **state)
 {
     (void)state;
@@ -506,7 +506,7 @@ static void test_r4_a_primary_made_from_a_copy_does_not_count_as_what_it_was(voi
     w->servers[PG1] = w->servers[PG3];
     pass(w, 60000);
     assert_int_equal(w->core.record.epoch, 1);
-    assert_non_null(strstr(w->core.reason, "pg2 out of reach"));
+    assert_non_null(strstr(w->core.reason, "synchronous standby pg2 is unreachable"));
     w->servers[PG2].alive = true;
     pass(w, 10000);
     assert_int_equal(w->core.record.primary, PG2);
@@ -583,7 +583,7 @@ static void test_row_410_replaces_a_primary_that_was_put_back(void **state)
     pass(w, 2000);
     assert_int_equal(w->core.record.primary, PG2);
     assert_string_equal(w->core.record.recovery.cause,
-                        "pg1 holds less than pg2 did before: restored from a backup?");
+                        "pg1 lacks WAL that pg2 received from it; it may have been restored from a backup");
     assert_int_equal(w->ran[COMMAND_REJOIN], 1);
     assert_int_equal(w->repaired, HOOK_RECLONE);
 }
@@ -693,7 +693,7 @@ static void test_r14_a_candidate_that_is_all_there_is_may_be_forced(void **state
     w->servers[PG2].alive = false;
     pass(w, 5000);
     ask(w, REQUEST_FAILOVER, "pg2", true);
-    assert_string_equal(w->reply, "the chosen node does not answer");
+    assert_string_equal(w->reply, "pg2 does not answer. HINT: Start it, or name another node with --to.");
     w->servers[PG1].alive = false;
     w->servers[PG2].alive = true; /* It was promoted, and nobody else is left. */
     pass(w, 1000);
@@ -836,12 +836,12 @@ static void test_row_330_names_no_trouble_of_an_earlier_epoch(void **state)
     w->servers[PG2].is_deaf = w->servers[PG3].is_deaf = true;
     w->servers[PG1].alive = false;
     pass(w, 5000);
-    assert_non_null(strstr(w->core.reason, "; pg2: "));
+    assert_non_null(strstr(w->core.reason, "pg2 could not be detached from the old primary"));
     w->servers[PG2].alive = false;
     pass(w, 5000);
     ask(w, REQUEST_FAILOVER, "", true);
     pass(w, 1000);
-    assert_non_null(strstr(w->core.reason, "; pg3: "));
+    assert_non_null(strstr(w->core.reason, "pg3 could not be detached from the old primary"));
 }
 
 int main(void)

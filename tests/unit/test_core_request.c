@@ -19,7 +19,7 @@ static void test_a_switchover_to_nobody_is_refused_before_clients_are_held(void 
     w->core.record.nodes[PG3].drained = true;
     ask(w, REQUEST_SWITCHOVER, "", false);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_string_equal(w->reply, "no standby that is up may be promoted");
+    expect_refusal(w, "no reachable standby may be promoted");
 }
 
 static void test_a_dry_run_asks_the_check_hooks_and_names_the_candidate(void **state)
@@ -35,7 +35,7 @@ static void test_a_dry_run_asks_the_check_hooks_and_names_the_candidate(void **s
     w->refused = HOOK_CHECK;
     ask(w, REQUEST_SWITCHOVER, "", true);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_non_null(strstr(w->reply, "a check hook objects"));
+    assert_non_null(strstr(w->reply, "a check hook failed"));
     pass(w, 10000);
     assert_int_equal(w->core.record.epoch, 1);
 }
@@ -52,7 +52,8 @@ static void test_a_specification_takes_effect_in_the_middle_of_a_failover(void *
     apply(w, spec);
     assert_int_equal(w->reply_code, ERR_REFUSED);
     assert_string_equal(w->reply,
-                        "pg3 may hold commits that the failover under way needs: try again afterwards");
+                        "pg3 cannot be removed: it may have commits that the running failover needs. "
+                        "HINT: Try again afterwards.");
     spec = the_spec();
     spec.nodes[PG2].promote = PROMOTE_NEVER;
     apply(w, spec);
@@ -91,7 +92,7 @@ static void test_a_specification_that_finds_no_room_is_refused(void **state)
     }
     apply(w, spec);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_non_null(strstr(w->reply, "old and new nodes together are 17"));
+    assert_non_null(strstr(w->reply, "old and new nodes add up to 17"));
     spec.n_nodes--;
     apply(w, spec);
     assert_int_equal(w->reply_code, ERR_OK);
@@ -109,7 +110,9 @@ static void test_two_people_replace_a_primary_once(void **state)
     assert_int_equal(w->core.record.primary, PG2);
     feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_string_equal(w->reply, "pg2 has become the primary since you looked: see `pgregent status`");
+    assert_string_equal(
+        w->reply,
+        "pg2 has become the primary since the command started. HINT: Run \"pgregent status main\".");
 }
 
 static void test_a_pause_says_what_it_leaves_open(void **state)
@@ -120,8 +123,9 @@ static void test_a_pause_says_what_it_leaves_open(void **state)
     w->servers[PG1].alive = false;
     pass(w, 1000);
     ask(w, REQUEST_PAUSE, "", false);
-    assert_non_null(strstr(w->reply, "a recovery stays open"));
-    assert_non_null(strstr(w->core.reason, "paused in the middle of a failover"));
+    assert_non_null(strstr(w->reply, "a failover or switchover is unfinished"));
+    assert_non_null(
+        strstr(w->core.reason, "failover is blocked halfway, with no primary: the cluster is paused"));
 }
 
 static void test_a_veto_stops_whatever_would_begin(void **state)
@@ -131,13 +135,13 @@ static void test_a_veto_stops_whatever_would_begin(void **state)
     w->refused = HOOK_VETO;
     ask(w, REQUEST_SWITCHOVER, "", false);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_non_null(strstr(w->reply, "a veto hook objects"));
+    assert_non_null(strstr(w->reply, "a veto hook refused"));
     ask(w, REQUEST_FAILOVER, "", true);
     assert_int_equal(w->reply_code, ERR_REFUSED);
     w->servers[PG1].alive = false;
     pass(w, 20000);
     assert_int_equal(w->core.record.epoch, 1);
-    assert_non_null(strstr(w->core.reason, "asking the veto hooks"));
+    assert_non_null(strstr(w->core.reason, "failover is blocked: a veto hook refused"));
     w->refused = HOOK_NONE;
     pass(w, 20000); /* It is asked again. */
     assert_int_equal(w->core.record.epoch, 2);
@@ -200,7 +204,7 @@ static void test_r8_a_release_waits_for_every_controller_that_may_have_led(void 
     ask(w, REQUEST_FORGET, "", true);
     assert_int_equal(w->reply_code, -1); /* Its report may be about to come. */
     pass(w, 1100);
-    expect_refusal(w, "a controller has not been heard since the last election");
+    expect_refusal(w, "a controller has not reported since the last election");
     w->silent = 0;
     pass(w, TICK_MS);
     w->silent = 1U << 3; /* It cannot have led since. */
@@ -213,7 +217,7 @@ static void test_r8_a_release_waits_for_every_controller_that_may_have_led(void 
     feed(w, &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 4}});
     pass(w, 3000);
     ask(w, REQUEST_FORGET, "", true);
-    expect_refusal(w, "a controller has not been heard");
+    expect_refusal(w, "a controller has not reported");
     ask(w, REQUEST_FORGET, "", false); /* The stamps stay. */
     assert_int_equal(w->reply_code, ERR_OK);
 }
@@ -227,7 +231,7 @@ static void test_row_100_releases_nobody_during_a_recovery(void **state)
     pass(w, 5000);
     ask(w, REQUEST_FORGET, "", true);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_non_null(strstr(w->reply, "a recovery is in progress"));
+    assert_non_null(strstr(w->reply, "a failover or switchover is in progress"));
 }
 
 static void test_r10_who_needs_a_clone_is_not_rewound_for_an_operator(void **state)
@@ -252,13 +256,13 @@ static void test_row_100_refuses_what_makes_no_sense(void **state)
     } cases[] = {
         {REQUEST_SWITCHOVER, "pg9", false, "pg9 is not a node of this cluster"},
         {REQUEST_FAILOVER, "pg9", true, "pg9 is not a node of this cluster"},
-        {REQUEST_SWITCHOVER, "pg1", false, "it is the primary already"},
+        {REQUEST_SWITCHOVER, "pg1", false, "pg1 is already the primary"},
         {REQUEST_SWITCHOVER, "pg3", false, "pg3 may not be promoted"},
         {REQUEST_SWITCHOVER, "pg3", true, "pg3 may not be promoted"}, /* A dry run forces nothing. */
         {REQUEST_FAILOVER, "pg3", false, "pg3 may not be promoted"},
-        {REQUEST_REJOIN, "pg9", false, "there is no such node"},
-        {REQUEST_DRAIN, "pg1", true, "it is the primary"},
-        {REQUEST_FENCE, "pg1", false, "it is the primary"},
+        {REQUEST_REJOIN, "pg9", false, "pg9 is not a node of this cluster"},
+        {REQUEST_DRAIN, "pg1", true, "pg1 is the primary"},
+        {REQUEST_FENCE, "pg1", false, "pg1 is the primary"},
     };
     struct world *w = new_world();
     w->core.record.nodes[PG3].spec.promote = PROMOTE_NEVER;
@@ -332,11 +336,11 @@ static void test_row_100_only_force_gets_into_a_recovery(void **state)
     w->servers[PG1].alive = false;
     pass(w, 1000);
     ask(w, REQUEST_FAILOVER, "", false);
-    expect_refusal(w, "recovery 1 is in progress");
+    expect_refusal(w, "failover 1 is in progress");
     ask(w, REQUEST_REJOIN, "pg2", false);
-    expect_refusal(w, "may need what that node holds");
+    expect_refusal(w, "may need the WAL on pg");
     ask(w, REQUEST_RECLONE, "pg2", false);
-    expect_refusal(w, "may need what that node holds");
+    expect_refusal(w, "may need the WAL on pg");
     ask(w, REQUEST_DRAIN, "pg3", true);
     assert_int_equal(w->reply_code, ERR_OK);
     assert_null(strstr(w->reply, "stays open"));
@@ -365,7 +369,7 @@ static void test_row_100_takes_one_request_at_a_time(void **state)
     ask(w, REQUEST_SWITCHOVER, "", false);
     assert_int_equal(w->last[COMMAND_CHECKPOINT].deadline_ms, 60000);
     ask(w, REQUEST_DRAIN, "pg2", true);
-    expect_refusal(w, "another request is being worked on");
+    expect_refusal(w, "another request (switchover by ann) is still running");
     lead(w, 7);
     assert_int_equal(w->reply_code, ERR_UNKNOWN);
 }
@@ -389,7 +393,7 @@ static void test_row_100_holds_no_client_before_checks_and_checkpoint_are_done(v
     assert_int_equal(w->reply_code, ERR_OK);
     assert_int_equal(w->ran[COMMAND_CHECKPOINT], 0);
     ask(w, REQUEST_SWITCHOVER, "", false);
-    expect_refusal(w, "the primary could not write a checkpoint");
+    expect_refusal(w, "CHECKPOINT on the primary failed");
     w = new_world();
     w->slow = HOOK_CHECK;
     ask(w, REQUEST_SWITCHOVER, "", false);
@@ -510,7 +514,7 @@ static void test_row_100_runs_only_a_hook_again_that_has_failed(void **state)
     assert_int_equal(w->core.record.version, version);
     request.event = HOOK_NOTIFY;
     feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
-    assert_non_null(strstr(w->told, "ann tries out the notify hooks"));
+    assert_non_null(strstr(w->told, "ann is testing the notify hooks"));
 }
 
 static void test_row_100_proposes_again_what_another_entry_has_overtaken(void **state)
@@ -553,7 +557,7 @@ static void test_row_102_the_next_leader_ends_a_release_though_a_server_fails(vo
                             .entry =
                                 &(struct entry){.kind = ENTRY_RELEASED, .version = w->core.record.version}});
     ask(w, REQUEST_SWITCHOVER, "", false);
-    expect_refusal(w, "the cluster is released");
+    expect_refusal(w, "the cluster is being released");
     w->servers[PG1].alive = false;
     pass(w, 5000);
     assert_false(w->core.record.forgotten);
@@ -576,7 +580,7 @@ static void test_row_102_the_answer_names_who_may_have_kept_its_stamp(void **sta
     }
     assert_true(w->core.record.forgotten);
     assert_int_equal(w->reply_code, ERR_OK);
-    assert_non_null(strstr(w->reply, "; the stamp may still be on pg3:"));
+    assert_non_null(strstr(w->reply, "; pgregent.stamp may still be set on pg3:"));
 }
 
 int main(void)

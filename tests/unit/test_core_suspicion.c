@@ -20,9 +20,9 @@ static void test_row_410_whatever_bars_a_failover_is_known_before(void **state)
         enum promote promote; /* Of the standbys. */
         uint64_t primary_lsn;
     } cases[] = {
-        {"failover is manual", {.acks = 1, .failover_mode = FAILOVER_MANUAL}, PROMOTE_NEUTRAL, 0x5000},
-        {"no standby that is up may be promoted", {.acks = 1}, PROMOTE_NEVER, 0x5000},
-        {"4096 bytes behind, more than max_lag", {.max_lag_bytes = 4095}, PROMOTE_NEUTRAL, 0x6000},
+        {"failover.mode is manual", {.acks = 1, .failover_mode = FAILOVER_MANUAL}, PROMOTE_NEUTRAL, 0x5000},
+        {"no reachable standby may be promoted", {.acks = 1}, PROMOTE_NEVER, 0x5000},
+        {"4096 bytes behind, more than failover.max_lag", {.max_lag_bytes = 4095}, PROMOTE_NEUTRAL, 0x6000},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -210,7 +210,8 @@ static void test_r12_another_database_cluster_at_its_address_is_not_the_primary(
     w->servers[PG1].is_foreign = true;
     w->servers[PG2].follows = w->servers[PG3].follows = NO_NODE;
     pass(w, 500);
-    assert_non_null(strstr(w->core.record.recovery.cause, "another database cluster answers"));
+    assert_non_null(
+        strstr(w->core.record.recovery.cause, "a server with a different system identifier answers"));
 }
 
 static void test_row_410_replaces_a_primary_that_was_restarted_as_a_standby(void **state)
@@ -244,7 +245,7 @@ static void test_r13_no_failover_begins_while_commits_wait_for_nobody(void **sta
     w->servers[PG2].alive = w->servers[PG3].alive = true;
     pass(w, 10000);
     assert_false(has_failed_over(w));
-    expect_reason(w, "commits wait for no standby at present");
+    expect_reason(w, "commits are asynchronous");
 }
 
 static void test_r13_max_lag_is_about_the_best_standby_and_only_without_acknowledgements(void **state)
@@ -300,7 +301,8 @@ static void test_row_415_moves_a_primary_that_no_standby_reaches_before_it_degra
     pass(w, 29900);
     assert_false(has_failed_over(w));
     pass(w, 200);
-    assert_string_equal(w->core.record.recovery.cause, "pg1 answers, but pg2, pg3, pg4, pg5 cannot reach it");
+    assert_string_equal(w->core.record.recovery.cause,
+                        "pg1 answers the controllers, but pg2, pg3, pg4, pg5 cannot reach it");
 }
 
 static void test_row_415_leaves_a_primary_where_a_move_would_not_help(void **state)

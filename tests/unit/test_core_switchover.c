@@ -53,7 +53,7 @@ static void test_row_314_detaches_no_standby_before_the_writes_have_stopped(void
     w->stuck = COMMAND_HALT;
     ask(w, REQUEST_SWITCHOVER, "", false);
     pass(w, 1000);
-    expect_reason(w, "halting pg1");
+    expect_reason(w, "waiting for the old primary pg1 to stop");
     assert_int_equal(w->ran[COMMAND_FREEZE], 0);
 }
 
@@ -105,7 +105,7 @@ static void test_row_380_leads_no_client_back_to_a_primary_that_is_still_fenced(
     w->stuck = COMMAND_LIFT;
     ask(w, REQUEST_SWITCHOVER, "", false);
     pass(w, 1000);
-    expect_reason(w, "pg1 is the primary; clients are not let in yet");
+    expect_reason(w, "pg1 is the primary but is still fenced");
     assert_int_equal(w->hooks[HOOK_SWITCH], 0);
 }
 
@@ -165,6 +165,80 @@ static void test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure(vo
     assert_int_equal(w->core.record.primary, PG3);
 }
 
+static void test_rollback_gives_its_reason(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_HALT;
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    pass(w, 10000);
+    assert_true(w->core.record.recovery.rolled_back);
+    assert_string_equal(
+        w->core.record.recovery.again,
+        "the switchover deadline passed: waiting for the old primary pg1 to stop accepting writes");
+    assert_non_null(strstr(w->told, "switchover rolled back: pg1 is the primary"));
+}
+
+static void test_dry_run_meets_the_refusals_of_the_real_switchover(void **state)
+{
+    (void)state;
+    for (int is_dry_run = 0; is_dry_run <= 1; is_dry_run++) {
+        struct world *w = new_world();
+        w->refused = HOOK_VETO;
+        ask(w, REQUEST_SWITCHOVER, "", is_dry_run);
+        pass(w, TICK_MS);
+        expect_refusal(w, "a veto hook refused");
+        for (uint32_t node = PG1; node <= PG3; node++) {
+            w = new_world();
+            w->servers[node].settings_damaged = true;
+            pass(w, TICK_MS);
+            ask(w, REQUEST_SWITCHOVER, "pg2", is_dry_run);
+            expect_refusal(w, "has an error in its configuration files");
+            assert_memory_equal(w->reply, w->core.record.nodes[node].spec.name, strlen("pg1"));
+        }
+        w = new_world();
+        w->servers[PG3].closed_ms = w->now_ms;
+        pass(w, 3000);
+        ask(w, REQUEST_SWITCHOVER, "pg2", is_dry_run);
+        expect_refusal(w, "pg3 refuses the controllers' connections");
+    }
+}
+
+static void test_skipped_hooks_need_format_2_and_last_for_one_switchover(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    struct request request = {.id = 1, .kind = REQUEST_SWITCHOVER, .skip_hooks = "pooler,dns"};
+    const struct event asked = {.kind = EVENT_REQUEST, .request = &request};
+    feed(w, &asked);
+    expect_refusal(w, "--skip-hook is not supported by every controller");
+
+    /* The upgrade keeps what the controllers have reported, or the request would find no standby. */
+    feed(w,
+         &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}, .format = 2});
+    w->slow = HOOK_SWITCH;
+    feed(w, &asked);
+    assert_string_equal(w->last[COMMAND_CHECKPOINT].skip_hooks, "pooler,dns");
+    pass(w, 1000);
+    w->last[COMMAND_HOOKS].skip_hooks[0] = '\0';
+    take_over(w);
+    pass(w, 1000);
+    assert_string_equal(w->last[COMMAND_HOOKS].skip_hooks, "pooler,dns");
+
+    w->slow = HOOK_NONE;
+    w->refused = HOOK_SWITCH;
+    take_over(w);
+    pass(w, 10000);
+    unsigned announced = w->hooks[HOOK_REPLICAS];
+    w->refused = HOOK_NONE;
+    pass(w, 10000);
+    assert_int_equal(w->hooks[HOOK_REPLICAS], announced + 1); /* This time to the skipped hooks, too. */
+    w->servers[w->core.record.primary].alive = false;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.recovery.id, 2);
+    assert_string_equal(w->last[COMMAND_PROMOTE].skip_hooks, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -178,6 +252,9 @@ int main(void)
         cmocka_unit_test(test_row_350_a_rollback_that_ends_on_another_node_is_none),
         cmocka_unit_test(test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure),
         cmocka_unit_test(test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run),
+        cmocka_unit_test(test_rollback_gives_its_reason),
+        cmocka_unit_test(test_dry_run_meets_the_refusals_of_the_real_switchover),
+        cmocka_unit_test(test_skipped_hooks_need_format_2_and_last_for_one_switchover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,7 +35,7 @@ static void test_row_520_a_primary_that_lets_no_controller_in_keeps_its_list(voi
     pass(w, 120000);
     assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
     assert_int_equal(w->hooks[HOOK_REPLICAS], announced);
-    assert_non_null(strstr(w->core.reason, "pg1 answers no controller"));
+    assert_non_null(strstr(w->core.reason, "pg1 refuses the controllers' connections"));
 }
 
 static void test_row_510_a_list_changed_by_hand_is_recorded_and_put_right(void **state)
@@ -153,7 +153,7 @@ static void test_row_520_never_degrades_where_commits_are_to_wait(void **state)
     w->servers[PG2].alive = w->servers[PG3].alive = false;
     pass(w, 10 * spec.settings.degrade_after_ms);
     assert_string_equal(w->servers[PG1].list, policy);
-    assert_string_equal(w->core.reason, "0 standbys stream, 1 have to acknowledge each commit");
+    expect_reason(w, "commits on pg1 are waiting for 1 synchronous standby: pg2, pg3 are not streaming");
     w->servers[PG1].list[0] = '\0'; /* By hand: commits would wait for nobody. */
     pass(w, 10000);
     assert_string_equal(w->servers[PG1].list, policy);

@@ -363,7 +363,7 @@ static void test_the_oldest_make_room_after_many_failovers(void **state)
     assert_int_equal(record.n_ledger, LEDGER_MAX);
     assert_int_equal(record.ledger[LEDGER_MAX - 1].epoch, record.epoch);
     assert_int_equal(record.n_notices, NOTICES_MAX);
-    assert_string_equal(record.notices[NOTICES_MAX - 1].text, "pg2 is the primary");
+    assert_string_equal(record.notices[NOTICES_MAX - 1].text, "failover finished: pg2 is the primary");
 }
 
 #define TEST(name) cmocka_unit_test_setup(name, adopt_four)

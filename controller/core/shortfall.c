@@ -1,0 +1,118 @@
+#include <stdio.h>
+
+#include "controller/core/internal.h"
+
+/* What `explain` says about a cluster that lacks nodes. Nothing here decides or commands. */
+
+/* The standbys that do not stream, though they should. */
+static nodeset find_absent(const struct core *core)
+{
+    nodeset absent = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        absent |= view_exists(core, i) && i != record_acting_primary(&core->record) ? NODE_BIT(i) : 0;
+    }
+    return absent & ~view_streaming(core);
+}
+
+/* "pg2, pg3 are not streaming" */
+static char *describe_absent(const struct core *core, nodeset absent, char *ret_text, size_t size)
+{
+    char names[TEXT_SIZE / 4];
+    if (absent == 0) {
+        (void)snprintf(ret_text, size,
+                       "the other standbys are drained, fenced, under repair or have sync: false");
+    } else {
+        (void)snprintf(ret_text, size, "%s %s not streaming", view_names(core, absent, names, sizeof names),
+                       nodeset_count(absent) == 1 ? "is" : "are");
+    }
+    return ret_text;
+}
+
+static bool explain_degraded(struct core *core, const char *absent)
+{
+    const struct record *record = &core->record;
+    const char *primary = view_name(core, record_acting_primary(record));
+    uint32_t acks = record_newest_rule(record)->acks;
+    if (acks == 0) {
+        return wait_because(
+            core,
+            "commits on %s are asynchronous and automatic failover is off: %s. HINT: Restore a standby; "
+            "\"pgregent status %s\" shows why each is missing.",
+            primary, absent, core->cluster);
+    }
+    return wait_because(
+        core,
+        "commits on %s wait for %u of %u standbys: %s. HINT: Restore a standby; \"pgregent status %s\" "
+        "shows why each is missing.",
+        primary, acks, record->settings.acks, absent, core->cluster);
+}
+
+bool shortfall_explain_shortage(struct core *core, nodeset eligible)
+{
+    const struct settings *settings = &core->record.settings;
+    char absent[TEXT_SIZE / 2];
+    (void)describe_absent(core, find_absent(core), absent, sizeof absent);
+    if (record_newest_rule(&core->record)->acks <= nodeset_count(eligible)) {
+        return explain_degraded(core, absent);
+    }
+    return wait_because(
+        core, "commits on %s are waiting for %u synchronous standby%s: %s. HINT: Restore a standby%s.",
+        view_name(core, record_acting_primary(&core->record)), settings->acks, settings->acks == 1 ? "" : "s",
+        absent,
+        settings->on_shortage == ON_SHORTAGE_DEGRADE
+            ? ", or commits go on with fewer after durability.degrade_after"
+            : ", or lower durability.acks and run \"pgregent apply\"");
+}
+
+/* What a controller that calls @node down or hung says about it. */
+static const char *find_complaint(const struct core *core, uint32_t node)
+{
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        if (opinion != NULL && (opinion->verdict == VERDICT_DOWN || opinion->verdict == VERDICT_HUNG)) {
+            return opinion->message;
+        }
+    }
+    return "";
+}
+
+static void explain_node(struct core *core, uint32_t node)
+{
+    const struct node *it = &core->record.nodes[node];
+    const char *name = it->spec.name;
+    enum verdict verdict = view_verdict(core, node);
+    if (it->fenced) {
+        (void)wait_because(core, "%s is fenced by an operator. HINT: Run \"pgregent node unfence %s %s\".",
+                           name, core->cluster, name);
+    } else if (it->duty != DUTY_NONE) {
+        bool is_running = core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING;
+        (void)wait_because(core, "%s %s %s%s%.170s", name, is_running ? "is being" : "has to be",
+                           it->duty == DUTY_RECLONE ? "re-cloned" : "rewound", colon_before(it->duty_why),
+                           it->duty_why);
+    } else if (verdict == VERDICT_DOWN || verdict == VERDICT_HUNG) {
+        const char *complaint = find_complaint(core, node);
+        (void)wait_because(core,
+                           "standby %s is %s%s%.130s. HINT: Start it; it then follows the primary by itself.",
+                           name, verdict_names[verdict], colon_before(complaint), complaint);
+    }
+}
+
+bool shortfall_explain(struct core *core, struct commands *out)
+{
+    (void)out;
+    const struct record *record = &core->record;
+    if (core->next_reason[0] != '\0' || !view_is_up(core, record->primary)) {
+        return false;
+    }
+    nodeset absent = find_absent(core);
+    if (record_newest_rule(record)->acks < record->settings.acks && core->shortage_since_ms != 0) {
+        char text[TEXT_SIZE / 2];
+        return explain_degraded(core, describe_absent(core, absent, text, sizeof text));
+    }
+    for (uint32_t i = 0; absent != 0 && i < core->n_slots; i++) {
+        if ((absent & NODE_BIT(i)) != 0) {
+            explain_node(core, i);
+        }
+    }
+    return false;
+}

@@ -1,0 +1,202 @@
+/* Limits on chains of failovers, and what a switchover does about nodes that have just failed. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "base/error.h"
+#include "tests/unit/core_world.h"
+
+enum { COOLDOWN_MS = 300000, PATIENCE_MS = COOLDOWN_MS / 10 };
+
+static struct world *new_patient_world(void)
+{
+    struct world *w = new_world();
+    w->core.record.settings.cooldown_ms = COOLDOWN_MS;
+    return w;
+}
+
+/* The failover succeeds, and the old primary rejoins. */
+static void lose_primary(struct world *w)
+{
+    uint32_t old = w->core.record.primary;
+    w->servers[old].alive = false;
+    pass(w, 3000);
+    assert_int_not_equal(w->core.record.primary, old);
+    pass(w, 7000);
+}
+
+static void expect_replaced_after(struct world *w, uint64_t ms)
+{
+    uint32_t old = w->core.record.primary, epoch = w->core.record.epoch;
+    pass(w, ms - 1000);
+    assert_int_equal(w->core.record.epoch, epoch);
+    pass(w, 2000);
+    assert_int_not_equal(w->core.record.primary, old);
+}
+
+static void test_third_automatic_failover_waits_for_the_cooldown(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    lose_primary(w);
+    lose_primary(w);
+    assert_int_equal(w->core.record.primary, PG3); /* Not pg1, which has just failed. */
+    restart(w);
+    pass(w, 5000);
+    expect_not_ready(w, "2 automatic failovers happened within failover.cooldown");
+    w->servers[PG3].alive = false;
+    pass(w, 1000);
+    expect_reason(w, "pg3 has failed and failover is blocked: 2 automatic failovers");
+    assert_ptr_equal(core_reason_cause(&w->core), strstr(w->core.reason, "2 automatic"));
+    assert_true(core_is_waiting(&w->core));
+    expect_replaced_after(w, COOLDOWN_MS - 26000);
+}
+
+static void test_operator_fails_over_despite_the_chain_limit(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    lose_primary(w);
+    lose_primary(w);
+    w->servers[PG3].alive = false;
+    pass(w, 1000);
+    ask(w, REQUEST_FAILOVER, "", false);
+    pass(w, 1000);
+    assert_int_not_equal(w->core.record.primary, PG3);
+}
+
+static void test_failovers_by_operators_are_no_links_of_a_chain(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    ask(w, REQUEST_FAILOVER, "pg2", false);
+    pass(w, 10000);
+    lose_primary(w);
+    lose_primary(w);
+}
+
+static void test_hung_primary_of_a_quiet_cluster_is_replaced_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->servers[PG1].is_hung = true;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.primary, PG2);
+}
+
+static void test_hung_primary_is_spared_after_a_switchover(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    pass(w, 10000);
+    w->servers[PG2].is_hung = true;
+    pass(w, PATIENCE_MS - 1000);
+    expect_reason(w, "pg2 is hung; failover waits another 2 s because a failover or switchover has just");
+    w->servers[PG2].is_hung = false; /* Any progress starts the count anew. */
+    pass(w, 500);
+    w->servers[PG2].is_hung = true;
+    expect_replaced_after(w, PATIENCE_MS);
+}
+
+static void test_hung_primary_is_spared_during_our_checkpoint(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->stuck = COMMAND_CHECKPOINT;
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    w->servers[PG1].is_hung = true;
+    expect_replaced_after(w, PATIENCE_MS);
+}
+
+static void test_hung_primary_is_spared_during_our_clone_and_for_want_of_standbys(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->stuck = COMMAND_REJOIN;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 5000);
+    w->servers[PG1].is_hung = true;
+    pass(w, 2 * PATIENCE_MS - 1000);
+    assert_int_equal(w->core.record.recovery.id, 0);
+    pass(w, 2000);
+    assert_int_equal(w->core.record.recovery.id, 1);
+}
+
+static void test_primary_that_is_shutting_down_is_never_spared(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    pass(w, 10000);
+    w->servers[PG2].is_hung = true; /* Its standbys still hear from it. */
+    w->servers[PG2].starting_ms = 4000;
+    pass(w, 1000);
+    assert_int_not_equal(w->core.record.primary, PG2);
+}
+
+static void test_promoted_candidate_that_is_slow_is_not_cloned(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->stuck = COMMAND_PROVE;
+    w->servers[PG1].alive = false;
+    pass(w, 1000);
+    assert_int_equal(w->core.record.recovery.step, STEP_PROMOTED);
+    w->servers[PG2].is_hung = true;
+    pass(w, PATIENCE_MS - 1000);
+    assert_int_equal(w->core.record.recovery.attempts, 1);
+    pass(w, 2 * PATIENCE_MS);
+    assert_int_equal(w->core.record.recovery.attempts, 2);
+}
+
+static void test_plain_switchover_avoids_the_node_that_just_failed(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->core.record.nodes[PG1].spec.promote = PROMOTE_PREFER;
+    lose_primary(w);
+    ask(w, REQUEST_SWITCHOVER, "", true);
+    assert_string_equal(w->reply, "pg3 would become the primary; nothing was changed");
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    assert_string_equal(w->reply, "recovery 2");
+    pass(w, 10000);
+    assert_int_equal(w->core.record.primary, PG3);
+}
+
+static void test_switchover_to_the_node_that_just_failed_has_to_name_it_and_warns(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->core.record.nodes[PG3].spec.promote = PROMOTE_NEVER;
+    lose_primary(w);
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    expect_refusal(w, "pgregent switchover main --to pg1");
+    for (int is_dry_run = 1; is_dry_run >= 0; is_dry_run--) {
+        ask(w, REQUEST_SWITCHOVER, "pg1", is_dry_run);
+        assert_int_equal(w->reply_code, ERR_OK);
+        assert_non_null(strstr(w->reply, "automatic failover is off for another 291 s"));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_third_automatic_failover_waits_for_the_cooldown),
+        cmocka_unit_test(test_operator_fails_over_despite_the_chain_limit),
+        cmocka_unit_test(test_failovers_by_operators_are_no_links_of_a_chain),
+        cmocka_unit_test(test_hung_primary_of_a_quiet_cluster_is_replaced_at_once),
+        cmocka_unit_test(test_hung_primary_is_spared_after_a_switchover),
+        cmocka_unit_test(test_hung_primary_is_spared_during_our_checkpoint),
+        cmocka_unit_test(test_hung_primary_is_spared_during_our_clone_and_for_want_of_standbys),
+        cmocka_unit_test(test_primary_that_is_shutting_down_is_never_spared),
+        cmocka_unit_test(test_promoted_candidate_that_is_slow_is_not_cloned),
+        cmocka_unit_test(test_plain_switchover_avoids_the_node_that_just_failed),
+        cmocka_unit_test(test_switchover_to_the_node_that_just_failed_has_to_name_it_and_warns),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
