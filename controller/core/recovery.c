@@ -84,7 +84,7 @@ static bool roll_back_when_late(struct core *core, struct commands *out)
         return false;
     }
     char why[TEXT_SIZE];
-    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core->reason);
+    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core_reason_cause(core));
     return again(core, out, true, why);
 }
 

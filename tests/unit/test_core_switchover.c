@@ -239,6 +239,24 @@ static void test_skipped_hooks_need_format_2_and_last_for_one_switchover(void **
     assert_string_equal(w->last[COMMAND_PROMOTE].skip_hooks, "");
 }
 
+static void test_switchover_supersedes_a_failover_whose_hooks_never_succeed(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    feed(w,
+         &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}, .format = 2});
+    w->refused = HOOK_SWITCH;
+    w->servers[PG1].alive = false;
+    pass(w, 20000);
+    expect_reason(w, "pg2 is the primary; waiting for the hooks that redirect clients");
+    struct request request = {.id = 1, .kind = REQUEST_SWITCHOVER, .node = "pg3", .skip_hooks = "hook"};
+    w->refused = HOOK_NONE;
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+    assert_int_equal(w->core.record.primary, PG3);
+    assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
+    assert_string_equal(w->core.record.recovery.skip_hooks, "hook");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -255,6 +273,7 @@ int main(void)
         cmocka_unit_test(test_rollback_gives_its_reason),
         cmocka_unit_test(test_dry_run_meets_the_refusals_of_the_real_switchover),
         cmocka_unit_test(test_skipped_hooks_need_format_2_and_last_for_one_switchover),
+        cmocka_unit_test(test_switchover_supersedes_a_failover_whose_hooks_never_succeed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
