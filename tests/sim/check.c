@@ -302,9 +302,10 @@ static void check_choices(struct world *world)
  * place; nor does anybody answer for files that people replace meanwhile. */
 static void check_price(struct world *world)
 {
-    const char *loss = world->truth.recovery.loss, *range = strstr(loss, "(0/");
+    const char *loss = world->truth.recovery.loss,
+               *range = strstr(loss, "0/"); /* The first LSN is what is kept. */
     if (range != NULL && strstr(loss, "promotion") == NULL && world->options.hands == 0 &&
-        lsn_of(world->ledger.n) < strtoull(range + strlen("(0/"), NULL, 16)) {
+        lsn_of(world->ledger.n) < strtoull(range + strlen("0/"), NULL, 16)) {
         check_failed(world, "R14: more is lost than was stated: %.200s", loss);
     }
 }

@@ -122,16 +122,17 @@ static void test_r14_the_price_names_lost_candidates_and_who_was_not_heard(void 
     expect_price_end(w, NO_NODE, "everything: no standby is up that could take over");
     is_standby(w, PG3, 1, 0x100);
     pass(w, 100);
-    expect_price_end(w, NO_NODE,
-                     "answered, and what was written after the promotion of pg2; not heard: pg2, pg4");
+    expect_price_end(
+        w, NO_NODE,
+        "answered, and anything written after the promotion of pg2; unavailable standbys: pg2, pg4");
     is_serving(w, PG2, 2, 0x200); /* Its stamp is not one that a promotion of ours leaves. */
     pass(w, 100);
     expect_price_end(w, PG2,
-                     "nobody can tell what is missing on pg2: the loss cannot be bounded; not heard: pg4");
+                     "the WAL on pg2 cannot be compared with the primary's; unavailable standbys: pg4");
     stamp_format("group", &w->core.record, PG2, 2, w->core.record.recovery.rule_number, w->servers[PG2].stamp,
                  STAMP_SIZE);
     pass(w, 100);
-    expect_price_end(w, PG2, "since it last answered; not heard: pg4");
+    expect_price_end(w, PG2, "since it last answered; unavailable standbys: pg4");
 }
 
 /* pg2 lacks timeline 2, was forced all the same, and lost. pg3 is a new copy, of less than pg2 held. */

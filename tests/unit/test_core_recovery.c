@@ -112,7 +112,7 @@ static void test_row_410_waits_when_a_member_is_missing(void **state)
     assert_int_equal(w->core.record.primary, PG3);
     assert_int_equal(w->servers[PG1].follows, PG3);
     assert_int_equal(w->core.record.n_unrevoked, 0); /* So its rule binds nobody any more. */
-    assert_non_null(strstr(w->core.record.history[0].loss, "bytes known"));
+    assert_non_null(strstr(w->core.record.history[0].loss, "since it last answered"));
 }
 
 static void test_switchover_and_its_refusals(void **state)
@@ -233,20 +233,20 @@ static void test_r14_the_price_is_that_of_the_server_which_is_named(void **state
     struct record *record = &w->core.record;
     w->servers[PG1].position.lsn = w->servers[PG3].position.lsn = 0x6000;
     pass(w, 1000);
-    expect_price(w, NO_NODE, "0 bytes known");
-    expect_price(w, PG2, "0 bytes known"); /* It fetches the rest. */
+    expect_price(w, NO_NODE, "an unknown amount: anything pg1 wrote after 0/6000");
+    expect_price(w, PG2, "an unknown amount: anything pg1 wrote after 0/6000"); /* It fetches the rest. */
     record->nodes[PG2].spec.promote = PROMOTE_NEVER;
-    expect_price(w, PG2, "4096 bytes known (0/5000 to 0/6000)");
+    expect_price(w, PG2, "at least 4096 bytes of WAL (0/5000 to 0/6000)");
     record->nodes[PG3].duty = DUTY_RECLONE;
-    expect_price(w, NO_NODE, "4096 bytes known");
-    expect_price(w, PG3, "nobody can tell what is missing on pg3");
+    expect_price(w, NO_NODE, "at least 4096 bytes of WAL");
+    expect_price(w, PG3, "an unknown amount: the WAL on pg3 cannot be compared");
 
     /* pg2 was left behind in an earlier failover, and has written more than its successor. */
     record->timelines[record->n_timelines++] =
         (struct timeline){.number = 2, .parent = 1, .switch_lsn = 0x4000, .epoch = 2};
     record->timeline = w->core.seen[PG1].observation.position.timeline = 2;
     w->core.seen[PG2].observation.position.lsn = 0x7000;
-    expect_price(w, PG2, "8192 bytes known (0/4000 to 0/6000)");
+    expect_price(w, PG2, "at least 8192 bytes of WAL (0/4000 to 0/6000)");
 }
 
 static void test_r14_no_more_is_lost_than_was_stated(void **state)
@@ -266,7 +266,7 @@ static void test_r14_no_more_is_lost_than_was_stated(void **state)
     ask(w, REQUEST_FAILOVER, "", true);
     pass(w, 20000);
     assert_int_equal(w->core.record.primary, PG2);
-    assert_non_null(strstr(w->core.record.recovery.loss, "4096 bytes known"));
+    assert_non_null(strstr(w->core.record.recovery.loss, "at least 4096 bytes of WAL"));
 }
 
 static void test_r14_the_price_does_not_rise_while_the_question_is_open(void **state)
@@ -286,7 +286,7 @@ static void test_r14_the_price_does_not_rise_while_the_question_is_open(void **s
     feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
     pass(w, 3000);
     assert_int_equal(w->reply_code, ERR_REFUSED);
-    assert_non_null(strstr(w->reply, "4096 bytes known"));
+    assert_non_null(strstr(w->reply, "at least 4096 bytes of WAL"));
     assert_false(record_is_recovering(&w->core.record));
     w->servers[PG3].alive = true;
     pass(w, 3000);
