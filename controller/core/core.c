@@ -369,7 +369,6 @@ static const struct row first_rows[] = {
 };
 static const struct row last_rows[] = {
     {900, UINT32_MAX, record_hook_results, "record the results of hooks"},
-    {ROW_SHORTFALL, WHEN_STEADY, shortfall_explain, "say which node is not healthy"},
     {0, 0, NULL, NULL},
 };
 
@@ -389,6 +388,10 @@ static void go_through_rows(struct core *core, struct commands *out)
                 return;
             }
         }
+    }
+    if ((now & WHEN_STEADY) != 0) { /* Not in a table, because it never commands. */
+        core->row = ROW_SHORTFALL;
+        (void)shortfall_explain(core, out);
     }
 }
 

@@ -136,7 +136,7 @@ static void test_row_110_only_a_decision_that_this_record_lacks_is_respected(voi
         pass(w, 200);
         char why[TEXT_SIZE];
         (void)core_failover_ready(&w->core, why, sizeof why);
-        assert_int_equal(strstr(why, "without these controllers") != NULL, cases[i].is_respected);
+        assert_int_equal(strstr(why, "outside pgregent") != NULL, cases[i].is_respected);
     }
 }
 
