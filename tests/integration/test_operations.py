@@ -284,7 +284,7 @@ def test_all_disks_and_certificates_lost(group, servers):
     group.start()
     apply = ("apply", "-f", group.operator.directory / "main.yaml")
     refused = wait_for(lambda: (done := group.run(*apply)).returncode == 3 and done, "it is refused", every=0.5)
-    assert f"another controller group has its stamp there: {lost}/" in refused.stderr
+    assert f"pgregent.stamp is {lost}/" in refused.stderr
     group.cli(*apply, "--take-over", lost)
     wait_protected(group)
     assert lost not in servers[0].value("SHOW pgregent.stamp")
@@ -309,5 +309,5 @@ def test_r8_not_let_go_while_a_former_leader_stands_still(group, servers):
         refused = group.run("forget", CLUSTER, "--release")
     finally:
         former.host.resume()
-    assert refused.returncode == 3 and "a controller has not been heard" in refused.stderr
+    assert refused.returncode == 3 and "a controller has not reported" in refused.stderr
     assert all(server.value("SHOW pgregent.stamp") != "none" for server in servers)
