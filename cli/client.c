@@ -97,6 +97,12 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
                        *node == '\0' ? "" : ": ", message);
     }
     (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s", text_of(ret_reply->json, "hint"));
+    /* The command line sends only arguments that its own release knows. */
+    if (status == 400 && strncmp(message, "unknown argument", strlen("unknown argument")) == 0) {
+        (void)snprintf(
+            ret_reply->hint, sizeof ret_reply->hint,
+            "A controller runs an older release that lacks this option. Upgrade the controllers first.");
+    }
     if (status == 409 && *ret_reply->hint == '\0' && strstr(message, "HINT: ") == NULL &&
         strstr(message, "pgregent ") == NULL) {
         (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,

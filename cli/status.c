@@ -47,9 +47,10 @@ static void show_protection(const json_t *cluster)
         say(", pgregent sees no working primary\n");
     } else if (n == 0) {
         say(", commits are asynchronous and can be lost with the primary\n");
+    } else if (is_ready) {
+        say(", each commit waits for %lld standby%s\n", n, n == 1 ? "" : "s");
     } else {
-        say(", each commit waits for %lld standby%s%s\n", n, n == 1 ? "" : "s",
-            is_ready ? "" : ", but a failed primary would not be replaced");
+        say(", a failed primary would not be replaced (commits are still synchronous)\n");
     }
 }
 
@@ -65,8 +66,9 @@ void show_readiness(const json_t *answer)
     } else if (*reason != '\0') {
         say(": ");
     }
-    /* While paused, the text quotes the operator's reason. */
-    say_lines(stdout, reason, !json_is_object(json_object_get(answer, "pause")));
+    /* The pause is listed as a problem of its own, where the operator's text cannot pass for a hint. */
+    bool is_paused = json_is_object(json_object_get(answer, "pause")) && strstr(reason, "paused") != NULL;
+    say_lines(stdout, is_paused ? "the cluster is paused" : reason, true);
 }
 
 static void show_standby_names(const json_t *cluster)
@@ -319,11 +321,14 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
         say("nothing, because it cannot act without a leader\n");
     } else if (strcmp(text_of(cluster, "phase"), "paused") == 0) {
         say("only monitoring, because the cluster is paused\n");
-    } else if (*reason != '\0') {
+    } else if (*reason != '\0' && !json_is_false(json_object_get(explanation, "waiting"))) {
         say("waiting: ");
         say_lines(stdout, reason, true);
     } else if (is_repairing) {
         say("repairing a node, which rejoins as a standby afterwards\n");
+    } else if (*reason != '\0') {
+        say("monitoring: ");
+        say_lines(stdout, reason, true);
     } else if (is_set(cluster, "busy")) {
         say("applying a change to the servers\n");
     } else if (n_problems > 0 || !is_set(json_object_get(cluster, "failover_ready"), "ready")) {

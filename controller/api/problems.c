@@ -84,7 +84,13 @@ static void cause(struct report *report, const char *text)
     if (own != NULL) {
         hint(report, "%s", own + strlen(marker));
     }
-    report->is_reason_told |= text == report->core->reason;
+}
+
+/* What the leader is waiting for, as the cause of a problem. */
+static const char *find_obstacle(struct report *report)
+{
+    report->is_reason_told = true;
+    return report->record->paused ? "The cluster is paused." : core_reason_cause(report->core);
 }
 
 /* Also lists the last problem under "warnings", as one line. */
@@ -245,7 +251,7 @@ static void report_failover(struct report *report, const struct readiness *readi
                           core->now_ms - core->step_since_ms >= BLOCKED_AFTER_MS;
         problem(report, is_blocked ? LEVEL_ERROR : LEVEL_NOTICE, NULL, "the %s from %s is %s", kind,
                 recovery->old_primary_name, is_blocked ? "blocked" : "in progress");
-        cause(report, *core->reason != '\0' ? core->reason : recovery->cause);
+        cause(report, *core->reason != '\0' ? find_obstacle(report) : recovery->cause);
         if (is_blocked && recovery->kind == RECOVERY_FAILOVER) {
             hint_at_blocked_failover(report, readiness);
         }
@@ -254,7 +260,8 @@ static void report_failover(struct report *report, const struct readiness *readi
         const char *name = name_of(report, report->record->primary);
         problem(report, LEVEL_ERROR, name, "%s: primary %s has not been replaced",
                 readiness->is_ready ? "failover has not started" : "failover is blocked", name);
-        cause(report, *core->reason != '\0' || readiness->is_ready ? core->reason : readiness->reason);
+        cause(report,
+              *core->reason != '\0' || readiness->is_ready ? find_obstacle(report) : readiness->reason);
         hint_at_blocked_failover(report, readiness);
     }
 }
@@ -467,7 +474,8 @@ static void report_node(struct report *report, uint32_t slot)
         report_unreachable(report, slot, &status);
     } else if (seen != NULL && should_stream && !status.streaming) {
         report_not_streaming(report, slot, seen);
-    } else if (follow->failures > 0 && should_stream && strstr(report->core->reason, name) != NULL) {
+    } else if (follow->failures > 0 && should_stream && core_is_waiting(report->core) &&
+               strstr(report->core->reason, name) != NULL) {
         problem(report, LEVEL_ERROR, name, "the replication settings of %s could not be changed", name);
         cause(report, follow->text);
         hint(report, "Run \"pgregent check %s\", and correct the specification or the server.",
@@ -537,7 +545,7 @@ json_t *problems_find(const struct api_source *source, const struct core *core,
     report_controllers(&report, source);
     if (!record->adopted) {
         problem(&report, LEVEL_WARNING, NULL, "%s is not adopted yet", core->cluster);
-        cause(&report, core->reason);
+        cause(&report, find_obstacle(&report));
         hint(&report, "If this lasts, run \"pgregent check %s\".", core->cluster);
     }
     report_failover(&report, readiness);
@@ -552,7 +560,7 @@ json_t *problems_find(const struct api_source *source, const struct core *core,
     }
     report_hooks(&report);
     /* Whatever else the leader is stuck on. */
-    if (core->leads && *core->reason != '\0' && !report.is_reason_told && !has_errors_or_warnings(&report)) {
+    if (core->leads && core_is_waiting(core) && !report.is_reason_told && !has_errors_or_warnings(&report)) {
         problem(&report, LEVEL_NOTICE, NULL, "pgregent is waiting: %s", core->reason);
     }
     if (record->settings.forced[0] != '\0') {

@@ -375,11 +375,12 @@ void view_explanation(struct exchange *exchange)
     cluster_readiness(&exchange->api->source, core, &readiness);
     json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:s, s:o, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
-                          phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason),
-                          "failover_ready", ready, "forced_failover_loses", json_object_get(price, "loses"),
-                          "forced_failover_keeps", json_object_get(price, "keeps"), "forced_failover_to",
-                          show_prices(core), "evidence", show_evidence(exchange->api, core)));
+                json_pack("{s:s, s:s, s:o, s:b, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
+                          phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason), "waiting",
+                          core_is_waiting(core), "failover_ready", ready, "forced_failover_loses",
+                          json_object_get(price, "loses"), "forced_failover_keeps",
+                          json_object_get(price, "keeps"), "forced_failover_to", show_prices(core),
+                          "evidence", show_evidence(exchange->api, core)));
     json_decref(price);
 }
 
