@@ -479,7 +479,7 @@ static void watch_waiting(struct story *story, const struct core *core)
     bool is_unsettled = record_is_unsettled(record);
     bool is_blocked =
         is_unsettled ? recovery->step < STEP_CHOSEN : record->adopted && is_down(core, record->primary);
-    uint32_t row = core->reason[0] == '\0' || (record->paused && !is_blocked) ? 0 : core->reason_row;
+    uint32_t row = !core_is_waiting(core) || (record->paused && !is_blocked) ? 0 : core->reason_row;
     /* The reason may alternate between rows while a failover is blocked. */
     if (is_blocked != story->is_blocked || (row != story->waiting_row && !is_blocked)) {
         story->waiting_due_ms = core->now_ms + (is_blocked ? BLOCKED_MS : WAITING_MS);
@@ -494,7 +494,7 @@ static void watch_waiting(struct story *story, const struct core *core)
     if (is_blocked) {
         tell(core, LOG_LEVEL_WARNING, is_switchover ? "switchover.blocked" : "failover.blocked",
              record->primary, "%s from primary %s is blocked: %s", is_switchover ? "switchover" : "failover",
-             name_of(core, record->primary), core->reason);
+             name_of(core, record->primary), core_reason_cause(core));
     } else {
         tell(core, LOG_LEVEL_WARNING, "cluster.waiting", NO_NODE, "%s", core->reason);
     }
