@@ -37,9 +37,10 @@ class Site:
 
     def problems(self):
         """What `check` objects to. This also makes the leader re-check at once."""
-        done = self.group.run("check", CLUSTER)
-        assert done.returncode in (0, 3), done.stderr
-        return done.stdout
+        def ask():  # Again, if the leader changes meanwhile.
+            done = self.group.run("check", CLUSTER)
+            return done.returncode in (0, 3) and done.stdout
+        return wait_for(ask, "check answers", every=0.2)
 
     def wait_not_ready(self, *words, timeout=30):
         def is_explained():
@@ -65,7 +66,9 @@ class Site:
 @pytest.fixture(name="shared_site", scope="module")
 def fixture_shared_site():
     with hosts.Lab() as lab:
-        yield Site(lab)
+        site = Site(lab)
+        yield site
+        site.group.stop()  # Fails if a controller has crashed.
 
 
 @pytest.fixture(name="site")
@@ -187,7 +190,7 @@ def test_weakened_durability_is_reported_at_every_level(site):
 def test_a_failing_pooler_hook_decides_readiness_and_the_dry_run(site):
     slow, down = site.pooler.with_suffix(".slow"), site.pooler.with_suffix(".down")
     slow.touch()
-    findings = site.group.cli("check", CLUSTER)["findings"]
+    findings = site.group.ask("check", CLUSTER)["findings"]
     assert ("warning", "hook pooler: the pool is nearly full") in [(it["level"], it["what"]) for it in findings]
     slow.rename(down)
     try:
