@@ -182,10 +182,15 @@ static void change_member(void *data, enum api_member_change what, const struct 
     it->done = done;
     it->ctx = ctx;
     uint32_t id = id_of(daemon, member->name);
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
     int rv;
     if (what != API_MEMBER_ADD && id == 0 && member->name[0] != '\0') {
         rv = error_set(&it->change.error, ERR_NOT_FOUND,
                        "there is no controller named %s; run \"pgregent controller list\"", member->name);
+    } else if (what == API_MEMBER_ADD && id == 0 &&
+               raftlog_members(daemon->raftlog, members, RAFTLOG_MEMBERS_MAX) >= CONTROLLERS_MAX) {
+        rv = error_set(&it->change.error, ERR_REFUSED, "a group has at most %d controllers; remove one first",
+                       CONTROLLERS_MAX);
     } else if (what == API_MEMBER_ADD) {
         rv = raftlog_add(daemon->raftlog, &it->change, member, on_changed);
     } else if (what == API_MEMBER_REMOVE) {

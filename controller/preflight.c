@@ -32,6 +32,13 @@ struct preflight {
     uv_timer_t deadline; /* Runs while others are asked. */
 };
 
+/* Not the stamp's: a server that was restored from a backup has an old one. */
+static uint32_t epoch_of(const struct daemon *daemon, const struct spec *spec)
+{
+    const struct core *core = daemon_cluster(daemon, spec->settings.cluster);
+    return core != NULL && core->record.adopted ? core->record.epoch : 0;
+}
+
 /* --- At the leader. */
 
 static void on_closed(uv_handle_t *handle)
@@ -152,7 +159,7 @@ void preflight_start(struct daemon *daemon, const struct spec *spec, executor_ch
     daemon->preflights = it;
     (void)uv_timer_init(daemon->loop, &it->deadline);
     it->deadline.data = it;
-    executor_check(daemon->executor, spec, true, on_own, it);
+    executor_check_in_epoch(daemon->executor, spec, epoch_of(daemon, spec), true, on_own, it);
 }
 
 void preflight_stop(struct daemon *daemon)
@@ -209,6 +216,6 @@ void preflight_take(struct daemon *daemon, uint32_t from_id, const char *kind, c
                fields_decode(&spec_schema, json_object_get(json, "spec"), &spec, &err) == ERR_OK) {
         struct visit *visit = allocate(sizeof *visit);
         *visit = (struct visit){.daemon = daemon, .leader_id = from_id, .id = id};
-        executor_check(daemon->executor, &spec, false, on_asked, visit);
+        executor_check_in_epoch(daemon->executor, &spec, epoch_of(daemon, &spec), false, on_asked, visit);
     }
 }

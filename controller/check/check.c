@@ -193,16 +193,12 @@ static void run_check_hooks(struct action *action, int step)
 
 /* --- Entry points */
 
-/* There is no cluster state here, so the hooks get the epoch and the standbys that the primary reported. */
+/* There is no cluster state here, so the hooks get the standbys that the primary reported. */
 static void describe_for_hooks(struct action *action)
 {
     const struct facts *nodes = action->inspection->nodes;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         action->replicas |= nodes[i].in_recovery && nodes[i].standby_address[0] != '\0' ? NODE_BIT(i) : 0;
-        if (i == action->record.primary &&
-            strcmp(nodes[i].stamp.group, action->executor->options.group) == 0) {
-            action->command.epoch = nodes[i].stamp.epoch;
-        }
     }
 }
 
@@ -261,10 +257,17 @@ static struct action *new_check(struct executor *executor, const struct settings
 void executor_check(struct executor *executor, const struct spec *spec, bool is_leading, executor_check_cb cb,
                     void *data)
 {
+    executor_check_in_epoch(executor, spec, 0, is_leading, cb, data);
+}
+
+void executor_check_in_epoch(struct executor *executor, const struct spec *spec, uint32_t epoch,
+                             bool is_leading, executor_check_cb cb, void *data)
+{
     struct action *action = new_check(executor, &spec->settings, run_preflight, CHECK_DEADLINE_MS, cb, data);
     for (unsigned i = 0; i < spec->n_nodes; i++) {
         action->record.nodes[i].spec = spec->nodes[i];
     }
+    action->command.epoch = epoch;
     action->is_leading = is_leading;
     executor_enter(action);
 }
