@@ -24,7 +24,8 @@ CHUNK = 20000  # Schedules that a core goes through at a time.
 SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse\(|give_up\(|wait_because\(|why, size).*?;$(?:\n(?:call|branch)[^\n]*)*",
                     re.MULTILINE | re.DOTALL)
 # What nobody in the simulated world asks for. All but the first, which cannot be, is in tests/unit/test_core*.c.
-UNASKED = {"unknown request", "paused: %s", "nothing to run again", "not run again",
+UNASKED = {"unknown request", "nothing to run again", "not run again",
+           "--skip-hook is not supported by every controller. HINT: Upgrade the older ones; ",
            "a failover or switchover is in progress, and a release would leave nodes fenced or ",
            "no standby is up. HINT: Start one, or name a running node with \\"}
 KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
