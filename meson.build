@@ -43,6 +43,7 @@ cmocka = dependency('cmocka', required: get_option('tests'))
 root = include_directories('.')
 
 subdir('base')
+subdir('cluster')
 subdir('controller/core')
 subdir('raftlog')
 subdir('health')

@@ -17,7 +17,7 @@
 #define HEALTH_DETECTOR_H
 
 #include "base/error.h"
-#include "controller/core/core.h"
+#include "cluster/observation.h"
 
 enum question { QUESTION_READ, QUESTION_LOGIN, QUESTION_WRITE, QUESTION_NR };
 

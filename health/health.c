@@ -538,20 +538,20 @@ void health_watch(struct health *health, const struct settings *settings, const 
     bool same_login = strcmp(cluster->settings.login_user, settings->login_user) == 0 &&
                       strcmp(cluster->settings.login_dbname, settings->login_dbname) == 0;
     cluster->settings = *settings;
-    nodeset known = 0;
+    uint32_t known = 0;
     for (struct watched *node = cluster->nodes; node != NULL; node = node->next) {
         unsigned i = 0;
         while (i < n_nodes && !is_at(node, &nodes[i])) {
             i++;
         }
         if (i < n_nodes && same_login) {
-            known |= NODE_BIT(i);
+            known |= (1U << i);
         } else if (!node->dropped) {
             drop_node(node);
         }
     }
     for (unsigned i = 0; i < n_nodes; i++) {
-        if ((known & NODE_BIT(i)) == 0) {
+        if ((known & (1U << i)) == 0) {
             add_node(cluster, &nodes[i]);
             raise_alert(cluster);
         }

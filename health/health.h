@@ -10,7 +10,7 @@
 
 #include <uv.h>
 
-#include "controller/core/core.h"
+#include "cluster/observation.h"
 
 struct health;
 

@@ -9,7 +9,7 @@
 #include <libpq-fe.h>
 
 #include "base/error.h"
-#include "controller/core/core.h"
+#include "cluster/observation.h"
 
 enum { PROBE_SQL_SIZE = 4096 };
 

@@ -4,7 +4,9 @@
 
 #include <stdint.h>
 
-#include "controller/core/record.h"
+#include "cluster/hook_event.h"
+#include "cluster/spec.h"
+#include "cluster/timeline.h"
 
 /* Everything is borrowed for the call. NULL or 0 where the event has no such thing: the variable is left out.
  */

@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "base/address.h"
-#include "controller/core/spec.h"
+#include "cluster/spec.h"
 
 enum { IPV4_OFFSET = 12 }; /* In an IPv4-mapped address. */
 

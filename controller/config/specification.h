@@ -6,7 +6,7 @@
 #include <stddef.h>
 
 #include "base/error.h"
-#include "controller/core/spec.h"
+#include "cluster/spec.h"
 
 /* @name is what errors call the file. ERR_INVALID with line, key and what was expected. */
 int spec_parse(const char *text, size_t length, const char *name, struct spec *ret_spec, struct error *err);

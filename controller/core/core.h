@@ -11,54 +11,7 @@
 #include "controller/core/record.h"
 
 enum {
-    SENDERS_MAX = NODES_MAX,
-    ADDRESS_SIZE = 46, /* As text, IPv6 included. */
-    LIST_SIZE = 1024,  /* synchronous_standby_names with NODES_MAX names */
-    STAMP_SIZE = 160,
     COMMANDS_MAX = 64,
-};
-
-/* A row of the node's pg_stat_replication. */
-struct sender {
-    char name[64]; /* application_name */
-    char address[ADDRESS_SIZE];
-    uint32_t pid;
-    bool streaming;
-    uint32_t sync_priority; /* 0: not in the list this walsender knows. */
-    uint64_t flush_lsn;
-    uint64_t replay_lsn;
-};
-
-/* What one controller saw of one node, sent to all controllers outside the log. */
-struct observation {
-    char cluster[NAME_SIZE];
-    char node[NAME_SIZE];
-    enum verdict verdict;
-    char message[TEXT_SIZE]; /* Why it is not up: "connection refused". */
-    uint64_t starting_ms;    /* For so long it has let nobody in because it is starting up; 0: it is not. */
-    /* The rest is of the last answer; valid when @answered. */
-    bool answered;
-    uint64_t answer_age_ms;
-    uint64_t answer_took_ms;    /* Since it was asked for. The node may have given it at any time between. */
-    char address[ADDRESS_SIZE]; /* Of its own, where it was asked. */
-    uint64_t system_identifier;
-    uint32_t server_version; /* 150018 */
-    bool in_recovery;
-    /* A primary's insert position; a standby's replay position, with the last timeline that it has received. */
-    struct position position;
-    uint64_t receive_lsn;
-    /* A standby: */
-    bool receiver_streaming;
-    uint64_t receiver_silent_ms; /* Since the last message from upstream. */
-    char receiver_name[64];      /* application_name it uses; empty: not connected. */
-    bool receiver_has_slot;
-    bool replay_paused;
-    uint64_t apply_delay_ms; /* recovery_min_apply_delay. A controller of format 1 reports 0. */
-    char stamp[STAMP_SIZE];  /* From the file, not the session (rule.stamp in docs/protocol.md). */
-    bool settings_damaged;   /* pg_file_settings has errors: a reload would change nothing. */
-    unsigned n_senders;
-    struct sender senders[SENDERS_MAX];
-    char sync_names[LIST_SIZE]; /* What the node is told to enforce. Last, like the senders: mostly empty. */
 };
 
 #define COMMAND_KIND_MAP(X)                                                                                  \
@@ -306,7 +259,6 @@ void core_init(struct core *core, const char *cluster);
 void core_step(struct core *core, const struct event *event, uint64_t now_ms, struct commands *ret_commands);
 
 /* Words for people, the log and JSON; each list is terminated by NULL. */
-extern const char *const verdict_names[];
 extern const char *const command_names[];
 extern const char *const request_names[];
 extern const char *const event_names[];
@@ -314,23 +266,11 @@ extern const char *const step_names[];
 extern const char *const recovery_kind_names[];
 extern const char *const duty_names[];
 extern const char *const entry_names[];
-extern const char *const hook_event_names[];
 
 /* How a rule and a stamp are written on a node (R2, R9). Also used to compare with what a node shows. */
 char *rule_format(const struct record *record, const struct rule *rule, char *ret_text, size_t size);
 char *stamp_format(const char *group, const struct record *record, uint32_t node, uint32_t epoch,
                    uint64_t rule_number, char *ret_text, size_t size);
-
-/* "<group>/<cluster>/<node>/e<epoch>/r<rule>", or "none": everything empty. */
-struct stamp {
-    char group[NAME_SIZE];
-    char cluster[NAME_SIZE];
-    char node[NAME_SIZE];
-    uint32_t epoch;
-    uint64_t rule_number;
-};
-
-bool stamp_parse(const char *text, struct stamp *ret_stamp);
 
 /* "pg2_e7"; "pg2" for epoch 0, which is none. */
 char *standby_name_format(const struct record *record, uint32_t node, uint32_t epoch, char *ret_text,

@@ -90,11 +90,3 @@ char *stamp_format(const char *group, const struct record *record, uint32_t node
     (void)put_number(put(at, end, "/r"), end, rule_number);
     return ret_text;
 }
-
-bool stamp_parse(const char *text, struct stamp *ret_stamp)
-{
-    (void)memset(ret_stamp, 0, sizeof *ret_stamp);
-    return strcmp(text, "none") == 0 ||
-           sscanf(text, "%40[^/]/%40[^/]/%40[^/]/e%" SCNu32 "/r%" SCNu64, ret_stamp->group,
-                  ret_stamp->cluster, ret_stamp->node, &ret_stamp->epoch, &ret_stamp->rule_number) == 5;
-}

@@ -11,8 +11,11 @@
 #include <stdint.h>
 
 #include "base/position.h"
+#include "cluster/hook_event.h"
+#include "cluster/observation.h"
+#include "cluster/spec.h"
+#include "cluster/timeline.h"
 #include "controller/core/rule.h"
-#include "controller/core/spec.h"
 
 enum {
     CONTROLLERS_MAX = 7,       /* Five, and up to two that are being exchanged. */
@@ -26,39 +29,8 @@ enum {
     HOOKS_MAX = 16, /* Configured on one controller. */
     HOOK_OUTPUT_SIZE = 256,
     HOOK_NAME_SIZE = 2 * NAME_SIZE, /* "pgbouncer@c1" */
-    TEXT_SIZE = 256,
     OPERATOR_SIZE = 64,
 };
-
-/* Events that hooks hear of; the words are those of PGREGENT_EVENT. */
-#define HOOK_EVENT_MAP(X)                                                                                    \
-    X(NONE, "none")                                                                                          \
-    X(CHECK, "check")                                                                                        \
-    X(VETO, "veto")                                                                                          \
-    X(FENCE, "fence")                                                                                        \
-    X(PAUSE, "pause")                                                                                        \
-    X(RESUME, "resume")                                                                                      \
-    X(SWITCH, "switch")                                                                                      \
-    X(REPLICAS, "replicas")                                                                                  \
-    X(DEMOTE, "demote")                                                                                      \
-    X(START, "start")                                                                                        \
-    X(REJOIN, "rejoin")                                                                                      \
-    X(RECLONE, "reclone")                                                                                    \
-    X(NOTIFY, "notify")
-#define X(name, text) HOOK_##name,
-enum hook_event { HOOK_EVENT_MAP(X) HOOK_EVENT_NR };
-#undef X
-
-/* One controller's judgement of one node (health/detector.h). */
-#define VERDICT_MAP(X)                                                                                       \
-    X(UNKNOWN, "unknown")                                                                                    \
-    X(UP, "up")                                                                                              \
-    X(SUSPECT, "suspect") /* Something failed, not long or clear enough yet. */                              \
-    X(DOWN, "down")       /* Over a fresh and a kept connection (R12). */                                    \
-    X(HUNG, "hung")       /* Storage or postmaster hang: down whatever standbys hear. */
-#define X(name, text) VERDICT_##name,
-enum verdict { VERDICT_MAP(X) VERDICT_NR };
-#undef X
 
 /* The steps of a recovery; each but the first is an entry, committed before its first action (R1). */
 #define STEP_MAP(X)                                                                                          \
@@ -152,18 +124,6 @@ struct recovery {
     char candidate_name[NAME_SIZE];
     uint64_t deadline_ms;       /* Of a switchover, as the operator asked for; 0: as specified. */
     char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
-};
-
-struct timeline {
-    uint32_t number;
-    uint32_t parent;      /* 0: one that compares with no other (R10). */
-    uint64_t switch_lsn;  /* Last position of the parent that both share. */
-    uint64_t rule_number; /* Of its first rule: a node on this timeline with an older stamp is on another one
-                             (R10). */
-    uint32_t node;        /* Who was promoted to it: a slot. */
-    uint32_t epoch;       /* In which its promotion was recorded. */
-    /* That node was frozen below it since: it has other files, and may make the number once more. */
-    bool disowned;
 };
 
 struct hook_result {

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "controller/core/spec.h"
+#include "cluster/spec.h"
 
 /* Bit i stands for the node in slot i of the record. */
 typedef uint32_t nodeset;

@@ -48,7 +48,7 @@ test('raftlog_consensus', executable('test_raftlog_consensus', 'test_raftlog_con
 test('certificates', executable('test_certificates', 'test_certificates.c', dependencies: [net_dep, cmocka]), suite: 'unit')
 test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net_dep, cmocka],
   link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit')
-test('core_pure', find_program('test_core_pure.sh'), args: [core, base_pure], suite: 'unit')
+test('core_pure', find_program('test_core_pure.sh'), args: [core, cluster, base_pure], suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')
 subdir('daemon')
 test('hba', executable('test_hba', 'test_hba.c', dependencies: [executor_dep, cmocka]), suite: 'unit')

@@ -1,7 +1,7 @@
 /* The cluster specification: what an operator applies, and what every controller holds in the same words.
  * Defaults and their reasons: docs/configuration.md. Times are milliseconds, sizes bytes. */
-#ifndef CORE_SPEC_H
-#define CORE_SPEC_H
+#ifndef CLUSTER_SPEC_H
+#define CLUSTER_SPEC_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -12,6 +12,7 @@ enum {
     HOST_SIZE = 128,
     PATH_SIZE_MAX = 192,
     FRONTENDS_MAX = 4,
+    TEXT_SIZE = 256,
 };
 
 enum promote { PROMOTE_NEUTRAL, PROMOTE_PREFER, PROMOTE_PREFER_NOT, PROMOTE_NEVER };

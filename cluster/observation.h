@@ -1,0 +1,73 @@
+/* What a controller has seen of a node, and its verdict. */
+#ifndef CLUSTER_OBSERVATION_H
+#define CLUSTER_OBSERVATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/position.h"
+#include "cluster/spec.h"
+#include "cluster/stamp.h"
+
+enum {
+    SENDERS_MAX = NODES_MAX,
+    ADDRESS_SIZE = 46, /* As text, IPv6 included. */
+    LIST_SIZE = 1024,  /* synchronous_standby_names with NODES_MAX names */
+};
+
+/* One controller's judgement of one node (health/detector.h). */
+#define VERDICT_MAP(X)                                                                                       \
+    X(UNKNOWN, "unknown")                                                                                    \
+    X(UP, "up")                                                                                              \
+    X(SUSPECT, "suspect") /* Something failed, not long or clear enough yet. */                              \
+    X(DOWN, "down")       /* Over a fresh and a kept connection (R12). */                                    \
+    X(HUNG, "hung")       /* Storage or postmaster hang: down whatever standbys hear. */
+#define X(name, text) VERDICT_##name,
+enum verdict { VERDICT_MAP(X) VERDICT_NR };
+#undef X
+extern const char *const verdict_names[];
+
+/* A row of the node's pg_stat_replication. */
+struct sender {
+    char name[64]; /* application_name */
+    char address[ADDRESS_SIZE];
+    uint32_t pid;
+    bool streaming;
+    uint32_t sync_priority; /* 0: not in the list this walsender knows. */
+    uint64_t flush_lsn;
+    uint64_t replay_lsn;
+};
+
+/* What one controller saw of one node, sent to all controllers outside the log. */
+struct observation {
+    char cluster[NAME_SIZE];
+    char node[NAME_SIZE];
+    enum verdict verdict;
+    char message[TEXT_SIZE]; /* Why it is not up: "connection refused". */
+    uint64_t starting_ms;    /* For so long it has let nobody in because it is starting up; 0: it is not. */
+    /* The rest is of the last answer; valid when @answered. */
+    bool answered;
+    uint64_t answer_age_ms;
+    uint64_t answer_took_ms;    /* Since it was asked for. The node may have given it at any time between. */
+    char address[ADDRESS_SIZE]; /* Of its own, where it was asked. */
+    uint64_t system_identifier;
+    uint32_t server_version; /* 150018 */
+    bool in_recovery;
+    /* A primary's insert position; a standby's replay position, with the last timeline that it has received. */
+    struct position position;
+    uint64_t receive_lsn;
+    /* A standby: */
+    bool receiver_streaming;
+    uint64_t receiver_silent_ms; /* Since the last message from upstream. */
+    char receiver_name[64];      /* application_name it uses; empty: not connected. */
+    bool receiver_has_slot;
+    bool replay_paused;
+    uint64_t apply_delay_ms; /* recovery_min_apply_delay. A controller of format 1 reports 0. */
+    char stamp[STAMP_SIZE];  /* From the file, not the session (rule.stamp in docs/protocol.md). */
+    bool settings_damaged;   /* pg_file_settings has errors: a reload would change nothing. */
+    unsigned n_senders;
+    struct sender senders[SENDERS_MAX];
+    char sync_names[LIST_SIZE]; /* What the node is told to enforce. Last, like the senders: mostly empty. */
+};
+
+#endif

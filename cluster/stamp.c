@@ -1,0 +1,13 @@
+#include "cluster/stamp.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+bool stamp_parse(const char *text, struct stamp *ret_stamp)
+{
+    (void)memset(ret_stamp, 0, sizeof *ret_stamp);
+    return strcmp(text, "none") == 0 ||
+           sscanf(text, "%40[^/]/%40[^/]/%40[^/]/e%" SCNu32 "/r%" SCNu64, ret_stamp->group,
+                  ret_stamp->cluster, ret_stamp->node, &ret_stamp->epoch, &ret_stamp->rule_number) == 5;
+}
