@@ -127,7 +127,7 @@ static void test_limits_are_documented_as_they_are(void **state)
         {"Clusters per group of controllers", CLUSTERS_MAX},
         {"Nodes per cluster", NODES_MAX},
         {"Frontends per cluster", FRONTENDS_MAX},
-        {"Controllers in the configuration file", CONTROLLERS_MAX},
+        {"Controllers per group", CONTROLLERS_MAX},
         {"Hooks per controller", HOOKS_MAX},
         {"Clusters named by one hook", sizeof config.hooks->clusters / sizeof config.hooks->clusters[0]},
         {"Variables per hook", sizeof config.hooks->env / sizeof config.hooks->env[0]},
