@@ -5,6 +5,11 @@ from lab.frontends import PgBouncer
 from lab.hosts import wait_for
 
 
+def is_closed(group):
+    """No failover or switchover is open. The cluster is not ready while its pooler is down."""
+    return group.status()["phase"] in ("steady", "not-ready", "degraded")
+
+
 def test_switchover_past_a_pooler_that_is_down(lab, servers):
     pg1, pg2, _ = servers
     pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), pg1)
@@ -23,7 +28,7 @@ def test_switchover_past_a_pooler_that_is_down(lab, servers):
 
     group.cli("switchover", CLUSTER, "--to", "pg2", "--skip-hook", "pgbouncer", "--skip-hook", "named")
     assert not pg2.value("SELECT pg_is_in_recovery()")
-    wait_for(lambda: group.status()["phase"] == "steady", "the switchover is closed", every=0.2)
+    wait_for(lambda: is_closed(group), "the switchover is closed", every=0.2)
     runs = {(run["name"].partition("@")[0], run["event"]) for run in group.status()["hooks"]}
     assert ("frontend:unnamed", "resume") in runs
     assert not runs & {("frontend:named", "resume"), ("pgbouncer", "resume")}
@@ -44,7 +49,7 @@ def test_switchover_past_a_pooler_that_is_down(lab, servers):
         "one survivor is promoted and the other follows it", every=0.2)
     words = ["switchover", CLUSTER, "--to", target.name, "--skip-hook", "pgbouncer"]
     wait_for(lambda: group.cli(*words, "--dry-run"), "the switchover is possible", timeout=30, every=0.5)
-    assert group.status()["phase"] != "steady"
+    assert not is_closed(group)
     group.cli(*words)
     assert not target.value("SELECT pg_is_in_recovery()")
-    wait_for(lambda: group.status()["phase"] == "steady", "the switchover is closed", every=0.2)
+    wait_for(lambda: is_closed(group), "the switchover is closed", every=0.2)
