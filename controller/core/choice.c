@@ -3,7 +3,7 @@
 #include "controller/core/internal.h"
 
 /* Who may become the primary (R5), and who of those is preferred. Questions only: the rows that ask them, and act on the
- * answers, are in recovery.c. */
+ * answers, are in selection.c. */
 
 /* --- Who holds what was acknowledged. */
 
@@ -33,83 +33,34 @@ unsigned choice_count_unblocked(const struct core *core)
     return count;
 }
 
-/* Does the record mean the same by the number of the timeline that @node shows, out of recovery? Quarantined, it may be
- * on another one (R10), unless that number was last given to itself; and so may a candidate. */
+/* Is @node, out of recovery, the server that writes the recorded timeline which it shows (R10)? */
 static bool is_on_record(const struct record *record, uint32_t node, const struct observation *serving)
 {
-    const uint32_t timeline = serving->position.timeline;
-    return record->nodes[node].duty == DUTY_RECLONE ? record_is_its_own(record, node, timeline)
-                                                    : !record_is_off_alone(record, node, timeline);
+    const struct node *it = &record->nodes[node];
+    return record_is_its_own(record, node, serving->position.timeline) &&
+           (it->promoted_epoch > record->committed_epoch || it->duty != DUTY_RECLONE);
 }
 
-bool choice_contains(const struct record *record, uint32_t node, struct position heard,
-                     const struct observation *serving)
+struct position choice_known_position(const struct record *record, uint32_t node,
+                                      const struct observation *serving)
 {
     const struct node *it = &record->nodes[node];
-    /* Out of recovery, it goes on from where it was frozen, on a timeline that perhaps nobody recorded. */
-    bool is_frozen = it->frozen_epoch > record->committed_epoch &&
-                     (serving == NULL || it->promoted_epoch != 0) &&
-                     !record_was_given_since(record, it->frozen.timeline, it->frozen_epoch);
-    return (is_frozen && record_compare(record, heard, it->frozen) <= 0) ||
-           (serving != NULL && is_on_record(record, node, serving) &&
-            record_contains(record, serving->position.timeline, heard));
-}
-
-/* Did @other never get onto the timeline that the primary of @rule writes? Then it has acknowledged nothing under that rule,
- * however much it holds: some of that its last primary alone had. */
-static bool was_left_behind(const struct record *record, const struct rule *rule, uint32_t other)
-{
-    uint32_t first = rule->primary == record->primary ? record->timeline : 0;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        const struct timeline *timeline = &record->timelines[i];
-        bool is_its_own = timeline->node == rule->primary && timeline->epoch > record->committed_epoch;
-        first = is_its_own && (first == 0 || timeline->number < first) ? timeline->number : first;
+    if (serving != NULL && is_on_record(record, node, serving)) {
+        return (struct position){serving->position.timeline, UINT64_MAX};
     }
-    /* Was it chosen since, it may stand for all that an operator kept of those commits (R14); the rule has a later epoch by now if its
-     * primary has gone on. That primary itself was there, and has other files by now. */
-    uint32_t since = record->recovery.loss[0] != '\0' ? record->committed_epoch : rule->epoch;
-    const struct node *it = &record->nodes[other];
-    return other != rule->primary && it->frozen.timeline != 0 && it->frozen.timeline < first &&
-           it->chosen_epoch <= since;
+    /* A candidate went on from its last freeze. A forced choice does not check that, so it must not rely on it. */
+    bool freeze_counts =
+        serving == NULL || (it->promoted_epoch > record->committed_epoch && !record->recovery.accept_loss);
+    return freeze_counts && it->frozen_epoch > record->committed_epoch ? it->frozen : (struct position){0, 0};
 }
 
-/* Where its parent compares with nothing, only who got onto @timeline itself is known to hold that. */
-static struct position beginning_of(const struct record *record, const struct timeline *timeline)
-{
-    bool is_by_number =
-        timeline->parent == 0 && !record_was_given_since(record, timeline->number, timeline->epoch + 1);
-    return (struct position){is_by_number ? timeline->number : timeline->parent, timeline->switch_lsn};
-}
-
-/* Does @node hold all that @other may have acknowledged under @rule? That is no more than anybody held who was promoted since,
- * whatever @other has written or fetched after that. Nor is it more than where @other was frozen; but what it shows in quarantine,
- * or after a promotion of its own, compares with nothing (R10). */
+/* Does a server at @known hold all that the frozen standby @other may have acknowledged under @rule? */
 static bool is_vouched_for(const struct record *record, const struct rule *rule, uint32_t other,
-                           uint32_t node, const struct observation *serving)
+                           struct position known)
 {
-    const struct node *it = &record->nodes[node];
-    /* It was the last one itself, perhaps without a new timeline (R6). As a standby it is in quarantine if it has less than it had
-     * then (R4, R10); but what it has written since is known to its own standbys only. */
-    if (it->promoted_epoch > rule->epoch && it->duty == DUTY_NONE &&
-        (serving != NULL || node != rule->primary)) {
-        return true;
-    }
-    bool freeze_counts = true;
-    for (unsigned i = 0; i < record->n_timelines; i++) {
-        const struct timeline *later = &record->timelines[i];
-        if (later->epoch <= rule->epoch || later->node == rule->primary) {
-            continue;
-        }
-        bool is_on_it = later->node == node && serving != NULL &&
-                        serving->position.timeline == later->number &&
-                        record_is_its_own(record, node, later->number);
-        if (is_on_it || choice_contains(record, node, beginning_of(record, later), serving)) {
-            return true;
-        }
-        freeze_counts &= later->node != other && record->nodes[other].duty != DUTY_RECLONE;
-    }
-    return was_left_behind(record, rule, other) ||
-           (freeze_counts && choice_contains(record, node, record->nodes[other].frozen, serving));
+    const struct position heard = record->nodes[other].frozen;
+    return (rule->is_sealed && !position_is_before(known, rule->seal)) ||
+           ((heard.timeline != 0 || MUTANT("r5-unknown-vouches")) && !position_is_before(known, heard));
 }
 
 bool choice_keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving)
@@ -126,16 +77,23 @@ bool choice_keeps_the_price(const struct record *record, uint32_t node, const st
  * when others suffice. */
 bool choice_holds_acknowledged(const struct record *record, uint32_t node, const struct observation *serving)
 {
+    const struct position known = choice_known_position(record, node, serving);
+    /* Otherwise it may have written anything since, or be another server, and does not vouch for itself. */
+    const bool is_whole = serving == NULL || is_on_record(record, node, serving);
+    if (!record->recovery.accept_loss &&
+        (known.timeline == 0 || (record->needs_force && !MUTANT("r14-truncation-forgotten")))) {
+        return false;
+    }
     for (unsigned r = 0; !record->recovery.accept_loss && !MUTANT("r5-best-alive") && r < record->n_rules;
          r++) {
         const struct rule *rule = &record->rules[r];
         nodeset frozen = record_frozen_since(record, rule->epoch), inside = 0;
         for (uint32_t i = 0; i < NODES_MAX; i++) {
-            bool counts =
-                i == node || ((frozen & NODE_BIT(i)) != 0 && is_vouched_for(record, rule, i, node, serving));
+            bool counts = (i == node && is_whole) ||
+                          ((frozen & NODE_BIT(i)) != 0 && is_vouched_for(record, rule, i, known));
             inside |= counts ? NODE_BIT(i) : 0;
         }
-        bool is_its_own = rule->primary == node && holds_its_own(record, node, serving != NULL);
+        bool is_its_own = rule->primary == node && is_whole && holds_its_own(record, node, serving != NULL);
         if (!is_its_own && !is_blocked(record, rule, inside)) {
             return false;
         }
@@ -149,8 +107,7 @@ bool choice_shows_less(const struct record *record, uint32_t shown, const struct
     for (uint32_t i = 0; is_on_record(record, shown, serving) && i < NODES_MAX; i++) {
         const struct node *node = &record->nodes[i];
         if ((frozen & NODE_BIT(i)) != 0 && node->duty == DUTY_NONE &&
-            node->frozen.timeline == serving->position.timeline && node->frozen.lsn > serving->position.lsn &&
-            !record_was_given_since(record, node->frozen.timeline, node->frozen_epoch)) {
+            node->frozen.timeline == serving->position.timeline && node->frozen.lsn > serving->position.lsn) {
             return true;
         }
     }
@@ -221,15 +178,6 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
            rank(core, to, record_compare(record, b->frozen, there) == 0);
 }
 
-/* Does @node hold more than @other? Where their histories parted, who got further through them: the other one was left behind
- * in an earlier failover, and what it has more was given up then. */
-static bool holds_more(const struct record *record, uint32_t node, uint32_t other)
-{
-    const struct position its = record->nodes[node].frozen, others = record->nodes[other].frozen;
-    int beyond = record_compare(record, its, others);
-    return beyond == 1 || (beyond == 2 && its.timeline > others.timeline);
-}
-
 uint32_t choice_find_best(const struct core *core, nodeset ready)
 {
     const struct record *record = &core->record;
@@ -237,7 +185,8 @@ uint32_t choice_find_best(const struct core *core, nodeset ready)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         /* What is on a quarantined one may come from another promotion (R10): nobody fetches it. */
         if ((ready & NODE_BIT(i)) != 0 && record->nodes[i].duty != DUTY_RECLONE &&
-            choice_holds_acknowledged(record, i, NULL) && (best == NO_NODE || holds_more(record, i, best))) {
+            choice_holds_acknowledged(record, i, NULL) &&
+            (best == NO_NODE || position_is_before(record->nodes[best].frozen, record->nodes[i].frozen))) {
             best = i;
         }
     }

@@ -372,8 +372,9 @@ static const struct row last_rows[] = {
     {0, 0, NULL, NULL},
 };
 
-const struct row *const core_tables[TABLES] = {first_rows,       recovery_rows, suspicion_rows,
-                                               synchronous_rows, follower_rows, last_rows};
+const struct row *const core_tables[TABLES] = {
+    first_rows,     recovery_rows,  switchover_rows,  revocation_rows, selection_rows,
+    promotion_rows, suspicion_rows, synchronous_rows, follower_rows,   last_rows};
 
 static void go_through_rows(struct core *core, struct commands *out)
 {

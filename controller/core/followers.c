@@ -54,16 +54,18 @@ static bool is_locked_up(const struct core *core, uint32_t node)
     return longest_ms > STARTING_GRACES * core->record.settings.crash_restart_grace_ms;
 }
 
-/* Does @node write on a timeline whose number only others were promoted to? Then people have promoted it. */
-static bool writes_on_anothers(const struct record *record, uint32_t node, const struct observation *seen)
+/* Would pg_rewind, which compares timeline numbers only, take the history of @node for the cluster's (R10)? So it may if
+ * the stamp is refused, or if the node writes on a timeline that another one began. */
+static bool may_mislead_rewind(const struct core *core, uint32_t node)
 {
-    bool is_taken = false, was_its_own = false;
-    for (unsigned i = 0; seen != NULL && !seen->in_recovery && i < record->n_timelines; i++) {
-        bool is_same = record->timelines[i].number == seen->position.timeline;
-        is_taken |= is_same;
-        was_its_own |= is_same && record->timelines[i].node == node;
+    const struct seen *seen = view_latest(core, node);
+    if (seen == NULL) {
+        return false;
     }
-    return is_taken && !was_its_own;
+    const uint32_t number = seen->observation.position.timeline;
+    const struct timeline *timeline = record_timeline(&core->record, number);
+    return (!view_is_on_our_timeline(core, node, number) && !MUTANT("r10-refused-stamp-rewound")) ||
+           (!seen->observation.in_recovery && timeline != NULL && timeline->node != node);
 }
 
 /* Who diverged, or is out of recovery without being the primary, needs more than a new upstream. */
@@ -80,9 +82,9 @@ static enum duty find_duty(const struct core *core, uint32_t node)
     }
     /* On the number of one of our timelines, but not by our promotion: pg_rewind would see nothing to do (R10). */
     uint32_t timeline = diverged ? task->position.timeline : seen->position.timeline;
-    bool is_same_number = (timeline != 0 && timeline == core->record.recovery.timeline) ||
-                          writes_on_anothers(&core->record, node, seen);
-    return is_same_number || (diverged && task->needs_clone) ? DUTY_RECLONE : DUTY_REJOIN;
+    bool is_same_number = timeline != 0 && timeline == core->record.recovery.timeline;
+    bool needs_clone = is_same_number || (diverged && task->needs_clone) || may_mislead_rewind(core, node);
+    return needs_clone ? DUTY_RECLONE : DUTY_REJOIN;
 }
 
 static bool follow(struct core *core, struct commands *out)

@@ -28,11 +28,15 @@ struct row {
 };
 
 /* The tables; each ends with a row without a function. */
-extern const struct row recovery_rows[];    /* 300 – 399 */
+extern const struct row recovery_rows[];    /* 300 – 309 */
+extern const struct row switchover_rows[];  /* 310 – 319 */
+extern const struct row revocation_rows[];  /* 320 – 334 */
+extern const struct row selection_rows[];   /* 335 – 349 */
+extern const struct row promotion_rows[];   /* 350 – 399 */
 extern const struct row suspicion_rows[];   /* 400 – 499 */
 extern const struct row synchronous_rows[]; /* 500 – 599 */
 extern const struct row follower_rows[];    /* 600 – 699 */
-enum { TABLES = 6 };
+enum { TABLES = 10 };
 enum { ROW_REQUEST = 100, ROW_SHORTFALL = 910 };
 extern const struct row *const core_tables[TABLES]; /* All of them, in order. */
 
@@ -160,9 +164,10 @@ uint32_t suspicion_better_standby(const struct core *core);
 /* Under how many rules in force could others than the frozen ones still acknowledge commits (R3)? */
 unsigned choice_count_unblocked(const struct core *core);
 
-/* Is @heard, a position on record, in the history of @node? */
-bool choice_contains(const struct record *record, uint32_t node, struct position heard,
-                     const struct observation *serving);
+/* How far along the recorded history @node is known to be (R10). Timeline 0: unknown. LSN UINT64_MAX: it writes that
+ * timeline, and so holds all of it. */
+struct position choice_known_position(const struct record *record, uint32_t node,
+                                      const struct observation *serving);
 
 /* Would no more be lost with @node than was accepted (R13, R14)? Whoever held that much then may be out of sight by now. */
 bool choice_keeps_the_price(const struct record *record, uint32_t node, const struct observation *serving);
@@ -171,7 +176,7 @@ bool choice_keeps_the_price(const struct record *record, uint32_t node, const st
 bool choice_holds_acknowledged(const struct record *record, uint32_t node, const struct observation *serving);
 
 /* Does it show less than a standby had from it? That may still be about to change: it was asked before the
- * standby was frozen. A freeze on an earlier timeline of the same number says nothing (R10). */
+ * standby was frozen. */
 bool choice_shows_less(const struct record *record, uint32_t shown, const struct observation *serving);
 
 /* Are its files from before it was promoted, whatever position they show? A candidate gets its stamp before that (R6). */

@@ -1,10 +1,11 @@
 # Optimised more than the rest, as one unit: the simulator goes through this object code millions of times a second.
 # Pure: links base-pure and cluster alone (tests/unit/test_core_pure.sh sees to that).
-core = static_library('core', 'choice.c', 'cooldown.c', 'core.c', 'followers.c', 'format.c', 'names.c', 'news.c', 'notices.c', 'record.c',
-  'recovery.c', 'request.c', 'rule.c', 'shortfall.c', 'status.c', 'suspicion.c', 'synchronous.c', 'task.c', 'timelines.c',
-  'view.c',
+core = static_library('core', 'choice.c', 'convert.c', 'cooldown.c', 'core.c', 'followers.c', 'format.c', 'names.c', 'news.c',
+  'notices.c', 'promotion.c', 'record.c', 'record_history.c', 'record_nodes.c', 'record_recovery.c', 'record_rules.c', 'recovery.c',
+  'request.c', 'revocation.c', 'rule.c', 'selection.c', 'shortfall.c', 'status.c', 'suspicion.c', 'switchover.c', 'synchronous.c',
+  'task.c', 'timelines.c', 'view.c',
   include_directories: root, link_with: [base_pure, cluster], gnu_symbol_visibility: 'hidden',
-  override_options: ['optimization=3', 'unity=on', 'unity_size=30'], pic: false)
+  override_options: ['optimization=3', 'unity=on', 'unity_size=40'], pic: false)
 core_dep = declare_dependency(link_with: [core, cluster], include_directories: root)
 
 # JSON stays out of the core: who logs, sends or shows its structs links this too.

@@ -21,7 +21,7 @@ enum {
     CONTROLLERS_MAX = 7,       /* Five, and up to two that are being exchanged. */
     RULES_MAX = NODES_MAX + 2, /* The settled one, one of the past for each primary, and the newest. */
     TIMELINES_MAX = 32,
-    FIRST_RULES_MAX = TIMELINES_MAX + 2,
+    FIRST_RULES_MAX = TIMELINES_MAX + 1,
     HISTORY_MAX = 16,
     LEDGER_MAX = 48,
     NOTICES_MAX = 64,
@@ -73,11 +73,10 @@ struct node {
     char duty_why[TEXT_SIZE];
     uint32_t duty_epoch;    /* In which it got that: what hooks did for a primary of before does not count. */
     uint32_t frozen_epoch;  /* Of its last freeze, which counts against rules of earlier epochs (R7). */
-    struct position frozen; /* Its position then; timeline 0: on one that compares with no other. */
+    struct position frozen; /* Its position then; timeline 0: unknown (R10). */
     struct position floor;  /* What it has been proven to hold: less means that it was restored (R4). */
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
-    uint32_t promoted_epoch;   /* A promotion was issued in this epoch and not committed since; 0: none. */
-    uint64_t void_rule_number; /* Up to this one no stamp in its name counts (R10); 0: all may. */
+    uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
 };
 
 struct frozen {
@@ -160,16 +159,18 @@ struct record {
     uint32_t committed_epoch; /* Of the last settled primary. */
     uint64_t rule_number;     /* Highest given out. */
     uint32_t primary;         /* Slot of the last committed primary. */
-    uint32_t timeline;        /* Which it was settled on, or adopted with (R15). */
-    unsigned n_rules; /* In force: some server may be applying any of them (R2). The last is the newest. */
+    uint32_t timeline; /* Which it was settled on, or adopted with (R15); 0: a choice has removed it. */
+    unsigned n_rules;  /* In force: some server may be applying any of them (R2). The last is the newest. */
     struct rule rules[RULES_MAX];
     unsigned n_unrevoked; /* Left behind by a forced failover: they may still acknowledge (R14). */
     struct rule unrevoked[RULES_MAX];
     unsigned n_timelines;
-    struct timeline timelines[TIMELINES_MAX]; /* Oldest first. */
-    uint64_t least_rule_number;               /* A stamp with a lower one counts on no timeline (R10). */
-    uint64_t committed_rule_number; /* The settled primary's first: likewise, beyond its timeline. */
-    struct recovery recovery;       /* The one in progress, or the last. */
+    struct timeline timelines[TIMELINES_MAX]; /* The one history, oldest first (R10). */
+    uint64_t chosen_rule_number; /* Of the last choice: no older stamp counts beyond these timelines. */
+    struct position chosen_at;   /* The known position of that candidate. */
+    bool
+        needs_force; /* A forced choice has removed a timeline, and no forced promotion has followed (R14). */
+    struct recovery recovery; /* The one in progress, or the last. */
     /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
     int64_t short_since_ms;
     bool paused;
@@ -198,7 +199,7 @@ struct record {
     X(AGAIN, "again") /* a new epoch of it; text; node: wanted; flag: roll-back; duty: the candidate's */    \
     X(FROZEN, "frozen")       /* node, position */                                                           \
     X(REVOKED, "revoked")     /* text: the arithmetic */                                                     \
-    X(CHOSEN, "chosen")       /* node, rule */                                                               \
+    X(CHOSEN, "chosen")       /* node, rule, position: known */                                              \
     X(PROMOTING, "promoting") /* node */                                                                     \
     X(PROMOTED, "promoted")   /* position: new timeline and switch point; parent; flag: not as frozen */     \
     X(CLOSED, "closed")                                                                                      \
@@ -307,43 +308,31 @@ nodeset record_frozen_since(const struct record *record, uint32_t epoch);
 
 /* --- timelines.c */
 
-/* Who was last to be promoted, or to go on (R6), since a primary was settled; NO_NODE: nobody. */
-uint32_t record_last_promoted(const struct record *record);
+/* Known positions compare by timeline number, then by LSN, as Raft's terms and indexes do (R4). */
+bool position_is_before(struct position a, struct position b);
 
-/* Was a promotion to that number recorded in @epoch or later? Then it meant another timeline before (R10). */
-bool record_was_given_since(const struct record *record, uint32_t timeline, uint32_t epoch);
+/* NULL: the history has no timeline of that number. */
+const struct timeline *record_timeline(const struct record *record, uint32_t number);
 
 /* Does the history of @timeline contain @position? Rests on the switch points that were recorded. */
 bool record_contains(const struct record *record, uint32_t timeline, struct position position);
 
-/* Did the timeline of that number begin with a promotion of @node, the last time that one did (R10)? Of those from before
- * this recovery only the settled primary's count: who knows what files the others have by now. */
+/* Did @node begin that timeline, as the settled primary or a candidate of this recovery, and was it not frozen since? */
 bool record_is_its_own(const struct record *record, uint32_t node, uint32_t timeline);
 
-/* Is it in the history of the last promotion that was recorded, or older than both that and the settled primary's? Any other number is
- * free, even if a lost candidate had it: a promotion that nobody recorded may have made it (R10). */
+/* Does the history reach that number? Any higher one is free for the next promotion. */
 bool record_knows(const struct record *record, uint32_t timeline);
 
-/* Has that number gone to another one since @node was frozen, or since the recovery began if it was not? Then it does not mean
- * the timeline that @node knew by it (R10). */
-bool record_was_given_anew(const struct record *record, uint32_t node, uint32_t timeline);
-
-/* Is @node a candidate on a @timeline that the record does not mean by that number (R10)? A promotion that nobody recorded has taken
- * it there, or it has stayed where it was while the number went to another one. */
-bool record_is_off_alone(const struct record *record, uint32_t node, uint32_t timeline);
-
-/* Number of the first rule after the last recorded promotion to that number: who got there with it has that one in its
- * stamp, or a later one. Where none was recorded, the next lower number counts. Never less than least_rule_number, nor
- * beyond the settled timeline than committed_rule_number; 0: any stamp will do. */
+/* The rule that a stamp needs on @timeline: its first rule. A number outside the history takes that of the next higher
+ * timeline, or else the rule of the last choice. 0: any stamp will do. */
 uint64_t record_first_rule(const struct record *record, uint32_t timeline);
 
 /* Does a stamp with @rule_number show that its server is on the @timeline that is meant here, and not on another one of that
- * number (R10)? @owner: the slot of the node whose name the stamp has, or NO_NODE. */
-bool record_trusts_stamp(const struct record *record, uint32_t owner, uint64_t rule_number,
-                         uint32_t timeline);
+ * number (R10)? */
+bool record_trusts_stamp(const struct record *record, uint64_t rule_number, uint32_t timeline);
 
-/* The same for hooks, which have no record: numbers of timelines, each with the least rule in a stamp that counts there and up to the
- * next one. Of a number that is there twice the last counts. Returns how many: FIRST_RULES_MAX at most. */
+/* The same for hooks, which have no record: ascending timeline numbers, each with the rule that a stamp needs from there up
+ * to the next one. Returns how many: FIRST_RULES_MAX at most. */
 unsigned record_list_first_rules(const struct record *record, struct timeline *ret_timelines);
 
 /* -1, 0, 1 like strcmp(): which of two positions is further
@@ -353,8 +342,7 @@ int record_compare(const struct record *record, struct position a, struct positi
 /* How far a log that ends at @position is that of the settled primary; 0: the record cannot tell. */
 uint64_t record_shared_lsn(const struct record *record, struct position position);
 
-/* Is @node, at @now, before what it once held, on a branch that was left before that, or on a lost candidate's, which lacks what
- * it held of the settled primary's (R4)? Its own promotion may have taken it somewhere that nobody recorded. */
+/* Is @node, at @now, before what it once held (R4)? */
 bool record_was_restored(const struct record *record, uint32_t node, struct position now);
 
 #endif

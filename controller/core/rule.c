@@ -29,6 +29,7 @@ bool rule_is_blocked(const struct rule *rule, nodeset frozen)
  * together, and the fewer acks may do. */
 void rule_mix(struct rule *past, const struct rule *next)
 {
+    past->is_sealed = past->is_sealed && MUTANT("r5-seal-survives");
     nodeset members = rule_members(past);
     for (unsigned i = 0; i < next->n_names; i++) {
         if ((members & NODE_BIT(next->names[i])) == 0) {

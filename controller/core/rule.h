@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/position.h"
 #include "cluster/spec.h"
 
 /* Bit i stands for the node in slot i of the record. */
@@ -27,6 +28,8 @@ struct rule {
     uint32_t acks;    /* 0: an empty list, commits wait for nobody. */
     unsigned n_names; /* In order of priority, which counts for METHOD_FIRST. */
     uint32_t names[NODES_MAX];
+    bool is_sealed;       /* A later choice has bounded what was acknowledged under it (R5): */
+    struct position seal; /* a server that has reached this position holds all of that. */
 };
 
 /* Lists that no standby satisfies: commits wait until there is somebody to name, or for ever. */

@@ -91,6 +91,8 @@ static const struct field rule_fields[] = {
     FIELD_ENUM(struct rule, method, method_names),
     FIELD_U32(struct rule, acks),
     FIELD_ARRAY(struct rule, names, n_names, U32, .limit = NODES_MAX),
+    FIELD_BOOL(struct rule, is_sealed, .since = 2),
+    FIELD_STRUCT(struct rule, seal, position_schema, .since = 2),
     FIELD_END,
 };
 const struct schema rule_schema = SCHEMA("rule", struct rule, rule_fields);
@@ -111,7 +113,6 @@ static const struct field node_fields[] = {
     FIELD_STRUCT(struct node, floor, position_schema),
     FIELD_U32(struct node, chosen_epoch),
     FIELD_U32(struct node, promoted_epoch),
-    FIELD_U64(struct node, void_rule_number),
     FIELD_END,
 };
 const struct schema node_schema = SCHEMA("node", struct node, node_fields);
@@ -165,10 +166,13 @@ static const struct field recovery_fields[] = {
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
 
 static const struct field timeline_fields[] = {
-    FIELD_U32(struct timeline, number),     FIELD_U32(struct timeline, parent),
-    FIELD_LSN(struct timeline, switch_lsn), FIELD_U64(struct timeline, rule_number),
-    FIELD_NODE(struct timeline, node),      FIELD_U32(struct timeline, epoch),
-    FIELD_BOOL(struct timeline, disowned),  FIELD_END,
+    FIELD_U32(struct timeline, number),
+    FIELD_U32(struct timeline, parent),
+    FIELD_LSN(struct timeline, switch_lsn),
+    FIELD_U64(struct timeline, rule_number),
+    FIELD_NODE(struct timeline, node),
+    FIELD_U32(struct timeline, epoch),
+    FIELD_END,
 };
 const struct schema timeline_schema = SCHEMA("timeline", struct timeline, timeline_fields);
 
@@ -204,8 +208,9 @@ static const struct field record_fields[] = {
     FIELD_STRUCTS(struct record, rules, n_rules, rule_schema),
     FIELD_STRUCTS(struct record, unrevoked, n_unrevoked, rule_schema),
     FIELD_STRUCTS(struct record, timelines, n_timelines, timeline_schema),
-    FIELD_U64(struct record, least_rule_number),
-    FIELD_U64(struct record, committed_rule_number),
+    FIELD_U64(struct record, chosen_rule_number, .since = 2),
+    FIELD_STRUCT(struct record, chosen_at, position_schema, .since = 2),
+    FIELD_BOOL(struct record, needs_force, .since = 2),
     FIELD_STRUCT(struct record, recovery, recovery_schema),
     FIELD_I64(struct record, short_since_ms),
     FIELD_BOOL(struct record, paused),

@@ -131,7 +131,8 @@ static uint64_t find_held(const struct core *core, uint32_t node)
 {
     const struct seen *seen = view_latest(core, node);
     bool compares = seen != NULL && core->record.nodes[node].duty != DUTY_RECLONE &&
-                    !record_is_off_alone(&core->record, node, seen->observation.position.timeline) &&
+                    (seen->observation.in_recovery ||
+                     record_is_its_own(&core->record, node, seen->observation.position.timeline)) &&
                     view_is_on_our_timeline(core, node, seen->observation.position.timeline);
     return compares ? record_shared_lsn(&core->record, seen->observation.position) : 0;
 }

@@ -267,8 +267,7 @@ bool view_is_on_our_timeline(const struct core *core, uint32_t node, uint32_t ti
 {
     struct stamp stamp;
     (void)stamp_parse(core->seen[node].observation.stamp, &stamp);
-    return record_trusts_stamp(&core->record, record_find(&core->record, stamp.node), stamp.rule_number,
-                               timeline);
+    return record_trusts_stamp(&core->record, stamp.rule_number, timeline);
 }
 
 /* Does @node take writes by a decision that this record lacks? As after `--recover` on a controller that had lagged. Or has

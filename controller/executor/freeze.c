@@ -73,15 +73,15 @@ static const char end_oldest_sql[] =
 static bool came_by_another_promotion(const struct action *action, uint32_t timeline)
 {
     const struct record *record = &action->record;
-    return !record_trusts_stamp(record, record_find(record, action->stamp.node), action->stamp.rule_number,
-                                timeline) &&
+    return !record_trusts_stamp(record, action->stamp.rule_number, timeline) &&
            !record_is_forced(record, action->command.node) && !MUTANT("r10-same-number-same-timeline");
 }
 
 static void refuse_other_promotion(struct action *action)
 {
     action->result.diverged = true;
-    action_fail(action, ERR_REFUSED, "its timeline %" PRIu32 " comes from another promotion than the primary's",
+    action_fail(action, ERR_REFUSED,
+                "its timeline %" PRIu32 " comes from another promotion than the primary's",
                 action->result.position.timeline);
 }
 
@@ -95,7 +95,8 @@ void run_identify(struct action *action, int step)
         action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, TIMELINE), NULL, 10);
         action->is_standby = action_true(action, 0, IN_RECOVERY);
         if (strtoull(action_text(action, 0, IDENTIFIER), NULL, 10) != action->record.system_identifier) {
-            action_fail(action, ERR_REFUSED, "its system identifier %s is not this cluster's: check its address",
+            action_fail(action, ERR_REFUSED,
+                        "its system identifier %s is not this cluster's: check its address",
                         action_text(action, 0, IDENTIFIER));
         } else if (action->is_standby &&
                    came_by_another_promotion(action, action->result.position.timeline)) {
@@ -197,7 +198,8 @@ void run_freeze(struct action *action, int step)
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED:
-        if (action->command.kind == COMMAND_FREEZE && record_is_bystander(&action->record, action->command.node)) {
+        if (action->command.kind == COMMAND_FREEZE &&
+            record_is_bystander(&action->record, action->command.node)) {
             action_ask(action, session, DELAY, "SELECT current_setting('recovery_min_apply_delay') <> '0'");
         } else {
             action_go(action, IDENTIFY);
@@ -261,8 +263,7 @@ void run_freeze(struct action *action, int step)
         } else {
             action->count = 0;
             action_wait(action, POLL_MS, LOOK,
-                        is_attached ? "its WAL receiver is still running"
-                                    : "it is still replaying WAL");
+                        is_attached ? "its WAL receiver is still running" : "it is still replaying WAL");
         }
         return;
     }

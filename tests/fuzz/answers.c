@@ -204,7 +204,10 @@ static void vary_record(struct record *record, const char *words)
 {
     record->settings.acks = strstr(words, "slots") != NULL ? 2 : 1;
     record->released = strstr(words, "released") != NULL;
-    record->least_rule_number = strstr(words, "promoted") != NULL ? record->rules[0].number : 0;
+    if (strstr(words, "promoted") != NULL) { /* Every stamp is too old. */
+        record->n_timelines = 0;
+        record->chosen_rule_number = record->rules[0].number;
+    }
     record->nodes[PG2].frozen_epoch = strstr(words, "frozen") != NULL ? record->epoch + 1 : 0;
     record->nodes[PG2].frozen = (struct position){.timeline = 3, .lsn = 0x5000000};
 }

@@ -216,7 +216,7 @@ static bool is_promotion_unrecorded(const struct world *world)
     for (unsigned i = 0; world->gone != 0 && i < world->options.servers; i++) {
         uint32_t timeline = postgres_timeline(&world->servers[i]);
         is_unrecorded |= !world_is_gone(world, i) && timeline > world->truth.timeline &&
-                         !record_was_given_since(&world->truth, timeline, 0);
+                         record_timeline(&world->truth, timeline) == NULL;
     }
     return is_unrecorded;
 }
@@ -275,7 +275,7 @@ static bool is_changed_by_hand(const struct world *world)
         const struct files *disk = &world->servers[i].disk;
         const struct node *node = &world->truth.nodes[i];
         bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 &&
-                           node->frozen_epoch == 0 && node->duty == DUTY_RECLONE;
+                           node->frozen.timeline == 0 && node->duty == DUTY_RECLONE;
         is_changed |= !world_is_gone(world, i) &&
                       (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
                        (i == world->truth.primary && disk->standby_file));
@@ -290,13 +290,15 @@ static bool is_timeline_off_record(const struct world *world)
            (record_is_unsettled(&world->truth) || world->gone != 0);
 }
 
-/* Somebody did what controllers must not answer for: changed servers, forced a failover, or wanted no acknowledgements.
+/* Somebody did what controllers must not answer for: changed servers, forced a failover, wanted no acknowledgements,
+ * or upgraded them after a candidate was chosen and before it was settled.
  * That a server is gone for good is no such thing (L2). */
 static bool needs_people(const struct world *world)
 {
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
-           is_lost_after_demotion(world) || is_old_primary_fenced_off(world) || is_timeline_off_record(world);
+           is_lost_after_demotion(world) || is_old_primary_fenced_off(world) ||
+           is_timeline_off_record(world) || world->was_converted_unsettled;
 }
 
 static bool is_serving(const struct server *server)

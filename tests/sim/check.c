@@ -258,18 +258,16 @@ static bool may_be_chosen(const struct world *world, unsigned at)
              postgres_timeline(server) == record->timeline));
 }
 
-/* Where numbers say that server @at holds what another one did, it does (R10). Who was promoted last needs no comparison. Nor is a
- * mistake one where the number was given again: who gets to that timeline holds what its candidate did, which was enough. */
+/* Where the recorded history says that server @at holds what another one did, it does (R10). */
 static void check_comparisons(struct world *world, unsigned at, const struct observation *serving)
 {
     const struct record *record = &world->truth;
-    bool is_last = at == record_last_promoted(record) && record->nodes[at].duty == DUTY_NONE;
-    for (unsigned i = 0; !is_last && i < world->options.servers; i++) {
+    const struct position known = choice_known_position(record, at, serving);
+    for (unsigned i = 0; i < world->options.servers; i++) {
         const struct node *other = &record->nodes[i];
         if (i != at && other->frozen_epoch > record->committed_epoch && world->servers[i].frozen != 0 &&
             !holds_frozen(world, &world->servers[at].disk, i) &&
-            !record_was_given_since(record, other->frozen.timeline, other->frozen_epoch) &&
-            choice_contains(record, at, other->frozen, serving)) {
+            record_compare(record, other->frozen, known) <= 0) {
             check_failed(world, "R10: pg%u passes for holding what pg%u held when it was frozen", at + 1,
                          i + 1);
         }
@@ -310,12 +308,28 @@ static void check_price(struct world *world)
     }
 }
 
+/* R10: the record holds one history. */
+static void check_history(struct world *world)
+{
+    const struct record *record = &world->truth;
+    for (unsigned i = 1; i < record->n_timelines; i++) {
+        const struct timeline *before = &record->timelines[i - 1], *it = &record->timelines[i];
+        if (it->number <= before->number || it->rule_number < before->rule_number) {
+            check_failed(world, "R10: the history has timeline %u after %u", it->number, before->number);
+        }
+    }
+}
+
 /* An entry took effect. */
 void check_entry(struct world *world, const struct entry *entry)
 {
     const struct record *record = &world->truth;
     const struct recovery *recovery = &record->recovery;
     struct ledger *ledger = &world->ledger;
+    if (!record_is_unsettled(record)) {
+        world->settled_rule_number = recovery->rule_number;
+    }
+    check_history(world);
     if (entry->kind == ENTRY_ADOPT) {
         world->pooler.server = (uint8_t)entry->node;
         world->pooler.paused = false;

@@ -68,8 +68,7 @@ static bool is_forgotten(const struct world *world, const struct run *run)
  * other one. */
 bool command_is_on_another_timeline(const struct record *record, const struct files *files, uint64_t stamp)
 {
-    return !record_trusts_stamp(record, files->file.stamp_epoch == 0 ? NO_NODE : files->file.stamp_owner,
-                                stamp, files->history.parts[files->history.n - 1].timeline);
+    return !record_trusts_stamp(record, stamp, files->history.parts[files->history.n - 1].timeline);
 }
 
 bool command_is_on_unknown_timeline(const struct record *record, const struct files *files, uint64_t stamp)
@@ -127,7 +126,6 @@ static int write_stamp(struct world *world, const struct run *run, struct server
     }
     server->disk.file.stamp_epoch = run->command.epoch;
     server->disk.file.stamp_rule = run->stamp;
-    server->disk.file.stamp_owner = run->server;
     (void)stamp_format("sim", run->record, run->server, run->command.epoch, run->stamp,
                        server->disk.file.stamp, sizeof server->disk.file.stamp);
     return GO_ON;

@@ -227,6 +227,7 @@ static const struct move {
     {"break-hook", FAULT, 2, {HOOK}, .to = fault_break_hook},
     {"mend-hook", REPAIR, 8, {HOOK}, .to = fault_mend_hook},
     {"ask", OPERATOR, 4, {REQUEST, SERVER}, .between = ask, .in_leaps = 4},
+    {"convert", OPERATOR, 1, {NOTHING}, .happen = raft_convert, .log = MODEL, .in_leaps = 2},
     {"try", OPERATOR, 1, {SERVER}, .to = operator_try},
     {"specify", OPERATOR, 1, {WISH, VALUE}, .between = operator_specify},
     {"cancel", OPERATOR, 1, {SERVER}, .to = postgres_cancel},

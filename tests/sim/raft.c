@@ -1,6 +1,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "controller/core/convert.h"
 #include "tests/sim/world.h"
 
 /* The network, and Raft as its users see it: one log, whose end may be lost with its leader. In a world with `engines` the code
@@ -86,6 +87,59 @@ static void let_go(struct record *record)
     record->rule_number = rule_number;
 }
 
+/* The last controller is upgraded, at any moment, and the record is converted. The rules of format 1 are not simulated:
+ * this shows that what a conversion keeps is enough for safety. An entry of no kind stands for the daemon's. */
+bool raft_convert(struct world *world)
+{
+    struct raft *raft = &world->raft;
+    if (world->was_converted || !world->truth.adopted || raft->leader == NOBODY ||
+        raft->n > raft->committed || raft->n_proposed == LOG_MAX) {
+        return false;
+    }
+    struct log_entry *next = &raft->proposed[raft->n_proposed++];
+    *next = (struct log_entry){.proposer = raft->leader,
+                               .entry = {.kind = ENTRY_NONE,
+                                         .version = world->truth.version,
+                                         .node = NO_NODE,
+                                         .rule.number = world->settled_rule_number}};
+    raft->log[raft->n++] = next;
+    world->was_converted = true;
+    return true;
+}
+
+static bool is_conversion(const struct record *record, const struct entry *entry)
+{
+    return entry->kind == ENTRY_NONE && entry->version == record->version && record->adopted;
+}
+
+static bool apply_entry(struct record *record, const struct entry *entry)
+{
+    if (!is_conversion(record, entry)) {
+        return concerns(record, entry) && record_apply(record, entry);
+    }
+    /* Format 1 has no seals, and raises the rule that stamps need where a choice now removes the settled timeline. */
+    uint64_t trusted = record->timeline == 0 ? record->chosen_rule_number : entry->rule.number;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        record->rules[i].is_sealed = false;
+    }
+    record->chosen_at = (struct position){0, 0};
+    record->needs_force = false;
+    record_convert(record, entry->rule.number, trusted);
+    return true;
+}
+
+/* It goes on with a new core, as after a snapshot. */
+static void convert_controller(struct world *world, unsigned at, const struct entry *entry)
+{
+    struct controller *controller = &world->controllers[at];
+    controller->proposal = 0;
+    controller->starts++;
+    executor_let_go(world, at, true);
+    executor_keep_records(world, at);
+    (void)apply_entry(&controller->core.record, entry);
+    controller_restore(world, at, &controller->core.record);
+}
+
 static void commit_next(struct world *world)
 {
     struct raft *raft = &world->raft;
@@ -96,7 +150,11 @@ static void commit_next(struct world *world)
         }
     }
     uint64_t version = world->truth.version;
-    bool took_effect = concerns(&world->truth, entry) && record_apply(&world->truth, entry);
+    bool took_effect = apply_entry(&world->truth, entry);
+    if (took_effect && entry->kind == ENTRY_NONE) {
+        world->was_converted_unsettled =
+            record_is_unsettled(&world->truth) && world->truth.recovery.rule_number != 0;
+    }
     if (took_effect && entry->version != version) {
         check_failed(world, "R1: what was decided on version %llu of the record takes effect on %llu",
                      (unsigned long long)entry->version, (unsigned long long)version);
@@ -158,7 +216,9 @@ void raft_apply_next(struct world *world, unsigned at)
 {
     struct controller *controller = &world->controllers[at];
     const struct log_entry *next = world->raft.log[controller->applied++];
-    if (concerns(&controller->core.record, &next->entry)) {
+    if (is_conversion(&controller->core.record, &next->entry)) {
+        convert_controller(world, at, &next->entry);
+    } else if (concerns(&controller->core.record, &next->entry)) {
         controller_step(
             world, at, &(struct event){.kind = EVENT_APPLIED, .id = next->command_id, .entry = &next->entry});
     }
@@ -184,7 +244,7 @@ void raft_restore(struct world *world, unsigned at, unsigned applied)
     record_init(&record);
     for (unsigned i = 0; i < applied; i++) {
         const struct entry *entry = &world->raft.log[i]->entry;
-        if (concerns(&record, entry) && record_apply(&record, entry) && record.forgotten) {
+        if (apply_entry(&record, entry) && record.forgotten) {
             let_go(&record);
         }
     }

@@ -118,8 +118,8 @@ static bool lets_strangers_in(const struct record *record, const struct server *
     const struct timeline_history *history = &server->disk.history;
     bool lets_in = false;
     for (const struct part *part = history->parts; part < history->parts + history->n - 1; part++) {
-        lets_in |= part->timeline > record->timeline &&
-                   !record_was_given_since(record, part->timeline, record->committed_epoch + 1) &&
+        lets_in |= record->timeline != 0 && part->timeline > record->timeline &&
+                   record_timeline(record, part->timeline) == NULL &&
                    record_first_rule(record, part->timeline) <= record->rules[0].number;
     }
     return lets_in && !server->in_recovery;

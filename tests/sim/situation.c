@@ -25,7 +25,8 @@ static uint64_t describe_cluster(const struct world *world)
     uint64_t traits = 0;
     add_trait(&traits, is_unsettled ? record->recovery.step : STEP_NONE, STEP_NR);
     add_trait(&traits, is_unsettled && record->recovery.accept_loss, 2);
-    add_trait(&traits, record->least_rule_number > record->rules[0].number, 2);
+    add_trait(&traits, record->timeline == 0, 2);
+    add_trait(&traits, world->was_converted_unsettled, 2);
     return traits;
 }
 
@@ -39,11 +40,8 @@ static void describe_files(const struct world *world, const struct files *files,
     add_trait(traits, files_have_diverged(files, &primary->disk), 2);
     add_trait(traits, command_is_on_another_timeline(record, files, files->file.stamp_rule), 2);
     add_trait(traits, files_stay_diverged(files, primary), 2);
-    add_trait(traits,
-              record_was_given_since(record, timeline, record->committed_epoch + 1)
-                  ? 2
-                  : record_knows(record, timeline),
-              3);
+    const struct timeline *recorded = record_timeline(record, timeline);
+    add_trait(traits, recorded == NULL ? 0 : recorded->epoch <= record->committed_epoch ? 1 : 2, 3);
     add_order(traits, timeline, record->timeline);
     add_order(traits, timeline, postgres_timeline(primary));
 }

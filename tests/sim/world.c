@@ -64,6 +64,9 @@ void trace_state(struct world *world)
         char text[LIST_TEXT];
         trace(world, "   %s on pg%u, epoch %u: %s", i < record->n_rules ? "in force" : "unrevoked",
               rule->primary + 1, rule->epoch, rule_format(record, rule, text, sizeof text));
+        if (rule->is_sealed) {
+            trace(world, "      sealed at %u/%" PRIX64, rule->seal.timeline, rule->seal.lsn);
+        }
     }
     for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
         trace(world, "   timeline %u of pg%u from %u/%" PRIX64 ", epoch %u, rule %" PRIu64, it->number,

@@ -124,7 +124,6 @@ struct settings_file {
     uint8_t upstream; /* primary_conninfo; NOBODY: '' */
     struct label name;
     uint32_t stamp_epoch; /* 0: "none" */
-    uint8_t stamp_owner;  /* The server whose name it has. */
     uint64_t stamp_rule;
     bool read_only; /* No client writes: halted. */
     bool closed;    /* No new client sessions: fenced. */
@@ -361,7 +360,11 @@ struct world {
     uint32_t timeline_by_hand;      /* The last one that people have put a settled primary on. */
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
-    nodeset cloned;                 /* By hooks, since somebody last cleared this. */
+    bool was_converted;             /* The record, as in an upgrade. */
+    bool was_converted_unsettled;   /* That was between a choice and the end of its recovery. */
+    uint64_t
+        settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
+    nodeset cloned;          /* By hooks, since somebody last cleared this. */
     piece last_piece;
     uint32_t last_pid;
     uint64_t last_request;
@@ -532,6 +535,7 @@ bool raft_elect(struct world *world, unsigned to, unsigned kept);
 /* If it is gone. */
 void raft_replace_leader(struct world *world);
 bool raft_commit_late(struct world *world);
+bool raft_convert(struct world *world);
 bool raft_install(struct world *world, unsigned at);
 bool raft_tell(struct world *world, unsigned at);
 

@@ -8,6 +8,8 @@
 
 #include <cmocka.h>
 
+#include "controller/core/internal.h"
+
 static struct record *record;
 
 void commit(struct entry entry)
@@ -107,7 +109,14 @@ void freeze_all(uint32_t timeline, uint64_t lsn)
 void choose(uint32_t node)
 {
     nodeset names = record_frozen_since(record, record->epoch - 1) & ~NODE_BIT(node);
-    COMMIT(.kind = ENTRY_CHOSEN, .node = node, .rule = next_rule(node, record->settings.acks, names));
+    /* A node that is not frozen is taken to write the last timeline that it began. */
+    struct observation serving = {.position = {0, 0}};
+    for (const struct timeline *it = record->timelines; it < record->timelines + record->n_timelines; it++) {
+        serving.position.timeline = it->node == node ? it->number : serving.position.timeline;
+    }
+    bool is_frozen = record->nodes[node].frozen_epoch == record->epoch;
+    COMMIT(.kind = ENTRY_CHOSEN, .node = node, .rule = next_rule(node, record->settings.acks, names),
+           .position = choice_known_position(record, node, is_frozen ? NULL : &serving));
 }
 
 void promote(uint32_t node, uint32_t parent, uint32_t timeline, uint64_t lsn)

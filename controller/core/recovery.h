@@ -1,0 +1,22 @@
+/* Shared by the files with the rows of a failover or switchover. */
+#ifndef CORE_RECOVERY_H
+#define CORE_RECOVERY_H
+
+#include "controller/core/internal.h"
+
+static inline struct recovery *recovery_of(struct core *core)
+{
+    return &core->record.recovery;
+}
+
+bool recovery_is_planned(const struct core *core);
+bool recovery_is_going_back(const struct core *core);
+
+/* These propose an entry and return true. */
+bool recovery_again(struct core *core, struct commands *out, bool roll_back, const char *why);
+bool recovery_quarantine(struct core *core, struct commands *out, uint32_t node, const char *why);
+
+/* @node was frozen at @position: records that, or quarantines it first. False: its freeze does not count (R4). */
+bool recovery_take_position(struct core *core, struct commands *out, uint32_t node, struct position position);
+
+#endif

@@ -1,0 +1,223 @@
+#include <stdio.h>
+
+#include "controller/core/recovery.h"
+
+/* Rows 335 – 340: select the next primary (R5, R6). Who qualifies is decided in choice.c. */
+
+enum {
+    /* How long a failover tries to do without the old primary, when that one is back and could go on (R6). */
+    WAY_BACK_AFTER_MS = 3000,
+};
+
+/* @serving: what @candidate shows, if it is out of recovery. */
+static bool choose(struct core *core, struct commands *out, uint32_t candidate,
+                   const struct observation *serving)
+{
+    nodeset names = 0;
+    /* Who is frozen can follow at once. Others join in when they stream, after their files were mended if need be:
+     * earlier candidates, too (R10), and who was to fetch something and is no longer where it was frozen. */
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct node *node = &core->record.nodes[i];
+        const struct task *forward = &core->tasks[COMMAND_FORWARD][i];
+        bool has_moved = forward->state == TASK_RUNNING ||
+                         (forward->state != TASK_IDLE && forward->key == core->record.recovery.epoch);
+        bool can_follow =
+            node->frozen_epoch == core->record.recovery.epoch && node->promoted_epoch == 0 && !has_moved;
+        names |= i != candidate && can_follow && view_may_acknowledge(core, i) ? NODE_BIT(i) : 0;
+    }
+    struct entry *entry;
+    (void)task_propose(core, out, ENTRY_CHOSEN, &entry);
+    entry->node = candidate;
+    entry->position = choice_known_position(&core->record, candidate, serving);
+    rule_compose(core, candidate, core->record.recovery.epoch, names, core->record.settings.acks,
+                 &entry->rule);
+    return true;
+}
+
+/* May a hook have stopped the old primary, to fence or to rewind it? Even one that failed may, and one whose leader fell before it
+ * could record that. Where the fence is required the server stays as it is. */
+static bool may_be_cut_off(const struct core *core)
+{
+    const struct node *old = &core->record.nodes[core->record.recovery.old_primary];
+    return (core->hook_time_ms[HOOK_FENCE] != 0 || old->duty == DUTY_REJOIN) &&
+           core->hooks[HOOK_FENCE].state != TASK_RUNNING && !core->fence_required;
+}
+
+/* Have people put the old primary on another timeline? Then nothing shows what it has kept of its own commits (R4), and it may pass
+ * for a lost candidate (R10). */
+static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32_t timeline)
+{
+    const struct record *record = &core->record;
+    return node == record->primary && record->nodes[node].promoted_epoch == 0 && timeline != record->timeline;
+}
+
+/* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and
+ * the claim on it replaces those; all others have to be blocked. */
+static bool go_back(struct core *core, struct commands *out)
+{
+    const struct recovery *recovery = recovery_of(core);
+    if (recovery_is_planned(core) ||
+        (!recovery->rolled_back && core->now_ms - core->epoch_since_ms < WAY_BACK_AFTER_MS)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct node *node = &core->record.nodes[i];
+        /* One that began in quarantine has lost some of what it held, and a candidate of an earlier recovery has nothing of the settled
+         * primary's, whatever numbers say (R10). An operator may go back to those, if that is all there is (R14). */
+        bool was_primary = (i == recovery->old_primary && node->duty != DUTY_RECLONE) ||
+                           node->promoted_epoch > core->record.committed_epoch ||
+                           (recovery->accept_loss && recovery->wanted == i);
+        bool is_unwanted = recovery->accept_loss && recovery->wanted != NO_NODE && recovery->wanted != i;
+        const struct observation *seen = was_primary && !is_unwanted && view_is_up(core, i)
+                                             ? view_after(core, i, core->epoch_since_ms)
+                                             : NULL;
+        if (seen == NULL || seen->in_recovery) {
+            continue;
+        }
+        if (node->duty != DUTY_RECLONE && has_left_its_timeline(core, i, seen->position.timeline)) {
+            return recovery_quarantine(
+                core, out, i,
+                "it left its timeline; it may have been restored from a backup or promoted by hand");
+        }
+        bool has_lost =
+            (choice_shows_less(&core->record, i, seen) || choice_is_old_copy(&core->record, i, seen)) &&
+            !recovery->accept_loss;
+        if (MUTANT("r6-whoever-is-back") ||
+            (choice_holds_acknowledged(&core->record, i, seen) && !has_lost)) {
+            return choose(core, out, i, seen);
+        }
+        /* It may write anew on the same timeline, which pg_rewind would not notice. */
+        if (has_lost && i == core->record.primary && node->duty != DUTY_RECLONE &&
+            suspicion_better_standby(core) != NO_NODE) {
+            return recovery_quarantine(
+                core, out, i,
+                "it lacks WAL that a standby received; it may have been restored from a backup");
+        }
+    }
+    /* It was halted, or a hook has stopped it, and it has to be there to go on. */
+    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) &&
+        view_is_dead(core, recovery->old_primary)) {
+        struct command *command;
+        struct task *last = &core->tasks[COMMAND_LIFT][recovery->old_primary];
+        if (last->state == TASK_DONE && core->now_ms - last->ended_ms >= WAY_BACK_AFTER_MS) {
+            task_reset(last); /* It was there, and has gone again. */
+        }
+        (void)task_run(core, out, COMMAND_LIFT, recovery->old_primary, recovery->epoch, &command);
+    }
+    return false;
+}
+
+/* Then it is as good as the best, and chosen in the next pass. Where that fails the best one itself will do, unless
+ * an operator asked for the other; or the candidate as it is, when nothing that it lacks was acknowledged. */
+static bool fetch_rest(struct core *core, struct commands *out, uint32_t candidate, uint32_t best)
+{
+    struct command *command;
+    const struct task *task =
+        task_run(core, out, COMMAND_FORWARD, candidate, core->record.recovery.epoch, &command);
+    if (command != NULL) {
+        command->upstream = best;
+        command->position = core->record.nodes[best].frozen;
+    }
+    bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
+    const struct settings *settings = &core->record.settings;
+    uint64_t lag_bytes = core->record.nodes[best].frozen.lsn - core->record.nodes[candidate].frozen.lsn;
+    bool will_do = !core->record.recovery.accept_loss &&
+                   choice_holds_acknowledged(&core->record, candidate, NULL) &&
+                   (settings->acks > 0 || lag_bytes <= settings->max_lag_bytes);
+    if (task->state == TASK_FAILED && (may_choose_best || will_do)) {
+        return choose(core, out, may_choose_best ? best : candidate, NULL);
+    }
+    if (task->state != TASK_DONE) {
+        return wait_because(core, "%s is fetching the WAL that it lacks from %s%s%.130s",
+                            view_name(core, candidate), view_name(core, best), colon_before(task->text),
+                            task->text);
+    }
+    const struct position reached = task->position;
+    task_reset(&core->tasks[COMMAND_FORWARD][candidate]); /* Somebody may turn up who has even more. */
+    return recovery_take_position(core, out, candidate, reached);
+}
+
+static bool wait_for_new_price(struct core *core)
+{
+    char lsn[LSN_TEXT_SIZE];
+    return wait_because(core,
+                        "failover is blocked: no candidate has WAL up to %s, so more would be lost than was "
+                        "accepted. HINT: To see the possible loss now, run \"pgregent failover %s "
+                        "--accept-data-loss\".",
+                        lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn), core->cluster);
+}
+
+/* None of @ready is known to hold all that was acknowledged. Names whom people could bring back, if there is one. */
+static bool wait_for_holder(struct core *core, nodeset ready)
+{
+    uint32_t last = record_newest_rule(&core->record)->primary;
+    nodeset missing = record_frozen_since(&core->record, core->record.committed_epoch) & ~ready;
+    if (missing == 0 && view_is_up(core, last)) {
+        return wait_because(
+            core,
+            "failover is blocked: no reachable node is known to have all acknowledged commits. "
+            "HINT: Start the other nodes. If they are lost, run \"pgregent failover %s "
+            "--accept-data-loss\".",
+            core->cluster);
+    }
+    char names[TEXT_SIZE / 2];
+    return wait_because(
+        core,
+        "failover is blocked: the last acknowledged commits may be only on %s, which cannot be "
+        "reached. HINT: Start the missing nodes. If they are lost, run "
+        "\"pgregent failover %s --accept-data-loss\".",
+        view_names(core, missing != 0 ? missing : NODE_BIT(last), names, sizeof names), core->cluster);
+}
+
+static bool choose_best_heard(struct core *core, struct commands *out)
+{
+    const struct record *record = &core->record;
+    nodeset ready = record_frozen_since(record, record->recovery.epoch - 1) & view_standbys(core);
+    uint32_t wanted = record->recovery.wanted;
+    /* Who accepts a loss may name any standby, also one that nobody would choose: it may be all there is (R14). */
+    if (record->recovery.accept_loss && wanted != NO_NODE && (ready & NODE_BIT(wanted)) != 0 &&
+        !view_may_lead(core, wanted) && choice_keeps_the_price(record, wanted, NULL)) {
+        return choose(core, out, wanted, NULL);
+    }
+    const struct seen *seen =
+        record->recovery.accept_loss && view_is_up(core, wanted) ? view_latest(core, wanted) : NULL;
+    if (seen != NULL && !seen->observation.in_recovery) {
+        return choice_keeps_the_price(record, wanted, &seen->observation)
+                   ? wait_because(core, "%s is already out of recovery and will become the primary",
+                                  view_name(core, wanted))
+                   : wait_for_new_price(core);
+    }
+    uint32_t best = choice_find_best(core, ready);
+    if (best == NO_NODE) {
+        return record->recovery.kept_lsn != 0 ? wait_for_new_price(core) : wait_for_holder(core, ready);
+    }
+    uint32_t candidate = choice_find_candidate(core, ready, best);
+    if (candidate == NO_NODE && choice_is_unfit(core, best)) {
+        return wait_because(core, "failover is blocked: %s cannot be promoted: %.190s", view_name(core, best),
+                            core->tasks[COMMAND_INSTALL][best].text);
+    }
+    if (candidate == NO_NODE) {
+        return wait_because(
+            core,
+            "failover is blocked: no reachable standby may be promoted. HINT: Start, undrain or "
+            "unfence a standby; \"pgregent status %s\" lists them.",
+            core->cluster);
+    }
+    if (record->recovery.accept_loss && wanted != NO_NODE && candidate != wanted &&
+        record->nodes[wanted].promoted_epoch > record->committed_epoch) {
+        return wait_because(
+            core,
+            "failover is blocked: only %s has the commits made since its promotion. HINT: Start "
+            "it, or run \"pgregent failover %s --accept-data-loss\" without --to.",
+            view_name(core, wanted), core->cluster);
+    }
+    bool is_behind =
+        record_compare(record, record->nodes[candidate].frozen, record->nodes[best].frozen) == -1;
+    return is_behind ? fetch_rest(core, out, candidate, best) : choose(core, out, candidate, NULL);
+}
+
+const struct row selection_rows[] = {
+    {335, WHEN_BEGUN | WHEN_REVOKED, go_back, "keep a primary that has returned (R6)"},
+    {340, WHEN_REVOKED, choose_best_heard, "choose a candidate that has all acknowledged commits (R5)"},
+    {0, 0, NULL, NULL},
+};

@@ -1,0 +1,66 @@
+#include <stdio.h>
+
+#include "controller/core/recovery.h"
+
+/* Rows 310 – 314: a planned move stops the writes first, and can be rolled back until the promotion. */
+
+enum {
+    /* Of a switchover's deadline, kept for the way back: the old primary has to be writable by then. */
+    ROLL_BACK_MS = 4000,
+};
+
+static bool roll_back_when_late(struct core *core, struct commands *out)
+{
+    uint64_t asked_ms = recovery_of(core)->deadline_ms;
+    uint64_t deadline_ms = asked_ms != 0 ? asked_ms : core->record.settings.switchover_deadline_ms;
+    deadline_ms = deadline_ms > 2 * ROLL_BACK_MS ? deadline_ms - ROLL_BACK_MS : deadline_ms / 2;
+    if (!recovery_is_planned(core) || core->now_ms - core->epoch_since_ms < deadline_ms) {
+        return false;
+    }
+    char why[TEXT_SIZE];
+    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core_reason_cause(core));
+    return recovery_again(core, out, true, why);
+}
+
+static bool pause_frontends(struct core *core, struct commands *out)
+{
+    if (!recovery_is_planned(core)) {
+        return false;
+    }
+    const struct recovery *recovery = recovery_of(core);
+    const struct task *task = task_hooks(core, out, HOOK_PAUSE, recovery->epoch);
+    if (task->state == TASK_FAILED) {
+        char why[TEXT_SIZE];
+        (void)snprintf(why, sizeof why, "a pause hook failed: %.200s", task->text);
+        return recovery_again(core, out, true, why);
+    }
+    return task->state != TASK_DONE && wait_because(core, "waiting for the pause hooks to hold the clients");
+}
+
+static bool halt_old_primary(struct core *core, struct commands *out)
+{
+    const struct recovery *recovery = recovery_of(core);
+    if (!recovery_is_planned(core) || core->hooks[HOOK_PAUSE].state != TASK_DONE) {
+        return false;
+    }
+    struct command *command;
+    const struct task *task =
+        task_run(core, out, COMMAND_HALT, recovery->old_primary, recovery->epoch, &command);
+    if (task->state == TASK_FAILED) {
+        char why[TEXT_SIZE];
+        (void)snprintf(why, sizeof why, "%s could not be stopped: %.180s",
+                       view_name(core, recovery->old_primary), task->text);
+        return recovery_again(core, out, true, why);
+    }
+    return task->state != TASK_DONE &&
+           wait_because(core, "waiting for the old primary %s to stop accepting writes",
+                        view_name(core, recovery->old_primary));
+}
+
+const struct row switchover_rows[] = {
+    {310, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN, roll_back_when_late,
+     "roll back a switchover that misses its deadline"},
+    {312, WHEN_BEGUN, pause_frontends, "hold the clients during a switchover"},
+    {314, WHEN_BEGUN, halt_old_primary, "stop writes on the old primary during a switchover"},
+    {0, 0, NULL, NULL},
+};
