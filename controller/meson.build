@@ -2,14 +2,7 @@ subdir('config')
 subdir('check')
 subdir('executor')
 subdir('api')
+subdir('daemon')
 
-journal_dep = declare_dependency(link_with: static_library('journal', 'journal.c', dependencies: core_schema_dep),
-  dependencies: core_schema_dep)
-daemon = static_library('daemon', 'api_source.c', 'clusters.c', 'daemon.c', 'everywhere.c', 'formats.c', 'peers.c',
-  'preflight.c', 'story.c', check_daemon_sources,
-  c_args: '-DPGREGENT_VERSION="' + meson.project_version() + '"',
-  dependencies: [api_dep, config_dep, executor_dep, health_dep, journal_dep, raftlog_dep])
-daemon_dep = declare_dependency(link_with: daemon,
-  dependencies: [api_dep, config_dep, executor_dep, health_dep, journal_dep, raftlog_dep])
-pgregentd = executable('pgregentd', 'main.c', c_args: '-DPGREGENT_VERSION="' + meson.project_version() + '"',
+pgregentd = executable('pgregentd', 'daemon/main.c', c_args: '-DPGREGENT_VERSION="' + meson.project_version() + '"',
   dependencies: daemon_dep, install: true, install_dir: get_option('sbindir'))

@@ -1,5 +1,5 @@
 # Linked into the executor, whose actions they run.
 check_sources = files('access.c', 'adoption.c', 'check.c', 'compare.c', 'findings.c', 'hba.c', 'node.c',
   'requirements.c')
-# Linked into the daemon, whose state they read.
-check_daemon_sources = files('gate.c', 'monitor.c', 'readiness.c')
+# Linked into the daemon, which collects its input.
+readiness_sources = files('readiness.c')

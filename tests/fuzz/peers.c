@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/clusters.h"
+#include "controller/daemon/clusters.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/everywhere.h"
-#include "controller/peers.h"
-#include "controller/preflight.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/everywhere.h"
+#include "controller/daemon/peers.h"
+#include "controller/daemon/preflight.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"
 

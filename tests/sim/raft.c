@@ -76,7 +76,7 @@ static bool concerns(const struct record *record, const struct entry *entry)
     return record->settings.cluster[0] != '\0' || entry->kind == ENTRY_SPEC;
 }
 
-/* As keep_numbers() in controller/clusters.c. */
+/* As keep_numbers() in controller/daemon/clusters.c. */
 static void let_go(struct record *record)
 {
     uint32_t epoch = record->epoch;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "controller/journal.h"
+#include "controller/daemon/journal.h"
 #include "controller/core/schema.h"
 
 enum { CLUSTERS = 32 };

@@ -1,8 +1,8 @@
 /* What the daemon does with the core's commands when the others do not take them. */
-#include "controller/daemon.h"
+#include "controller/daemon/daemon.h"
 
 #include "base/log.h"
-#include "controller/clusters.h"
+#include "controller/daemon/clusters.h"
 #include "controller/core/schema.h"
 
 #include <setjmp.h>

@@ -1,8 +1,8 @@
 /* Who tells others what it observes, and how old that is when it arrives, though no two clocks show the same. */
-#include "controller/peers.h"
+#include "controller/daemon/peers.h"
 
-#include "controller/clusters.h"
-#include "controller/daemon.h"
+#include "controller/daemon/clusters.h"
+#include "controller/daemon/daemon.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

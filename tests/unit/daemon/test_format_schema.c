@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "controller/core/schema.h"
-#include "controller/formats.h"
+#include "controller/daemon/formats.h"
 #include "tests/unit/daemon/golden.h"
 
 enum { SCHEMAS_MAX = 64 };

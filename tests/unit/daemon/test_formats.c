@@ -7,10 +7,10 @@
 #include <cmocka.h>
 
 #include "base/memory.h"
-#include "controller/clusters.h"
+#include "controller/daemon/clusters.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/formats.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/formats.h"
 #include "raftlog/library.h"
 #include "raftlog/store.h"
 

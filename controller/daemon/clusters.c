@@ -1,4 +1,4 @@
-#include "controller/clusters.h"
+#include "controller/daemon/clusters.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/formats.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/formats.h"
 
 struct cluster {
     struct core core; /* First: the daemon lists and frees a cluster by its core. */

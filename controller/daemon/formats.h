@@ -7,8 +7,8 @@
  *
  * The format entry, and the mark that snapshots carry afterwards, are written so that release 0.1.0 cannot
  * decode them. It stops there, instead of silently dropping the fields that it does not know. */
-#ifndef CONTROLLER_FORMATS_H
-#define CONTROLLER_FORMATS_H
+#ifndef DAEMON_FORMATS_H
+#define DAEMON_FORMATS_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 /* Hooks with `run_on: every`: each controller runs them for a frontend of its own. The leader asks the others
  * to do so and ends the command when all have answered. */
-#ifndef CONTROLLER_EVERYWHERE_H
-#define CONTROLLER_EVERYWHERE_H
+#ifndef DAEMON_EVERYWHERE_H
+#define DAEMON_EVERYWHERE_H
 
 #include <jansson.h>
 #include <stdbool.h>

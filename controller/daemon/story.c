@@ -1,4 +1,4 @@
-#include "controller/story.h"
+#include "controller/daemon/story.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/resolve.h"
-#include "controller/daemon.h"
+#include "controller/daemon/daemon.h"
 #include "raftlog/library.h"
 
 static const char usage[] =

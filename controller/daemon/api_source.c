@@ -2,12 +2,12 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/check/gate.h"
-#include "controller/check/monitor.h"
-#include "controller/daemon.h"
+#include "controller/daemon/gate.h"
+#include "controller/daemon/monitor.h"
+#include "controller/daemon/daemon.h"
 #include "controller/executor/rollout.h"
-#include "controller/preflight.h"
-#include "controller/peers.h"
+#include "controller/daemon/preflight.h"
+#include "controller/daemon/peers.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
  * of what it could ask is gone. */

@@ -1,4 +1,4 @@
-#include "controller/check/gate.h"
+#include "controller/daemon/gate.h"
 
 #include <stdio.h>
 #include <stdlib.h>

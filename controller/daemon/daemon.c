@@ -1,4 +1,4 @@
-#include "controller/daemon.h"
+#include "controller/daemon/daemon.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,13 +6,13 @@
 
 #include "base/certificate_check.h"
 #include "base/clock.h"
-#include "controller/check/monitor.h"
-#include "controller/clusters.h"
+#include "controller/daemon/monitor.h"
+#include "controller/daemon/clusters.h"
 #include "controller/core/schema.h"
-#include "controller/everywhere.h"
-#include "controller/formats.h"
-#include "controller/peers.h"
-#include "controller/preflight.h"
+#include "controller/daemon/everywhere.h"
+#include "controller/daemon/formats.h"
+#include "controller/daemon/peers.h"
+#include "controller/daemon/preflight.h"
 
 /* An operator's request until the core has answered it. */
 struct waiter {

@@ -1,4 +1,4 @@
-#include "controller/journal.h"
+#include "controller/daemon/journal.h"
 
 #include <stddef.h>
 

@@ -5,15 +5,15 @@
  *        └──► other controllers┘  └─entries─► raftlog┘ results
  *
  * This file only carries things from one room to the next; who decides is the core. */
-#ifndef CONTROLLER_DAEMON_H
-#define CONTROLLER_DAEMON_H
+#ifndef DAEMON_DAEMON_H
+#define DAEMON_DAEMON_H
 
 #include "controller/api/api.h"
 #include "controller/config/config.h"
 #include "controller/core/core.h"
 #include "controller/executor/executor.h"
-#include "controller/journal.h"
-#include "controller/story.h"
+#include "controller/daemon/journal.h"
+#include "controller/daemon/story.h"
 #include "health/health.h"
 #include "raftlog/raftlog.h"
 
@@ -56,7 +56,7 @@ struct daemon {
     uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */
     struct raftlog_change transfer;
     int exit_code;
-    uint32_t format;             /* Of the group, as applied here (controller/formats.h); 0 counts as 1. */
+    uint32_t format;             /* Of the group, as applied here (controller/daemon/formats.h); 0 counts as 1. */
     struct raftlog_submit raise; /* The format entry; its data is set while it is being committed. */
     uint64_t withheld_ms;        /* When an entry was last logged as too new for the group. */
     bool is_outdated;            /* The Raft log has something that this release cannot read. */
@@ -82,7 +82,7 @@ struct core *daemon_cluster(const struct daemon *daemon, const char *name);
 /* Let a core know of something, and do what it commands. */
 void daemon_feed(struct daemon *daemon, struct core *core, const struct event *event);
 
-/* How the API sees all this (controller/api_source.c). */
+/* How the API sees all this (controller/daemon/api_source.c). */
 struct api_source api_source_of(struct daemon *daemon);
 
 #endif

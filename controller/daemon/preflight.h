@@ -1,7 +1,7 @@
 /* Could a cluster be taken care of? `pgregent check` and `apply` ask the leader. Each other controller looks for
  * itself, too: a server may let one of them in and not the next, and each has a passfile and hooks of its own. */
-#ifndef CONTROLLER_PREFLIGHT_H
-#define CONTROLLER_PREFLIGHT_H
+#ifndef DAEMON_PREFLIGHT_H
+#define DAEMON_PREFLIGHT_H
 
 #include <jansson.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  * (docs/logs.md). It watches what goes into the core and what comes out, and never influences a decision.
  *
  * Every controller logs the decisions as they are committed. Only the leader logs what it observes or does. */
-#ifndef CONTROLLER_STORY_H
-#define CONTROLLER_STORY_H
+#ifndef DAEMON_STORY_H
+#define DAEMON_STORY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "controller/peers.h"
+#include "controller/daemon/peers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/everywhere.h"
-#include "controller/preflight.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/everywhere.h"
+#include "controller/daemon/preflight.h"
 
 /* Messages are JSON objects with a "kind". Observations go one way. A call carries a number, and the answer
  * brings it back; who stays silent is given up after a deadline.

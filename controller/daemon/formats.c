@@ -1,4 +1,4 @@
-#include "controller/formats.h"
+#include "controller/daemon/formats.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "controller/everywhere.h"
+#include "controller/daemon/everywhere.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,8 +6,8 @@
 
 #include "base/memory.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/peers.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/peers.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
  * that is out of reach keeps a `switch` from being done, so it is tried again; `pause`, `fence` and `veto` do

@@ -1,6 +1,6 @@
 /* Every controller checks the nodes for itself, so a new leader has a result at once. Each tells the others
  * what only it can know: whether its own logins work, and what its hooks say. */
-#include "controller/check/monitor.h"
+#include "controller/daemon/monitor.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,8 +9,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "controller/daemon.h"
-#include "controller/peers.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/peers.h"
 
 enum {
     NODES_EVERY_MS = 10000,

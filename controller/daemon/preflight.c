@@ -1,14 +1,14 @@
-#include "controller/preflight.h"
+#include "controller/daemon/preflight.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/check/monitor.h"
+#include "controller/daemon/monitor.h"
 #include "controller/core/schema.h"
-#include "controller/daemon.h"
-#include "controller/peers.h"
+#include "controller/daemon/daemon.h"
+#include "controller/daemon/peers.h"
 
 /* First this controller looks, then all others at the same time. Mostly they see the same, and say nothing
  * new. */

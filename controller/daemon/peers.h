@@ -1,7 +1,7 @@
 /* What controllers tell each other outside the log: observations of nodes, calls for the leader's API, and
  * hooks that each of them runs for a frontend of its own. */
-#ifndef CONTROLLER_PEERS_H
-#define CONTROLLER_PEERS_H
+#ifndef DAEMON_PEERS_H
+#define DAEMON_PEERS_H
 
 #include <jansson.h>
 #include <stddef.h>

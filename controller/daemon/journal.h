@@ -5,8 +5,8 @@
  * run, and a stepwise account of a bad night. What a process writes begins with an empty line, and of
  * each cluster with its record. A line holds whole specifications and observations but no secrets:
  * those never reach the core. */
-#ifndef CONTROLLER_JOURNAL_H
-#define CONTROLLER_JOURNAL_H
+#ifndef DAEMON_JOURNAL_H
+#define DAEMON_JOURNAL_H
 
 #include <jansson.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* Repeats the prerequisite checks for every adopted cluster, and answers whether it can fail over. */
-#ifndef CHECK_MONITOR_H
-#define CHECK_MONITOR_H
+#ifndef DAEMON_MONITOR_H
+#define DAEMON_MONITOR_H
 
 #include <jansson.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* The clusters of the log: a core for each, which is told everything that concerns it. */
-#ifndef CONTROLLER_CLUSTERS_H
-#define CONTROLLER_CLUSTERS_H
+#ifndef DAEMON_CLUSTERS_H
+#define DAEMON_CLUSTERS_H
 
 #include <stddef.h>
 #include <stdint.h>
