@@ -1,25 +1,23 @@
+#include "controller/daemon/api_source.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/memory.h"
 #include "controller/daemon/gate.h"
-#include "controller/daemon/monitor.h"
-#include "controller/daemon/daemon.h"
 #include "controller/executor/rollout.h"
-#include "controller/daemon/preflight.h"
-#include "controller/daemon/peers.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
  * of what it could ask is gone. */
 
 static unsigned list_clusters(void *data, const struct core **ret_cores, unsigned max)
 {
-    const struct daemon *daemon = data;
+    const struct api_parts *parts = data;
     unsigned n = 0;
-    for (unsigned i = 0; i < daemon->n_clusters; i++) {
-        if (daemon->clusters[i]->record.version > 0) { /* Others were asked for, but never specified. */
+    for (unsigned i = 0; i < parts->clusters->n_cores; i++) {
+        if (parts->clusters->cores[i]->record.version > 0) { /* Others were asked for, but never specified. */
             if (n < max) {
-                ret_cores[n] = daemon->clusters[i];
+                ret_cores[n] = parts->clusters->cores[i];
             }
             n++;
         }
@@ -29,30 +27,31 @@ static unsigned list_clusters(void *data, const struct core **ret_cores, unsigne
 
 static const struct core *find_cluster(void *data, const char *name)
 {
-    const struct core *core = daemon_cluster(data, name);
+    const struct api_parts *parts = data;
+    const struct core *core = clusters_find(parts->clusters, name);
     return core != NULL && core->record.version > 0 ? core : NULL;
 }
 
 static void get_raft(void *data, struct raftlog_status *ret_status)
 {
-    const struct daemon *daemon = data;
-    if (daemon->is_stopping) {
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
         (void)memset(ret_status, 0, sizeof *ret_status);
     } else {
-        raftlog_status(daemon->raftlog, ret_status);
+        raftlog_status(parts->membership->raftlog, ret_status);
     }
 }
 
 static unsigned list_members(void *data, struct raftlog_member *ret_members, unsigned max)
 {
-    const struct daemon *daemon = data;
-    return daemon->is_stopping ? 0 : raftlog_members(daemon->raftlog, ret_members, max);
+    const struct api_parts *parts = data;
+    return parts->membership->is_stopping ? 0 : raftlog_members(parts->membership->raftlog, ret_members, max);
 }
 
-static uint32_t id_of(const struct daemon *daemon, const char *name)
+static uint32_t id_of(const struct api_parts *parts, const char *name)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = raftlog_members(daemon->raftlog, members, RAFTLOG_MEMBERS_MAX);
+    unsigned n = raftlog_members(parts->membership->raftlog, members, RAFTLOG_MEMBERS_MAX);
     for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
         if (strcmp(members[i].name, name) == 0) {
             return members[i].id;
@@ -63,10 +62,10 @@ static uint32_t id_of(const struct daemon *daemon, const char *name)
 
 static bool has_hook(void *data, const char *cluster, const char *name, enum hook_event event)
 {
-    const struct daemon *daemon = data;
-    const struct config *config = &daemon->config;
+    const struct api_parts *parts = data;
+    const struct config *config = parts->config;
     size_t length = strcspn(name, "@");
-    if (name[length] == '@' && (daemon->is_stopping || id_of(daemon, name + length + 1) == 0)) {
+    if (name[length] == '@' && (parts->membership->is_stopping || id_of(parts, name + length + 1) == 0)) {
         return false;
     }
     for (unsigned i = 0; i < config->n_hooks; i++) {
@@ -82,7 +81,7 @@ static bool has_hook(void *data, const char *cluster, const char *name, enum hoo
 
 /* A specification whose replication settings are being tried. */
 struct application {
-    struct daemon *daemon;
+    struct api_parts *parts;
     struct request request;
     api_reply_cb done;
     void *ctx;
@@ -92,62 +91,67 @@ static void on_rolled_out(void *data, int code, const char *text)
 {
     struct application *it = data;
     if (code == ERR_OK) {
-        daemon_request(it->daemon, &it->request, it->done, it->ctx);
+        requests_ask(it->parts->requests, &it->request, it->done, it->ctx);
     } else {
         it->done(it->ctx, code, text);
     }
     free(it);
 }
 
-/* Returns false if this controller does not lead; daemon_request() then says so. */
-static bool roll_out(struct daemon *daemon, const struct request *asked, api_reply_cb done, void *ctx)
+/* Returns false if this controller does not lead; requests_ask() then says so. */
+static bool roll_out(struct api_parts *parts, const struct request *asked, api_reply_cb done, void *ctx)
 {
     struct raftlog_status status;
-    get_raft(daemon, &status);
+    get_raft(parts, &status);
     if (!status.is_leader) {
         return false;
     }
     struct application *it = allocate(sizeof *it);
-    *it = (struct application){.daemon = daemon, .request = *asked, .done = done, .ctx = ctx};
-    executor_roll_out(daemon->executor, find_cluster(daemon, asked->cluster), status.term, &asked->spec,
+    *it = (struct application){.parts = parts, .request = *asked, .done = done, .ctx = ctx};
+    executor_roll_out(parts->executor, find_cluster(parts, asked->cluster), status.term, &asked->spec,
                       on_rolled_out, it);
     return true;
 }
 
 static void request(void *data, const struct request *asked, api_reply_cb done, void *ctx)
 {
-    if (asked->kind == REQUEST_APPLY && roll_out(data, asked, done, ctx)) {
+    struct api_parts *parts = data;
+    if (asked->kind == REQUEST_APPLY && roll_out(parts, asked, done, ctx)) {
         return;
     }
     if (asked->kind == REQUEST_SWITCHOVER) {
-        gate_switchover(data, asked, done, ctx);
+        const struct gate_options gate = {.membership = parts->membership,
+                                          .clusters = parts->clusters,
+                                          .requests = parts->requests,
+                                          .executor = parts->executor};
+        gate_switchover(&gate, asked, done, ctx);
         return;
     }
-    daemon_request(data, asked, done, ctx);
+    requests_ask(parts->requests, asked, done, ctx);
 }
 
 static void get_readiness(void *data, const struct core *core, struct readiness *ret_readiness)
 {
-    const struct daemon *daemon = data;
-    if (daemon->is_stopping) {
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
         *ret_readiness = (struct readiness){.reason = "this controller is shutting down; ask another one"};
     } else {
-        monitor_readiness(daemon->monitor, core, ret_readiness);
+        monitor_readiness(parts->monitor, core, ret_readiness);
     }
 }
 
 static void check(void *data, const struct spec *spec, executor_check_cb done, void *ctx)
 {
-    struct daemon *daemon = data;
-    if (daemon->is_stopping) {
+    struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
         const struct finding failed = {.level = FINDING_ERROR,
                                        .what = "this controller is shutting down, so nothing was checked",
                                        .mend = "Run the command again."};
         done(ctx, &failed, 1);
         return;
     }
-    monitor_hurry(daemon->monitor, spec->settings.cluster);
-    preflight_start(daemon, spec, done, ctx);
+    monitor_hurry(parts->monitor, spec->settings.cluster);
+    preflight_start(parts->preflights, spec, done, ctx);
 }
 
 /* --- Changes of the Raft group. */
@@ -172,8 +176,8 @@ static void on_changed(struct raftlog_change *change, int err)
 static void change_member(void *data, enum api_member_change what, const struct raftlog_member *member,
                           api_reply_cb done, void *ctx)
 {
-    const struct daemon *daemon = data;
-    struct member_change *it = daemon->is_stopping ? NULL : calloc(1, sizeof *it);
+    const struct api_parts *parts = data;
+    struct member_change *it = parts->membership->is_stopping ? NULL : calloc(1, sizeof *it);
     if (it == NULL) {
         done(ctx, ERR_UNKNOWN, "this controller is shutting down; run the command again");
         return;
@@ -181,22 +185,22 @@ static void change_member(void *data, enum api_member_change what, const struct 
     it->change.data = it;
     it->done = done;
     it->ctx = ctx;
-    uint32_t id = id_of(daemon, member->name);
+    uint32_t id = id_of(parts, member->name);
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
     int rv;
     if (what != API_MEMBER_ADD && id == 0 && member->name[0] != '\0') {
         rv = error_set(&it->change.error, ERR_NOT_FOUND,
                        "there is no controller named %s; run \"pgregent controller list\"", member->name);
     } else if (what == API_MEMBER_ADD && id == 0 &&
-               raftlog_members(daemon->raftlog, members, RAFTLOG_MEMBERS_MAX) >= CONTROLLERS_MAX) {
+               raftlog_members(parts->membership->raftlog, members, RAFTLOG_MEMBERS_MAX) >= CONTROLLERS_MAX) {
         rv = error_set(&it->change.error, ERR_REFUSED, "a group has at most %d controllers; remove one first",
                        CONTROLLERS_MAX);
     } else if (what == API_MEMBER_ADD) {
-        rv = raftlog_add(daemon->raftlog, &it->change, member, on_changed);
+        rv = raftlog_add(parts->membership->raftlog, &it->change, member, on_changed);
     } else if (what == API_MEMBER_REMOVE) {
-        rv = raftlog_remove(daemon->raftlog, &it->change, id, on_changed);
+        rv = raftlog_remove(parts->membership->raftlog, &it->change, id, on_changed);
     } else {
-        rv = raftlog_transfer(daemon->raftlog, &it->change, id, on_changed);
+        rv = raftlog_transfer(parts->membership->raftlog, &it->change, id, on_changed);
     }
     if (rv != ERR_OK) {
         end_change(it, rv);
@@ -205,13 +209,13 @@ static void change_member(void *data, enum api_member_change what, const struct 
 
 static bool forward(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
 {
-    const struct daemon *daemon = data;
-    return !daemon->is_stopping && peers_forward(daemon->peers, call, done, ctx);
+    const struct api_parts *parts = data;
+    return !parts->membership->is_stopping && peers_forward(parts->peers, call, done, ctx);
 }
 
-struct api_source api_source_of(struct daemon *daemon)
+struct api_source api_source_of(struct api_parts *parts)
 {
-    return (struct api_source){.data = daemon,
+    return (struct api_source){.data = parts,
                                .clusters = list_clusters,
                                .cluster = find_cluster,
                                .raft = get_raft,

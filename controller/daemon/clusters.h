@@ -5,28 +5,55 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct core;
-struct daemon;
-struct story;
+#include "controller/config/config.h"
+#include "controller/core/core.h"
+#include "controller/daemon/journal.h"
+#include "controller/daemon/membership.h"
 
-/* For struct raftlog_callbacks; @data is the daemon. */
+/* Of one group of controllers. Each takes its part of one loop, and of every snapshot of the log. */
+enum { CLUSTERS_MAX = 32 };
+
+struct clusters {
+    /* Set by the owner, who leaves the rest zero. */
+    const struct membership *membership;
+    const struct config *config;
+    struct journal journal;
+    void *data;
+    /* @core has taken in an event; @commands may be empty. Not called while the controller stops. */
+    void (*obey)(void *data, const struct core *core, struct commands *commands);
+    /* These are the nodes of the cluster from now on. */
+    void (*watch)(void *data, const struct settings *settings, const struct node_spec *nodes,
+                  unsigned n_nodes);
+    /* The cluster's core is about to be freed. */
+    void (*forget)(void *data, const char *cluster);
+
+    unsigned n_cores;
+    struct core **cores; /* Owned. */
+    uint32_t format;     /* Of the group, as applied here (formats.h); 0 counts as 1. */
+    bool is_outdated;    /* The Raft log has something that this release cannot read. */
+};
+
+/* NULL where there is no such cluster. */
+struct core *clusters_find(const struct clusters *clusters, const char *name);
+
+/* Let a core know of something, and do what it commands. */
+void clusters_feed(struct clusters *clusters, struct core *core, const struct event *event);
+
+/* For struct raftlog_callbacks; @data is the struct clusters. */
 void clusters_apply(void *data, uint64_t index, const void *bytes, size_t length);
 void *clusters_snapshot(void *data, size_t *ret_length);
 void clusters_restore(void *data, uint64_t index, const void *bytes, size_t length);
 
 /* How many the log knows, but for those that were let go. */
-unsigned clusters_count(const struct daemon *daemon);
+unsigned clusters_count(const struct clusters *clusters);
 
 /* One that the log does not know yet. */
-struct core *clusters_add(struct daemon *daemon, const char *name);
-void clusters_drop_all(struct daemon *daemon);
-
-/* What has been logged about the cluster of @core. */
-struct story *clusters_story(struct core *core);
+struct core *clusters_add(struct clusters *clusters, const char *name);
+void clusters_drop_all(struct clusters *clusters);
 
 /* All of them, of what has changed. */
-void clusters_tell_configuration(struct daemon *daemon);
-void clusters_tell_members(struct daemon *daemon);
-void clusters_tell_role(struct daemon *daemon);
+void clusters_tell_configuration(struct clusters *clusters);
+void clusters_tell_members(struct clusters *clusters);
+void clusters_tell_role(struct clusters *clusters);
 
 #endif

@@ -6,150 +6,24 @@
 
 #include "base/certificate_check.h"
 #include "base/clock.h"
-#include "controller/daemon/monitor.h"
-#include "controller/daemon/clusters.h"
-#include "controller/core/schema.h"
 #include "controller/daemon/everywhere.h"
 #include "controller/daemon/formats.h"
-#include "controller/daemon/peers.h"
-#include "controller/daemon/preflight.h"
-
-/* An operator's request until the core has answered it. */
-struct waiter {
-    uint64_t id;
-    daemon_reply_cb done;
-    void *ctx;
-    struct waiter *next;
-};
 
 enum {
-    PROPOSE_AGAIN_MS = 20,
-    WITHHELD_LOG_MS = 60000,
     QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
 };
 
-/* An entry on its way through the log. */
-struct proposal {
-    struct raftlog_submit submit;
-    struct daemon *daemon;
-    char cluster[NAME_SIZE];
-    uint64_t command_id;
-    int err; /* For one that could not even be submitted. */
-    uv_timer_t later;
-};
-
-struct core *daemon_cluster(const struct daemon *daemon, const char *name)
-{
-    for (unsigned i = 0; i < daemon->n_clusters; i++) {
-        if (strcmp(daemon->clusters[i]->cluster, name) == 0) {
-            return daemon->clusters[i];
-        }
-    }
-    return NULL;
-}
-
 /* --- From the core: commands. */
 
-static void on_proposed(struct raftlog_submit *submit, int err)
+static void on_commands(void *data, const struct core *core, struct commands *commands)
 {
-    struct proposal *proposal = submit->data;
-    struct core *core = daemon_cluster(proposal->daemon, proposal->cluster);
-    if (core != NULL) {
-        daemon_feed(proposal->daemon, core,
-                    &(struct event){.kind = EVENT_DONE, .id = proposal->command_id, .code = err});
-    }
-    free(proposal);
-}
-
-static void on_later_closed(uv_handle_t *handle)
-{
-    struct proposal *proposal = handle->data;
-    on_proposed(&proposal->submit, proposal->err);
-}
-
-static void on_later(uv_timer_t *timer)
-{
-    uv_close((uv_handle_t *)timer, on_later_closed);
-}
-
-/* The last line of defence for older followers: whatever the core decides, no entry exceeds the group's format. */
-static bool fits_format(struct daemon *daemon, const struct entry *entry)
-{
-    const char *name;
-    unsigned needed = fields_format(&entry_schema, entry, &name);
-    if (needed == 1 || needed <= daemon->format) {
-        return true;
-    }
-    if (daemon->withheld_ms == 0 || clock_now_ms() - daemon->withheld_ms >= WITHHELD_LOG_MS) {
-        daemon->withheld_ms = clock_now_ms();
-        log_error("entry.withheld",
-                  "cluster=%s kind=%s msg=\"cannot record a decision: %s needs format %u, which not all "
-                  "controllers support; finish upgrading them\"",
-                  entry->cluster, entry_names[entry->kind], name, needed);
-    }
-    return false;
-}
-
-static void propose(struct daemon *daemon, const struct core *core, const struct command *command,
-                    struct entry *entry)
-{
-    struct proposal *proposal = calloc(1, sizeof *proposal);
-    entry->time_ms = clock_wall_ms();
-    char *text = fields_to_text(&entry_schema, entry);
-    if (proposal == NULL || text == NULL) {
-        abort(); /* Out of memory: another controller goes on. */
-    }
-    proposal->daemon = daemon;
-    proposal->command_id = command->id;
-    proposal->submit.data = proposal;
-    (void)snprintf(proposal->cluster, sizeof proposal->cluster, "%s", core->cluster);
-    log_debug("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster, entry_names[entry->kind],
-              core->record.epoch, entry->row);
-    proposal->err = fits_format(daemon, entry)
-                        ? raftlog_submit(daemon->raftlog, &proposal->submit, text, strlen(text), on_proposed)
-                        : ERR_REFUSED;
-    free(text);
-    if (proposal->err != ERR_OK) {
-        /* The core must not be called while it is being obeyed; and while leadership is handed over it would
-         * propose the same again at once, a thousand times a second. */
-        (void)uv_timer_init(daemon->loop, &proposal->later);
-        proposal->later.data = proposal;
-        (void)uv_timer_start(&proposal->later, on_later, PROPOSE_AGAIN_MS, 0);
-    }
-}
-
-static void reply(struct daemon *daemon, const struct command *command)
-{
-    for (struct waiter **w = &daemon->waiters; *w != NULL; w = &(*w)->next) {
-        if ((*w)->id == command->id) {
-            struct waiter *waiter = *w;
-            *w = waiter->next;
-            waiter->done(waiter->ctx, command->code, command->text);
-            free(waiter);
-            return;
-        }
-    }
-}
-
-void daemon_feed(struct daemon *daemon, struct core *core, const struct event *event)
-{
-    /* On the stack: an answer to an operator may lead to the next request. */
-    struct commands commands;
-    core_step(core, event, clock_now_ms(), &commands);
-    journal_add(&daemon->journal, core, event, &commands);
-    if (daemon->is_stopping) {
-        commands.n = 0;
-    }
-    story_step(clusters_story(core), core, event, &commands, clock_wall_ms());
-    if (daemon->is_stopping) {
-        return; /* The hands are gone first. The record goes on, for a snapshot may yet be taken of it. */
-    }
-    for (unsigned i = 0; i < commands.n; i++) {
-        const struct command *command = &commands.list[i];
+    struct daemon *daemon = data;
+    for (unsigned i = 0; i < commands->n; i++) {
+        const struct command *command = &commands->list[i];
         if (command->kind == COMMAND_REPLY) {
-            reply(daemon, command);
+            requests_reply(&daemon->requests, command);
         } else if (command->kind == COMMAND_PROPOSE) {
-            propose(daemon, core, command, &commands.entry);
+            proposals_submit(&daemon->proposals, core, command, &commands->entry);
         } else if (command->kind == COMMAND_TRANSFER) {
             daemon->successor_id = command->controller; /* Not now: the core would be told of it at once. */
         } else {
@@ -166,25 +40,59 @@ void daemon_feed(struct daemon *daemon, struct core *core, const struct event *e
     }
 }
 
+static void on_watch(void *data, const struct settings *settings, const struct node_spec *nodes,
+                     unsigned n_nodes)
+{
+    struct daemon *daemon = data;
+    health_watch(daemon->health, settings, nodes, n_nodes);
+}
+
+static void on_forget(void *data, const char *cluster)
+{
+    struct daemon *daemon = data;
+    health_forget(daemon->health, cluster);
+    if (daemon->executor != NULL) { /* Else nothing is under way: not yet, or no longer. */
+        executor_forget(daemon->executor, cluster);
+    }
+}
+
 static void on_command_done(void *data, const char *cluster, uint64_t id, int code,
                             const struct result *result)
 {
     struct daemon *daemon = data;
-    struct core *core = daemon_cluster(daemon, cluster);
+    struct core *core = clusters_find(&daemon->clusters, cluster);
     if (code != ERR_OK && code != ERR_CANCELED &&
-        !daemon->is_leader) { /* The leader's story has the others. */
+        !daemon->membership.is_leader) { /* The leader's story has the others. */
         log_warning(
             "command.failed",
             "cluster=%s id=%llu error=%s message=\"%s\" msg=\"a hook or command failed on this controller\"",
             cluster, (unsigned long long)id, error_name(code), result->text);
     }
     if (!everywhere_done(daemon->everywhere, cluster, id, code, result) && core != NULL) {
-        daemon_feed(daemon, core,
-                    &(struct event){.kind = EVENT_DONE, .id = id, .code = code, .result = result});
+        clusters_feed(&daemon->clusters, core,
+                      &(struct event){.kind = EVENT_DONE, .id = id, .code = code, .result = result});
     }
 }
 
 /* --- From the log. */
+
+static void on_apply(void *data, uint64_t index, const void *bytes, size_t length)
+{
+    struct daemon *daemon = data;
+    clusters_apply(&daemon->clusters, index, bytes, length);
+}
+
+static void *on_snapshot(void *data, size_t *ret_length)
+{
+    struct daemon *daemon = data;
+    return clusters_snapshot(&daemon->clusters, ret_length);
+}
+
+static void on_restore(void *data, uint64_t index, const void *bytes, size_t length)
+{
+    struct daemon *daemon = data;
+    clusters_restore(&daemon->clusters, index, bytes, length);
+}
 
 static void on_raised(struct raftlog_submit *raise, int err)
 {
@@ -195,16 +103,18 @@ static void on_raised(struct raftlog_submit *raise, int err)
 /* Move the group to the highest format that all members support. */
 static void raise_format(struct daemon *daemon)
 {
-    if (!daemon->is_leader || daemon->format == FORMAT_NEWEST || daemon->raise.data != NULL) {
+    if (!daemon->membership.is_leader || daemon->clusters.format == FORMAT_NEWEST ||
+        daemon->raise.data != NULL) {
         return;
     }
     struct raftlog_status status;
-    raftlog_status(daemon->raftlog, &status);
+    raftlog_status(daemon->membership.raftlog, &status);
     uint32_t format = formats_agreed(&status);
     if (format > status.group_format) {
         char *text = formats_entry(format);
         daemon->raise.data = daemon;
-        if (raftlog_submit(daemon->raftlog, &daemon->raise, text, strlen(text), on_raised) != ERR_OK) {
+        if (raftlog_submit(daemon->membership.raftlog, &daemon->raise, text, strlen(text), on_raised) !=
+            ERR_OK) {
             daemon->raise.data = NULL;
         }
         free(text);
@@ -213,7 +123,7 @@ static void raise_format(struct daemon *daemon)
 
 static const char *member_name(const struct daemon *daemon, uint32_t id, struct raftlog_member *members)
 {
-    unsigned n = raftlog_members(daemon->raftlog, members, RAFTLOG_MEMBERS_MAX);
+    unsigned n = raftlog_members(daemon->membership.raftlog, members, RAFTLOG_MEMBERS_MAX);
     for (unsigned i = 0; i < n; i++) {
         if (members[i].id == id) {
             return members[i].name;
@@ -225,7 +135,7 @@ static const char *member_name(const struct daemon *daemon, uint32_t id, struct 
 static void log_role(const struct daemon *daemon, bool is_leader, uint64_t term, uint32_t leader_id)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    bool is_other = leader_id != 0 && leader_id != daemon->self_id;
+    bool is_other = leader_id != 0 && leader_id != daemon->membership.self_id;
     const char *sentence = is_leader        ? "this controller is now the leader"
                            : is_other       ? "the leader is now controller "
                            : leader_id == 0 ? "there is no leader; waiting for an election"
@@ -242,25 +152,25 @@ static void on_role(void *data, bool is_leader, uint64_t term, uint32_t leader_i
         return; /* A group of one has its leader before everything is open: daemon_start() tells of it. */
     }
     log_role(daemon, is_leader, term, leader_id);
-    bool was_leader = daemon->is_leader;
-    bool is_new = is_leader != was_leader || (is_leader && term != daemon->term);
-    daemon->is_leader = is_leader;
-    daemon->term = term;
-    daemon->leader_id = leader_id;
+    bool was_leader = daemon->membership.is_leader;
+    bool is_new = is_leader != was_leader || (is_leader && term != daemon->membership.term);
+    daemon->membership.is_leader = is_leader;
+    daemon->membership.term = term;
+    daemon->membership.leader_id = leader_id;
     peers_note_leader(daemon->peers);
-    if (was_leader && is_new && !daemon->is_stopping) {
+    if (was_leader && is_new && !daemon->membership.is_stopping) {
         executor_deposed(daemon->executor);
     }
     if (is_new) {
-        clusters_tell_role(daemon);
+        clusters_tell_role(&daemon->clusters);
     }
 }
 
 static void on_members(void *data)
 {
     struct daemon *daemon = data;
-    if (daemon->raftlog != NULL) {
-        clusters_tell_members(daemon);
+    if (daemon->membership.raftlog != NULL) {
+        clusters_tell_members(&daemon->clusters);
     }
 }
 
@@ -273,7 +183,7 @@ static void on_message(void *data, uint32_t from_id, const void *bytes, size_t l
 static void on_log_failed(void *data, const struct error *err)
 {
     struct daemon *daemon = data;
-    if (!daemon->is_outdated) {
+    if (!daemon->clusters.is_outdated) {
         log_error("raft.disk_failed",
                   "message=\"%s\" msg=\"this controller is stopping because it cannot use its data_dir\"",
                   err->message);
@@ -281,7 +191,40 @@ static void on_log_failed(void *data, const struct error *err)
     if (daemon->everywhere == NULL) { /* There is nothing to stop yet. */
         daemon->open_error = *err;
     } else {
-        daemon_stop(daemon, daemon->is_outdated ? EXIT_REFUSED : 1);
+        daemon_stop(daemon, daemon->clusters.is_outdated ? EXIT_REFUSED : 1);
+    }
+}
+
+/* --- From other controllers. */
+
+static void on_reported(void *data, uint32_t from_id, uint64_t late_ms, const struct observation *observation)
+{
+    struct daemon *daemon = data;
+    struct core *core = clusters_find(&daemon->clusters, observation->cluster);
+    if (core != NULL) {
+        clusters_feed(&daemon->clusters, core,
+                      &(struct event){.kind = EVENT_OBSERVED,
+                                      .controller = from_id,
+                                      .late_ms = late_ms,
+                                      .observation = observation});
+    }
+}
+
+static void on_called(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
+{
+    struct daemon *daemon = data;
+    api_handle(daemon->api, call, done, ctx);
+}
+
+static void on_other_message(void *data, uint32_t from_id, const char *kind, const json_t *json)
+{
+    struct daemon *daemon = data;
+    if (strncmp(kind, "hooks", 5) == 0) {
+        everywhere_take(daemon->everywhere, from_id, kind, json);
+    } else if (strcmp(kind, "check-report") == 0) {
+        monitor_take(daemon->monitor, from_id, json);
+    } else if (strncmp(kind, "check", 5) == 0) {
+        preflight_take(&daemon->preflights, from_id, kind, json);
     }
 }
 
@@ -290,11 +233,12 @@ static void on_log_failed(void *data, const struct error *err)
 static void on_observed(void *data, const struct observation *observation)
 {
     struct daemon *daemon = data;
-    struct core *core = daemon_cluster(daemon, observation->cluster);
-    if (core != NULL && daemon->raftlog != NULL) {
-        daemon_feed(daemon, core,
-                    &(struct event){
-                        .kind = EVENT_OBSERVED, .controller = daemon->self_id, .observation = observation});
+    struct core *core = clusters_find(&daemon->clusters, observation->cluster);
+    if (core != NULL && daemon->membership.raftlog != NULL) {
+        clusters_feed(&daemon->clusters, core,
+                      &(struct event){.kind = EVENT_OBSERVED,
+                                      .controller = daemon->membership.self_id,
+                                      .observation = observation});
         peers_tell_observation(daemon->peers, observation);
     }
 }
@@ -314,21 +258,21 @@ static void transfer(struct daemon *daemon)
 {
     uint32_t id = daemon->successor_id;
     daemon->successor_id = 0;
-    if (id != 0 && daemon->is_leader) {
+    if (id != 0 && daemon->membership.is_leader) {
         struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
         log_info("raft.transfer",
                  "to=%u msg=\"handing leadership to controller %s, which reaches more nodes\"", id,
                  member_name(daemon, id, members));
-        int err = raftlog_transfer(daemon->raftlog, &daemon->transfer, id, on_transferred);
+        int err = raftlog_transfer(daemon->membership.raftlog, &daemon->transfer, id, on_transferred);
         on_transferred(&daemon->transfer, err);
     }
 }
 
 static void watch_quorum(struct daemon *daemon)
 {
-    if (daemon->leader_id == 0 || daemon->quorum_story.since_ms != 0) {
+    if (daemon->membership.leader_id == 0 || daemon->quorum_story.since_ms != 0) {
         struct raftlog_status status;
-        raftlog_status(daemon->raftlog, &status);
+        raftlog_status(daemon->membership.raftlog, &status);
         story_quorum(&daemon->quorum_story, &status, clock_now_ms(),
                      QUORUM_ELECTIONS * daemon->config.election_timeout_ms);
     }
@@ -337,70 +281,16 @@ static void watch_quorum(struct daemon *daemon)
 static void on_tick(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
-    for (unsigned i = 0; i < daemon->n_clusters; i++) {
-        daemon_feed(daemon, daemon->clusters[i],
-                    &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
-        executor_attend(daemon->executor, daemon->clusters[i]);
+    for (unsigned i = 0; i < daemon->clusters.n_cores; i++) {
+        clusters_feed(&daemon->clusters, daemon->clusters.cores[i],
+                      &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
+        executor_attend(daemon->executor, daemon->clusters.cores[i]);
     }
     peers_tell_clock(daemon->peers);
     raise_format(daemon);
     watch_quorum(daemon);
     transfer(daemon);
     monitor_tick(daemon->monitor);
-}
-
-/* --- From operators. */
-
-/* ERR_REFUSED if @request uses something that an older member could not store. */
-static int check_format(const struct daemon *daemon, const struct request *request, struct error *err)
-{
-    const char *name;
-    unsigned needed = fields_format(&request_schema, request, &name);
-    if (needed == 1 || needed <= daemon->format || !daemon->is_leader) {
-        return ERR_OK;
-    }
-    struct raftlog_status status;
-    raftlog_status(daemon->raftlog, &status);
-    formats_explain(&status, name, needed, err);
-    return ERR_REFUSED;
-}
-
-void daemon_request(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx)
-{
-    if (daemon->is_stopping) {
-        done(ctx, ERR_UNKNOWN, "this controller is shutting down; try again");
-        return;
-    }
-    struct error err;
-    if (check_format(daemon, request, &err) != ERR_OK) {
-        done(ctx, err.code, err.message);
-        return;
-    }
-    struct core *core = daemon_cluster(daemon, request->cluster);
-    bool is_new = request->kind == REQUEST_APPLY && (core == NULL || core->record.version == 0);
-    if (is_new && clusters_count(daemon) >= CLUSTERS_MAX) {
-        (void)error_set(&err, ERR_REFUSED,
-                        "these controllers have reached the limit of %d clusters; use another group for %s",
-                        CLUSTERS_MAX, request->cluster);
-        done(ctx, err.code, err.message);
-        return;
-    }
-    if (core == NULL && request->kind == REQUEST_APPLY && daemon->is_leader) {
-        core = clusters_add(daemon, request->cluster);
-    }
-    struct waiter *waiter = core == NULL ? NULL : malloc(sizeof *waiter);
-    if (waiter == NULL) {
-        (void)error_set(&err, ERR_NOT_FOUND,
-                        "there is no such cluster: %s; \"pgregent status\" lists the managed clusters",
-                        request->cluster);
-        done(ctx, err.code, err.message);
-        return;
-    }
-    struct request numbered = *request;
-    numbered.id = ++daemon->next_request_id;
-    *waiter = (struct waiter){.id = numbered.id, .done = done, .ctx = ctx, .next = daemon->waiters};
-    daemon->waiters = waiter;
-    daemon_feed(daemon, core, &(struct event){.kind = EVENT_REQUEST, .request = &numbered});
 }
 
 /* --- Life. */
@@ -432,14 +322,14 @@ static int open_log(struct daemon *daemon, bool bootstrap, bool recover, struct 
         }
     }
     const struct raftlog_callbacks callbacks = {.data = daemon,
-                                                .apply = clusters_apply,
-                                                .snapshot = clusters_snapshot,
-                                                .restore = clusters_restore,
+                                                .apply = on_apply,
+                                                .snapshot = on_snapshot,
+                                                .restore = on_restore,
                                                 .role = on_role,
                                                 .message = on_message,
                                                 .members = on_members,
                                                 .failed = on_log_failed};
-    int rv = raftlog_open(daemon->loop, &options, &callbacks, &daemon->raftlog, err);
+    int rv = raftlog_open(daemon->loop, &options, &callbacks, &daemon->membership.raftlog, err);
     if (rv == ERR_OK && daemon->open_error.code != ERR_OK) {
         *err = daemon->open_error;
         return err->code;
@@ -447,7 +337,65 @@ static int open_log(struct daemon *daemon, bool bootstrap, bool recover, struct 
     return rv;
 }
 
-static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struct error *err)
+void daemon_init(struct daemon *daemon, uv_loop_t *loop)
+{
+    const struct membership *membership = &daemon->membership;
+    struct clusters *clusters = &daemon->clusters;
+    daemon->loop = loop;
+    *clusters = (struct clusters){.membership = membership,
+                                  .config = &daemon->config,
+                                  .data = daemon,
+                                  .obey = on_commands,
+                                  .watch = on_watch,
+                                  .forget = on_forget};
+    daemon->proposals = (struct proposals){.loop = loop, .membership = membership, .clusters = clusters};
+    daemon->requests = (struct requests){.membership = membership, .clusters = clusters};
+}
+
+int daemon_open_parts(struct daemon *daemon)
+{
+    const struct membership *membership = &daemon->membership;
+    const struct config *config = &daemon->config;
+    struct clusters *clusters = &daemon->clusters;
+    struct executor *executor = daemon->executor;
+    struct peers *peers = peers_new(&(struct peers_options){.loop = daemon->loop,
+                                                            .membership = membership,
+                                                            .data = daemon,
+                                                            .observed = on_reported,
+                                                            .called = on_called,
+                                                            .other = on_other_message});
+    if (peers == NULL) {
+        return ERR_NOMEM;
+    }
+    daemon->peers = peers;
+    daemon->preflights = (struct preflights){.loop = daemon->loop,
+                                             .membership = membership,
+                                             .clusters = clusters,
+                                             .peers = peers,
+                                             .executor = executor};
+    daemon->monitor = monitor_new(&(struct monitor_options){.membership = membership,
+                                                            .config = config,
+                                                            .clusters = clusters,
+                                                            .peers = peers,
+                                                            .executor = executor});
+    daemon->everywhere = everywhere_new(&(struct everywhere_options){.loop = daemon->loop,
+                                                                     .membership = membership,
+                                                                     .config = config,
+                                                                     .clusters = clusters,
+                                                                     .peers = peers,
+                                                                     .executor = executor});
+    daemon->api_parts = (struct api_parts){.membership = membership,
+                                           .config = config,
+                                           .clusters = clusters,
+                                           .requests = &daemon->requests,
+                                           .executor = executor,
+                                           .peers = peers,
+                                           .preflights = &daemon->preflights,
+                                           .monitor = daemon->monitor};
+    return ERR_OK;
+}
+
+static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct error *err)
 {
     const struct config *config = &daemon->config;
     const struct health_options health = {.loop = daemon->loop,
@@ -465,9 +413,9 @@ static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struc
         return rv;
     }
     struct raftlog_status status;
-    raftlog_status(daemon->raftlog, &status);
+    raftlog_status(daemon->membership.raftlog, &status);
     (void)snprintf(daemon->group, sizeof daemon->group, "%s", status.group);
-    daemon->self_id = status.self_id;
+    daemon->membership.self_id = status.self_id;
     const struct executor_options executor = {.loop = daemon->loop,
                                               .controller = config->name,
                                               .group = daemon->group,
@@ -482,13 +430,11 @@ static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struc
     if (rv != ERR_OK) {
         return error_set(err, rv, "%s", error_text(rv));
     }
-    daemon->peers = peers_new(daemon);
-    daemon->monitor = monitor_new(daemon);
-    daemon->everywhere = everywhere_new(daemon);
-    if (daemon->peers == NULL || daemon->everywhere == NULL) {
-        return error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
+    rv = daemon_open_parts(daemon);
+    if (rv != ERR_OK) {
+        return error_set(err, rv, "%s", error_text(rv));
     }
-    const struct api_source source = api_source_of(daemon);
+    const struct api_source source = api_source_of(&daemon->api_parts);
     const struct api_options api = {.listen = config->api_listen,
                                     .ca = config->tls_ca,
                                     .certificate = config->tls_cert,
@@ -498,15 +444,15 @@ static int open_parts(struct daemon *daemon, bool bootstrap, bool recover, struc
 
 int daemon_start(struct daemon *daemon, bool bootstrap, bool recover, struct error *err)
 {
-    int rv = open_parts(daemon, bootstrap, recover, err);
+    int rv = open_all(daemon, bootstrap, recover, err);
     if (rv != ERR_OK) {
         return rv;
     }
     /* What came from the disk was read before there was a group to know. */
-    clusters_tell_configuration(daemon);
-    clusters_tell_members(daemon);
+    clusters_tell_configuration(&daemon->clusters);
+    clusters_tell_members(&daemon->clusters);
     struct raftlog_status status;
-    raftlog_status(daemon->raftlog, &status);
+    raftlog_status(daemon->membership.raftlog, &status);
     if (status.is_leader && !recover) { /* Which ends before it does anything. */
         on_role(daemon, true, status.term, status.leader_id);
     }
@@ -515,9 +461,9 @@ int daemon_start(struct daemon *daemon, bool bootstrap, bool recover, struct err
     return uv_timer_start(&daemon->tick, on_tick, TICK_MS, TICK_MS);
 }
 
-static void on_api_closed(void *data)
+static void on_api_closed(void *api_parts)
 {
-    struct daemon *daemon = data;
+    struct daemon *daemon = (void *)((char *)api_parts - offsetof(struct daemon, api_parts));
     daemon->api = NULL;
     uv_stop(daemon->loop);
 }
@@ -527,7 +473,7 @@ static void on_log_closed(void *data)
     struct daemon *daemon = data;
     monitor_free(daemon->monitor);
     daemon->monitor = NULL;
-    clusters_drop_all(daemon);
+    clusters_drop_all(&daemon->clusters);
     health_close(daemon->health, NULL);
     everywhere_free(daemon->everywhere);
     peers_free(daemon->peers);
@@ -540,7 +486,7 @@ static void on_executor_closed(void *data)
 {
     struct daemon *daemon = data;
     daemon->executor = NULL;
-    raftlog_close(daemon->raftlog, on_log_closed);
+    raftlog_close(daemon->membership.raftlog, on_log_closed);
 }
 
 static void on_handed_over(struct raftlog_change *farewell, int err)
@@ -555,23 +501,17 @@ static void on_handed_over(struct raftlog_change *farewell, int err)
  * whoever still asks is told so. */
 void daemon_stop(struct daemon *daemon, int exit_code)
 {
-    if (daemon->is_stopping) {
+    if (daemon->membership.is_stopping) {
         return;
     }
     log_info("daemon.stopping", "name=%s msg=\"shutting down\"", daemon->config.name);
-    daemon->is_stopping = true;
+    daemon->membership.is_stopping = true;
     daemon->exit_code = exit_code;
     uv_close((uv_handle_t *)&daemon->tick, NULL);
-    preflight_stop(daemon);
-    while (daemon->waiters != NULL) {
-        reply(daemon,
-              &(struct command){
-                  .id = daemon->waiters->id,
-                  .code = ERR_UNKNOWN,
-                  .text = "this controller is shutting down; check the outcome with \"pgregent status\""});
-    }
+    preflight_stop(&daemon->preflights);
+    requests_stop(&daemon->requests);
     daemon->farewell.data = daemon;
-    if (raftlog_transfer(daemon->raftlog, &daemon->farewell, 0, on_handed_over) != ERR_OK) {
+    if (raftlog_transfer(daemon->membership.raftlog, &daemon->farewell, 0, on_handed_over) != ERR_OK) {
         executor_close(daemon->executor, on_executor_closed);
     }
 }
@@ -580,7 +520,7 @@ void daemon_reload(struct daemon *daemon)
 {
     struct error err;
     static struct config config;
-    if (daemon->is_stopping) {
+    if (daemon->membership.is_stopping) {
         return;
     }
     if (config_load(daemon->config_path, &config, &err) != ERR_OK ||
@@ -589,8 +529,8 @@ void daemon_reload(struct daemon *daemon)
                                                     .certificate = config.tls_cert,
                                                     .key = config.tls_key},
                           NULL, &err) != ERR_OK ||
-        raftlog_reload_certificates(daemon->raftlog, config.tls_ca, config.tls_cert, config.tls_key, &err) !=
-            ERR_OK ||
+        raftlog_reload_certificates(daemon->membership.raftlog, config.tls_ca, config.tls_cert,
+                                    config.tls_key, &err) != ERR_OK ||
         api_reload_certificates(daemon->api, config.tls_ca, config.tls_cert, config.tls_key, &err) !=
             ERR_OK) {
         log_error(
@@ -602,7 +542,7 @@ void daemon_reload(struct daemon *daemon)
     daemon->config = config;
     log_configure(config.log_level, config.log_format == LOG_FORMAT_JSON);
     executor_set_hooks(daemon->executor, daemon->config.hooks, daemon->config.n_hooks);
-    clusters_tell_configuration(daemon);
+    clusters_tell_configuration(&daemon->clusters);
     log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"",
              daemon->config_path);
 }

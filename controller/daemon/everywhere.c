@@ -6,8 +6,6 @@
 
 #include "base/memory.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/peers.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
  * that is out of reach keeps a `switch` from being done, so it is tried again; `pause`, `fence` and `veto` do
@@ -50,7 +48,7 @@ struct visit {
 };
 
 struct everywhere {
-    struct daemon *daemon;
+    struct everywhere_options options;
     struct round *rounds; /* Owned. */
     struct visit *visits; /* Owned. */
     uint64_t next_id;
@@ -70,17 +68,18 @@ static void on_round_closed(uv_handle_t *handle)
 
 static void end_round(struct round *round, bool tell)
 {
-    struct daemon *daemon = round->everywhere->daemon;
+    const struct everywhere_options *options = &round->everywhere->options;
     struct round **at = &round->everywhere->rounds;
     while (*at != round) {
         at = &(*at)->next;
     }
     *at = round->next;
-    struct core *core = tell ? daemon_cluster(daemon, round->cluster) : NULL;
+    struct core *core = tell ? clusters_find(options->clusters, round->cluster) : NULL;
     if (core != NULL) {
-        daemon_feed(daemon, core,
-                    &(struct event){
-                        .kind = EVENT_DONE, .id = round->id, .code = round->code, .result = &round->result});
+        clusters_feed(
+            options->clusters, core,
+            &(struct event){
+                .kind = EVENT_DONE, .id = round->id, .code = round->code, .result = &round->result});
     }
     uv_close((uv_handle_t *)&round->deadline, on_round_closed);
 }
@@ -160,18 +159,18 @@ static void on_told(struct raftlog_submit *submit, int err)
 
 /* The others wait for the entry that led to this, and hear with the next one that it is committed: in peace
  * only a heartbeat later, while clients wait. So there is a next one, which says nothing. */
-static void tell_commit(struct daemon *daemon)
+static void tell_commit(struct raftlog *raftlog)
 {
     struct raftlog_submit *submit = allocate(sizeof *submit);
-    if (raftlog_submit(daemon->raftlog, submit, NULL, 0, on_told) != ERR_OK) {
+    if (raftlog_submit(raftlog, submit, NULL, 0, on_told) != ERR_OK) {
         free(submit);
     }
 }
 
 void everywhere_ask(struct everywhere *everywhere, const struct core *core, const struct command *command)
 {
-    struct daemon *daemon = everywhere->daemon;
-    if (command->kind != COMMAND_HOOKS || !is_configured(&daemon->config, core->cluster, command)) {
+    const struct everywhere_options *options = &everywhere->options;
+    if (command->kind != COMMAND_HOOKS || !is_configured(options->config, core->cluster, command)) {
         return;
     }
     struct round *round = allocate(sizeof *round);
@@ -181,14 +180,14 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
     (void)snprintf(round->cluster, sizeof round->cluster, "%s", core->cluster);
     round->n_missing = round->n_awaited = 1;
     round->missing[0].id = OURSELVES;
-    (void)snprintf(round->missing[0].name, sizeof round->missing[0].name, "%s", daemon->config.name);
+    (void)snprintf(round->missing[0].name, sizeof round->missing[0].name, "%s", options->config->name);
     round->next = everywhere->rounds;
     everywhere->rounds = round;
 
     struct raftlog_status status;
-    raftlog_status(daemon->raftlog, &status);
+    raftlog_status(options->membership->raftlog, &status);
     for (unsigned i = 0; i < status.n_peers; i++) {
-        int sent = peers_send(daemon->peers, status.peers[i].member.id,
+        int sent = peers_send(options->peers, status.peers[i].member.id,
                               json_pack("{s:s, s:s, s:I, s:o}", "kind", "hooks", "cluster", core->cluster,
                                         "version", (json_int_t)core->record.version, "command",
                                         fields_encode(&command_schema, command)));
@@ -197,8 +196,8 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
             round->n_awaited += sent == ERR_OK;
         }
     }
-    tell_commit(daemon);
-    (void)uv_timer_init(daemon->loop, &round->deadline);
+    tell_commit(options->membership->raftlog);
+    (void)uv_timer_init(options->loop, &round->deadline);
     round->deadline.data = round;
     (void)uv_timer_start(&round->deadline, on_deadline, command->deadline_ms + ANSWER_GRACE_MS, 0);
 }
@@ -210,7 +209,7 @@ static void answer_leader(struct everywhere *everywhere, uint64_t id, int code, 
     for (struct visit **at = &everywhere->visits; *at != NULL; at = &(*at)->next) {
         struct visit *visit = *at;
         if (visit->local_id == id) {
-            (void)peers_send(everywhere->daemon->peers, visit->leader_id,
+            (void)peers_send(everywhere->options.peers, visit->leader_id,
                              json_pack("{s:s, s:s, s:I, s:i, s:o}", "kind", "hooks-done", "cluster",
                                        visit->cluster, "id", (json_int_t)visit->leader_command_id, "code",
                                        code, "result", fields_encode(&result_schema, result)));
@@ -234,12 +233,12 @@ static struct visit *find_due(const struct everywhere *everywhere, const struct 
 
 void everywhere_go_on(struct everywhere *everywhere, const struct core *core)
 {
-    uint64_t now = uv_now(everywhere->daemon->loop);
+    uint64_t now = uv_now(everywhere->options.loop);
     for (struct visit *visit; (visit = find_due(everywhere, core)) != NULL;) {
         visit->is_running = true;
         if (visit->deadline > now && visit->command.epoch == core->record.epoch && !core->leads) {
             visit->command.deadline_ms = visit->deadline - now;
-            executor_run(everywhere->daemon->executor, core, &visit->command);
+            executor_run(everywhere->options.executor, core, &visit->command);
         } else { /* The record tells of another recovery by now. */
             answer_leader(everywhere, visit->local_id, ERR_CANCELED,
                           &(struct result){.text = "canceled: a newer command replaced it"});
@@ -252,8 +251,8 @@ static void run_for_leader(struct everywhere *everywhere, uint32_t leader_id, co
     struct command command;
     struct error err;
     const char *cluster = json_string_value(json_object_get(json, "cluster"));
-    const struct core *core = cluster == NULL ? NULL : daemon_cluster(everywhere->daemon, cluster);
-    if (core == NULL || core->leads || everywhere->daemon->is_stopping ||
+    const struct core *core = cluster == NULL ? NULL : clusters_find(everywhere->options.clusters, cluster);
+    if (core == NULL || core->leads || everywhere->options.membership->is_stopping ||
         fields_decode(&command_schema, json_object_get(json, "command"), &command, &err) != ERR_OK ||
         command.kind != COMMAND_HOOKS) {
         return;
@@ -265,7 +264,7 @@ static void run_for_leader(struct everywhere *everywhere, uint32_t leader_id, co
         .leader_command_id = command.id,
         .leader_id = leader_id,
         .version = (uint64_t)json_integer_value(json_object_get(json, "version")),
-        .deadline = uv_now(everywhere->daemon->loop) + command.deadline_ms,
+        .deadline = uv_now(everywhere->options.loop) + command.deadline_ms,
         .command = command,
     };
     (void)snprintf(visit->cluster, sizeof visit->cluster, "%s", cluster);
@@ -318,10 +317,10 @@ void everywhere_take(struct everywhere *everywhere, uint32_t from_id, const char
     }
 }
 
-struct everywhere *everywhere_new(struct daemon *daemon)
+struct everywhere *everywhere_new(const struct everywhere_options *options)
 {
     struct everywhere *everywhere = allocate(sizeof *everywhere);
-    everywhere->daemon = daemon;
+    everywhere->options = *options;
     return everywhere;
 }
 

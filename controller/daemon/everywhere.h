@@ -7,12 +7,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "controller/core/core.h"
+#include "controller/daemon/clusters.h"
+#include "controller/daemon/peers.h"
+#include "controller/executor/executor.h"
 
-struct daemon;
 struct everywhere;
 
-struct everywhere *everywhere_new(struct daemon *daemon);
+struct everywhere_options {
+    uv_loop_t *loop;
+    const struct membership *membership;
+    const struct config *config;
+    struct clusters *clusters;
+    struct peers *peers;
+    struct executor *executor;
+};
+
+struct everywhere *everywhere_new(const struct everywhere_options *options);
 void everywhere_free(struct everywhere *everywhere);
 
 /* The leader is about to run @command here; ask the others too, if such a hook is configured for its event.

@@ -4,12 +4,13 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
+#include "controller/check/readiness.h"
 #include "controller/core/status.h"
 
 struct gate {
-    struct daemon *daemon;
+    struct gate_options options;
     struct request request;
-    daemon_reply_cb done;
+    requests_reply_cb done;
     void *ctx;
 };
 
@@ -79,13 +80,14 @@ static const struct finding *judge(const struct core *core, const struct finding
 static void on_checked(void *data, const struct finding *findings, unsigned n)
 {
     struct gate *gate = data;
-    const struct core *core =
-        gate->daemon->is_stopping ? NULL : daemon_cluster(gate->daemon, gate->request.cluster);
+    const struct core *core = gate->options.membership->is_stopping
+                                  ? NULL
+                                  : clusters_find(gate->options.clusters, gate->request.cluster);
     /* Otherwise the findings are outdated, and the core refuses the request. */
     bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
                       core->record.committed_epoch == gate->request.committed_epoch;
     const struct finding *obstacle = is_current ? judge(core, findings, n, &gate->request) : NULL;
-    if (!gate->daemon->is_leader || gate->daemon->is_stopping) {
+    if (!gate->options.membership->is_leader || gate->options.membership->is_stopping) {
         gate->done(gate->ctx, ERR_REFUSED, "this controller is no longer the leader. Run the command again.");
     } else if (obstacle != NULL) {
         char line[READINESS_TEXT_SIZE - 32], text[READINESS_TEXT_SIZE];
@@ -93,23 +95,25 @@ static void on_checked(void *data, const struct finding *findings, unsigned n)
                        finding_format(obstacle, core->cluster, line, sizeof line));
         gate->done(gate->ctx, ERR_REFUSED, text);
     } else {
-        daemon_request(gate->daemon, &gate->request, gate->done, gate->ctx);
+        requests_ask(gate->options.requests, &gate->request, gate->done, gate->ctx);
     }
     free(gate);
 }
 
-void gate_switchover(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx)
+void gate_switchover(const struct gate_options *options, const struct request *request,
+                     requests_reply_cb done, void *ctx)
 {
-    const struct core *core = daemon->is_stopping ? NULL : daemon_cluster(daemon, request->cluster);
+    const struct core *core =
+        options->membership->is_stopping ? NULL : clusters_find(options->clusters, request->cluster);
     if (core == NULL || !core->leads || !core->record.adopted || core->record.paused ||
         record_is_unsettled(&core->record)) {
-        daemon_request(daemon, request, done, ctx); /* It is refused there. */
+        requests_ask(options->requests, request, done, ctx); /* It is refused there. */
         return;
     }
     struct gate *gate = allocate(sizeof *gate);
-    *gate = (struct gate){.daemon = daemon, .request = *request, .done = done, .ctx = ctx};
+    *gate = (struct gate){.options = *options, .request = *request, .done = done, .ctx = ctx};
     if (request->committed_epoch == 0) { /* The request is about this primary, not about a successor. */
         gate->request.committed_epoch = core->record.committed_epoch;
     }
-    executor_recheck(daemon->executor, core, NULL, on_checked, gate);
+    executor_recheck(options->executor, core, NULL, on_checked, gate);
 }

@@ -2,9 +2,18 @@
 #ifndef DAEMON_GATE_H
 #define DAEMON_GATE_H
 
-#include "controller/daemon/daemon.h"
+#include "controller/daemon/requests.h"
+#include "controller/executor/executor.h"
 
-/* Like daemon_request(). Refuses an unfit candidate; if the request names none, prefers a fit one. */
-void gate_switchover(struct daemon *daemon, const struct request *request, daemon_reply_cb done, void *ctx);
+struct gate_options {
+    const struct membership *membership;
+    const struct clusters *clusters;
+    struct requests *requests;
+    struct executor *executor;
+};
+
+/* Like requests_ask(). Refuses an unfit candidate; if the request names none, prefers a fit one. */
+void gate_switchover(const struct gate_options *options, const struct request *request,
+                     requests_reply_cb done, void *ctx);
 
 #endif

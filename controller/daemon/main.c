@@ -113,7 +113,9 @@ int main(int argc, char **argv)
         (void)printf("%s: good\n", options.config_path);
         return 0;
     }
-    if (options.journal_path != NULL && !journal_open(&daemon.journal, options.journal_path)) {
+    uv_loop_t loop;
+    daemon_init(&daemon, &loop);
+    if (options.journal_path != NULL && !journal_open(&daemon.clusters.journal, options.journal_path)) {
         (void)fprintf(stderr, "pgregentd: cannot open the journal %s: %s\n", options.journal_path,
                       strerror(errno));
         return 2;
@@ -121,15 +123,13 @@ int main(int argc, char **argv)
     log_configure(config->log_level, config->log_format == LOG_FORMAT_JSON);
     (void)signal(SIGPIPE, SIG_IGN);
 
-    uv_loop_t loop;
     uv_signal_t signals[3];
     (void)uv_loop_init(&loop);
-    daemon.loop = &loop;
     watch_signals(&daemon, signals);
     if (daemon_start(&daemon, options.bootstrap != 0, options.recover != 0, &err) != ERR_OK) {
         log_error("daemon.refused", "message=\"%s\" msg=\"the controller could not start\"", err.message);
-        _exit(daemon.is_outdated ? EXIT_REFUSED
-                                 : 1); /* Nothing was done yet; the kernel closes what is open. */
+        _exit(daemon.clusters.is_outdated ? EXIT_REFUSED
+                                          : 1); /* Nothing was done yet; the kernel closes what is open. */
     }
     log_info("daemon.started", "name=%s version=%s msg=\"pgregentd %s started\"", config->name,
              PGREGENT_VERSION, PGREGENT_VERSION);

@@ -9,8 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/peers.h"
+#include "controller/executor/executor.h"
 
 enum {
     NODES_EVERY_MS = 10000,
@@ -47,7 +46,7 @@ struct watch {
 };
 
 struct monitor {
-    struct daemon *daemon;
+    struct monitor_options options;
     struct watch *watches; /* Owned. */
 };
 
@@ -88,7 +87,7 @@ static const struct finding *find_own_problem(const struct watch *watch, bool *r
 
 static void tell_peers(const struct watch *watch)
 {
-    struct daemon *daemon = watch->monitor->daemon;
+    const struct monitor_options *options = &watch->monitor->options;
     char text[READINESS_TEXT_SIZE] = "";
     bool blocks;
     const struct finding *finding = find_own_problem(watch, &blocks);
@@ -96,12 +95,12 @@ static void tell_peers(const struct watch *watch)
         (void)snprintf(text, sizeof text, HOOK_FAILURE_PREFIX "%s", finding->what);
     } else if (finding != NULL) {
         (void)snprintf(text, sizeof text, "controller %s cannot manage %s: %s. Run \"pgregent check %s\".",
-                       daemon->config.name, finding->node, finding->what, watch->cluster);
+                       options->config->name, finding->node, finding->what, watch->cluster);
     }
     struct raftlog_status raft;
-    raftlog_status(daemon->raftlog, &raft);
+    raftlog_status(options->membership->raftlog, &raft);
     for (unsigned i = 0; i < raft.n_peers; i++) {
-        (void)peers_send(daemon->peers, raft.peers[i].member.id,
+        (void)peers_send(options->peers, raft.peers[i].member.id,
                          json_pack("{s:s, s:s, s:b, s:o}", "kind", "check-report", "cluster", watch->cluster,
                                    "blocks", blocks, "text", fields_encode_text(text, sizeof text)));
     }
@@ -172,8 +171,9 @@ static bool is_steady(const struct core *core)
 static const struct core *end_job(struct watch *watch, struct job *job, const struct finding *findings,
                                   unsigned n)
 {
-    const struct daemon *daemon = watch->monitor->daemon;
-    const struct core *core = daemon->is_stopping ? NULL : daemon_cluster(daemon, watch->cluster);
+    const struct monitor_options *options = &watch->monitor->options;
+    const struct core *core =
+        options->membership->is_stopping ? NULL : clusters_find(options->clusters, watch->cluster);
     job->is_running = false;
     if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
         job->due_ms = 0;
@@ -190,7 +190,7 @@ static void keep_result(struct watch *watch, struct job *job, struct problems pr
             job->due_ms = job->started_ms + RETRY_MS;
         }
     }
-    if (watch->monitor->daemon->is_leader) {
+    if (watch->monitor->options.membership->is_leader) {
         log_changes(watch, &job->problems, &problems);
     }
     free(job->problems.list);
@@ -264,7 +264,7 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
 
 static void attend(struct watch *watch, const struct core *core)
 {
-    struct daemon *daemon = watch->monitor->daemon;
+    const struct monitor_options *options = &watch->monitor->options;
     nodeset nodes = recheck_nodes(core), streaming = find_streaming(core, nodes);
     /* Without the primary a failover may be about to begin, and must not compete for WAL senders or locks. */
     bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
@@ -276,12 +276,12 @@ static void attend(struct watch *watch, const struct core *core)
         watch->version = core->record.version;
         watch->checked = nodes;
         watch->streaming = streaming;
-        executor_recheck(daemon->executor, core, watch->logins, on_nodes_checked, watch);
+        executor_recheck(options->executor, core, watch->logins, on_nodes_checked, watch);
     }
     /* The hooks are busy until a recovery is closed, and while a switchover is being prepared. */
     bool are_hooks_idle = !record_is_recovering(&core->record) && core->waiting.id == 0;
     if (is_primary_up && are_hooks_idle && start_job(&watch->hooks, core, false, HOOKS_EVERY_MS) &&
-        !executor_recheck_hooks(daemon->executor, core, on_hooks_checked, watch)) {
+        !executor_recheck_hooks(options->executor, core, on_hooks_checked, watch)) {
         on_hooks_checked(watch, NULL, 0);
     }
 }
@@ -290,7 +290,7 @@ static void drop_forgotten(struct monitor *monitor)
 {
     for (struct watch **at = &monitor->watches; *at != NULL;) {
         struct watch *watch = *at;
-        const struct core *core = daemon_cluster(monitor->daemon, watch->cluster);
+        const struct core *core = clusters_find(monitor->options.clusters, watch->cluster);
         if ((core == NULL || !core->record.adopted) && !watch->nodes.is_running && !watch->hooks.is_running) {
             *at = watch->next;
             free_watch(watch);
@@ -302,10 +302,10 @@ static void drop_forgotten(struct monitor *monitor)
 
 void monitor_tick(struct monitor *monitor)
 {
-    const struct daemon *daemon = monitor->daemon;
+    const struct monitor_options *options = &monitor->options;
     drop_forgotten(monitor);
-    for (unsigned i = 0; i < daemon->n_clusters && !daemon->is_stopping; i++) {
-        const struct core *core = daemon->clusters[i];
+    for (unsigned i = 0; i < options->clusters->n_cores && !options->membership->is_stopping; i++) {
+        const struct core *core = options->clusters->cores[i];
         if (!is_steady(core)) {
             continue;
         }
@@ -331,10 +331,10 @@ void monitor_hurry(struct monitor *monitor, const char *cluster)
 
 /* --- The rest of the interface */
 
-struct monitor *monitor_new(struct daemon *daemon)
+struct monitor *monitor_new(const struct monitor_options *options)
 {
     struct monitor *monitor = allocate(sizeof *monitor);
-    monitor->daemon = daemon;
+    monitor->options = *options;
     return monitor;
 }
 
@@ -361,11 +361,11 @@ static bool is_connected(const struct raftlog_status *raft, uint32_t id)
 void monitor_readiness(const struct monitor *monitor, const struct core *core,
                        struct readiness *ret_readiness)
 {
-    const struct config *config = &monitor->daemon->config;
+    const struct config *config = monitor->options.config;
     const struct watch *watch = find_watch(monitor, core->cluster);
     const struct peer_problem *peer_problems[RAFTLOG_MEMBERS_MAX];
     struct raftlog_status raft;
-    raftlog_status(monitor->daemon->raftlog, &raft);
+    raftlog_status(monitor->options.membership->raftlog, &raft);
     struct readiness_input input = {
         .core = core, .raft = &raft, .own_peer_address = "", .peer_problems = peer_problems};
     for (unsigned i = 0; i < config->n_controllers; i++) {

@@ -6,12 +6,20 @@
 #include <stdint.h>
 
 #include "controller/check/readiness.h"
+#include "controller/daemon/clusters.h"
+#include "controller/daemon/peers.h"
 
-struct core;
-struct daemon;
 struct monitor;
 
-struct monitor *monitor_new(struct daemon *daemon);
+struct monitor_options {
+    const struct membership *membership;
+    const struct config *config;
+    const struct clusters *clusters;
+    struct peers *peers;
+    struct executor *executor;
+};
+
+struct monitor *monitor_new(const struct monitor_options *options);
 
 /* Starts the checks that are due. Call it on every tick. */
 void monitor_tick(struct monitor *monitor);

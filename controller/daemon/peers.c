@@ -5,11 +5,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/everywhere.h"
-#include "controller/daemon/preflight.h"
 
 /* Messages are JSON objects with a "kind". Observations go one way. A call carries a number, and the answer
  * brings it back; who stays silent is given up after a deadline.
@@ -32,7 +30,7 @@ static const char too_new[] =
     "request; nothing was done\",\"node\":null,\"hint\":\"finish upgrading the controllers\"}";
 
 struct peers {
-    struct daemon *daemon;
+    struct peers_options options;
     uint64_t next_id;
     struct call *calls; /* Owned; waiting for the leader. */
     json_t *ahead_ms;   /* By id: how far another one's clock is ahead of ours, as far as it got here. */
@@ -60,7 +58,8 @@ struct visit {
 int peers_send(struct peers *peers, uint32_t to_id, json_t *json)
 {
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
-    int rv = text == NULL ? ERR_NOMEM : raftlog_send(peers->daemon->raftlog, to_id, text, strlen(text));
+    int rv = text == NULL ? ERR_NOMEM
+                          : raftlog_send(peers->options.membership->raftlog, to_id, text, strlen(text));
     json_decref(json);
     free(text);
     return rv;
@@ -70,12 +69,12 @@ int peers_send(struct peers *peers, uint32_t to_id, json_t *json)
 static void tell_all(const struct peers *peers, json_t *json)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = raftlog_members(peers->daemon->raftlog, members, RAFTLOG_MEMBERS_MAX);
+    unsigned n = raftlog_members(peers->options.membership->raftlog, members, RAFTLOG_MEMBERS_MAX);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     for (unsigned i = 0; text != NULL && i < n; i++) {
-        if (members[i].id != peers->daemon->self_id) {
+        if (members[i].id != peers->options.membership->self_id) {
             /* To all, so that whoever leads next knows already. One that is lost is followed by the next. */
-            (void)raftlog_send(peers->daemon->raftlog, members[i].id, text, strlen(text));
+            (void)raftlog_send(peers->options.membership->raftlog, members[i].id, text, strlen(text));
         }
     }
     json_decref(json);
@@ -84,7 +83,7 @@ static void tell_all(const struct peers *peers, json_t *json)
 
 void peers_tell_observation(struct peers *peers, const struct observation *observation)
 {
-    if (peers->daemon->is_leader) {
+    if (peers->options.membership->is_leader) {
         return;
     }
     tell_all(peers, json_pack("{s:s, s:I, s:O, s:o}", "kind", "observation", "clock_ms",
@@ -129,9 +128,9 @@ static void on_deadline(uv_timer_t *timer)
 
 void peers_note_leader(struct peers *peers)
 {
-    const struct daemon *daemon = peers->daemon;
+    const struct membership *membership = peers->options.membership;
     for (struct call *call = peers->calls; call != NULL; call = call->next) {
-        if (!call->is_given_up && (daemon->leader_id == 0 || daemon->term != call->term)) {
+        if (!call->is_given_up && (membership->leader_id == 0 || membership->term != call->term)) {
             call->is_given_up = true;
             (void)uv_timer_start(&call->deadline, on_deadline, FAREWELL_MS, 0);
         }
@@ -146,9 +145,9 @@ static bool would_be_truncated(const struct peers *peers, const struct api_call 
         return false;
     }
     struct raftlog_status status;
-    raftlog_status(peers->daemon->raftlog, &status);
+    raftlog_status(peers->options.membership->raftlog, &status);
     for (unsigned i = 0; i < status.n_peers; i++) {
-        if (status.peers[i].member.id == peers->daemon->leader_id) {
+        if (status.peers[i].member.id == peers->options.membership->leader_id) {
             return status.peers[i].release.format <= 1;
         }
     }
@@ -162,7 +161,7 @@ bool peers_forward(struct peers *peers, const struct api_call *call,
         done(ctx, TOO_NEW_STATUS, too_new);
         return true;
     }
-    uint32_t leader_id = peers->daemon->leader_id;
+    uint32_t leader_id = peers->options.membership->leader_id;
     struct call *waiting = leader_id == 0 ? NULL : calloc(1, sizeof *waiting);
     if (waiting == NULL) {
         return false;
@@ -176,13 +175,13 @@ bool peers_forward(struct peers *peers, const struct api_call *call,
         free(waiting);
         return false;
     }
-    waiting->term = peers->daemon->term;
+    waiting->term = peers->options.membership->term;
     waiting->done = done;
     waiting->ctx = ctx;
     waiting->peers = peers;
     waiting->next = peers->calls;
     peers->calls = waiting;
-    (void)uv_timer_init(peers->daemon->loop, &waiting->deadline);
+    (void)uv_timer_init(peers->options.loop, &waiting->deadline);
     waiting->deadline.data = waiting;
     (void)uv_timer_start(&waiting->deadline, on_deadline,
                          strcmp(call->method, "GET") == 0 ? LOOK_DEADLINE_MS : CHANGE_DEADLINE_MS, 0);
@@ -227,7 +226,7 @@ static void take_call(struct peers *peers, uint32_t from_id, const json_t *json)
     *visit = (struct visit){
         .peers = peers, .from_id = from_id, .id = (uint64_t)json_integer_value(json_object_get(json, "id"))};
     if (read_call(json, &call)) {
-        api_handle(peers->daemon->api, &call, on_answered, visit);
+        peers->options.called(peers->options.data, &call, on_answered, visit);
         return;
     }
     on_answered(visit, TOO_NEW_STATUS, too_new);
@@ -250,7 +249,7 @@ static void take_clock(const struct peers *peers, uint32_t from_id, const json_t
 static uint64_t lateness(const struct peers *peers, const json_t *json)
 {
     char id[16];
-    (void)snprintf(id, sizeof id, "%u", peers->daemon->self_id);
+    (void)snprintf(id, sizeof id, "%u", peers->options.membership->self_id);
     const json_t *ahead_ms = json_object_get(json_object_get(json, "ahead_ms"), id);
     uint64_t now_ms = clock_now_ms(), then_ms = clock_in(json) + (uint64_t)json_integer_value(ahead_ms);
     /* An older release does not say, nor does who has yet to hear from us; and our clock may have begun anew since. */
@@ -266,14 +265,7 @@ static void take_observation(struct peers *peers, uint32_t from_id, const json_t
         log_debug("peer.unreadable", "from=%u message=\"%s\"", from_id, err.message);
         return;
     }
-    struct core *core = daemon_cluster(peers->daemon, observation.cluster);
-    if (core != NULL) {
-        daemon_feed(peers->daemon, core,
-                    &(struct event){.kind = EVENT_OBSERVED,
-                                    .controller = from_id,
-                                    .late_ms = lateness(peers, json),
-                                    .observation = &observation});
-    }
+    peers->options.observed(peers->options.data, from_id, lateness(peers, json), &observation);
 }
 
 void peers_take(struct peers *peers, uint32_t from_id, const void *bytes, size_t length)
@@ -288,23 +280,21 @@ void peers_take(struct peers *peers, uint32_t from_id, const void *bytes, size_t
         take_clock(peers, from_id, json);
     } else if (strcmp(kind, "call") == 0) {
         take_call(peers, from_id, json);
-    } else if (strncmp(kind, "hooks", 5) == 0) {
-        everywhere_take(peers->daemon->everywhere, from_id, kind, json);
-    } else if (strncmp(kind, "check", 5) == 0) {
-        preflight_take(peers->daemon, from_id, kind, json);
     } else if (strcmp(kind, "answer") == 0) {
         end_call(peers, (uint64_t)json_integer_value(json_object_get(json, "id")),
                  (int)json_integer_value(json_object_get(json, "status")),
                  json_string_value(json_object_get(json, "body")));
+    } else {
+        peers->options.other(peers->options.data, from_id, kind, json);
     }
     json_decref(json);
 }
 
-struct peers *peers_new(struct daemon *daemon)
+struct peers *peers_new(const struct peers_options *options)
 {
     struct peers *peers = calloc(1, sizeof *peers);
     if (peers != NULL) {
-        peers->daemon = daemon;
+        peers->options = *options;
         peers->ahead_ms = json_object();
     }
     return peers;

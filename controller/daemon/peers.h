@@ -9,11 +9,23 @@
 
 #include "controller/api/api.h"
 #include "controller/core/core.h"
+#include "controller/daemon/membership.h"
 
-struct daemon;
 struct peers;
 
-struct peers *peers_new(struct daemon *daemon);
+struct peers_options {
+    uv_loop_t *loop;
+    const struct membership *membership;
+    void *data;
+    /* Another controller's observation, which was under way for @late_ms at most. */
+    void (*observed)(void *data, uint32_t from_id, uint64_t late_ms, const struct observation *observation);
+    /* A call that a follower has passed on; like api_handle(). */
+    void (*called)(void *data, const struct api_call *call, api_answer_cb done, void *ctx);
+    /* A message of any other kind: what another part sent with peers_send(), or a later release. */
+    void (*other)(void *data, uint32_t from_id, const char *kind, const json_t *json);
+};
+
+struct peers *peers_new(const struct peers_options *options);
 
 /* Open calls are answered with ERR_CANCELED's status first. */
 void peers_free(struct peers *peers);

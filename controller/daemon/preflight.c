@@ -5,10 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/daemon/monitor.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/peers.h"
 
 /* First this controller looks, then all others at the same time. Mostly they see the same, and say nothing
  * new. */
@@ -20,7 +17,7 @@ enum {
 
 struct preflight {
     struct preflight *next;
-    struct daemon *daemon;
+    struct preflights *preflights;
     uint64_t id;
     json_t *spec;
     unsigned n_asked;
@@ -33,9 +30,9 @@ struct preflight {
 };
 
 /* Not the stamp's: a server that was restored from a backup has an old one. */
-static uint32_t epoch_of(const struct daemon *daemon, const struct spec *spec)
+static uint32_t epoch_of(const struct preflights *preflights, const struct spec *spec)
 {
-    const struct core *core = daemon_cluster(daemon, spec->settings.cluster);
+    const struct core *core = clusters_find(preflights->clusters, spec->settings.cluster);
     return core != NULL && core->record.adopted ? core->record.epoch : 0;
 }
 
@@ -48,7 +45,7 @@ static void on_closed(uv_handle_t *handle)
 
 static void finish(struct preflight *it)
 {
-    struct preflight **at = &it->daemon->preflights;
+    struct preflight **at = &it->preflights->running;
     while (*at != it) {
         at = &(*at)->next;
     }
@@ -98,8 +95,8 @@ static void on_own(void *data, const struct finding *findings, unsigned n_findin
 {
     struct preflight *it = data;
     struct raftlog_status status = {0};
-    if (!it->daemon->is_stopping) {
-        raftlog_status(it->daemon->raftlog, &status);
+    if (!it->preflights->membership->is_stopping) {
+        raftlog_status(it->preflights->membership->raftlog, &status);
     }
     it->n_findings = n_findings;
     it->n_allocated = n_findings + OTHERS_FINDINGS_MAX;
@@ -107,7 +104,7 @@ static void on_own(void *data, const struct finding *findings, unsigned n_findin
     (void)memcpy(it->findings, findings, n_findings * sizeof *findings);
     for (unsigned i = 0; i < status.n_peers; i++) {
         const struct raftlog_member *member = &status.peers[i].member;
-        if (peers_send(it->daemon->peers, member->id,
+        if (peers_send(it->preflights->peers, member->id,
                        json_pack("{s:s, s:I, s:O}", "kind", "check", "id", (json_int_t)it->id, "spec",
                                  it->spec)) == ERR_OK) {
             it->asked[it->n_asked++] = *member;
@@ -147,24 +144,24 @@ static void take_answer(struct preflight *it, uint32_t from_id, const json_t *fi
     }
 }
 
-void preflight_start(struct daemon *daemon, const struct spec *spec, executor_check_cb cb, void *data)
+void preflight_start(struct preflights *preflights, const struct spec *spec, executor_check_cb cb, void *data)
 {
     struct preflight *it = allocate(sizeof *it);
-    *it = (struct preflight){.next = daemon->preflights,
-                             .daemon = daemon,
-                             .id = ++daemon->next_request_id,
+    *it = (struct preflight){.next = preflights->running,
+                             .preflights = preflights,
+                             .id = ++preflights->next_id,
                              .spec = fields_encode(&spec_schema, spec),
                              .cb = cb,
                              .data = data};
-    daemon->preflights = it;
-    (void)uv_timer_init(daemon->loop, &it->deadline);
+    preflights->running = it;
+    (void)uv_timer_init(preflights->loop, &it->deadline);
     it->deadline.data = it;
-    executor_check_in_epoch(daemon->executor, spec, epoch_of(daemon, spec), true, on_own, it);
+    executor_check_in_epoch(preflights->executor, spec, epoch_of(preflights, spec), true, on_own, it);
 }
 
-void preflight_stop(struct daemon *daemon)
+void preflight_stop(struct preflights *preflights)
 {
-    for (struct preflight *it = daemon->preflights, *next; it != NULL; it = next) {
+    for (struct preflight *it = preflights->running, *next; it != NULL; it = next) {
         next = it->next;
         if (uv_is_active((uv_handle_t *)&it->deadline)) { /* Else its own check ends soon. */
             finish(it);
@@ -175,7 +172,7 @@ void preflight_stop(struct daemon *daemon)
 /* --- At the others. */
 
 struct visit {
-    struct daemon *daemon;
+    struct preflights *preflights;
     uint32_t leader_id;
     json_int_t id;
 };
@@ -189,33 +186,30 @@ static void on_asked(void *data, const struct finding *findings, unsigned n_find
             (void)json_array_append_new(problems, fields_encode(&finding_schema, &findings[i]));
         }
     }
-    (void)peers_send(visit->daemon->peers, visit->leader_id,
+    (void)peers_send(visit->preflights->peers, visit->leader_id,
                      json_pack("{s:s, s:I, s:o}", "kind", "checked", "id", visit->id, "findings", problems));
     free(visit);
 }
 
 /* --- Both. */
 
-void preflight_take(struct daemon *daemon, uint32_t from_id, const char *kind, const json_t *json)
+void preflight_take(struct preflights *preflights, uint32_t from_id, const char *kind, const json_t *json)
 {
     json_int_t id = json_integer_value(json_object_get(json, "id"));
     struct spec spec;
     struct error err;
-    if (strcmp(kind, "check-report") == 0) {
-        if (daemon->monitor != NULL) {
-            monitor_take(daemon->monitor, from_id, json);
-        }
-    } else if (strcmp(kind, "checked") == 0) {
-        for (struct preflight *it = daemon->preflights; it != NULL; it = it->next) {
+    if (strcmp(kind, "checked") == 0) {
+        for (struct preflight *it = preflights->running; it != NULL; it = it->next) {
             if (it->id == (uint64_t)id) {
                 take_answer(it, from_id, json_object_get(json, "findings"));
                 return;
             }
         }
-    } else if (!daemon->is_stopping &&
+    } else if (!preflights->membership->is_stopping &&
                fields_decode(&spec_schema, json_object_get(json, "spec"), &spec, &err) == ERR_OK) {
         struct visit *visit = allocate(sizeof *visit);
-        *visit = (struct visit){.daemon = daemon, .leader_id = from_id, .id = id};
-        executor_check_in_epoch(daemon->executor, &spec, epoch_of(daemon, &spec), false, on_asked, visit);
+        *visit = (struct visit){.preflights = preflights, .leader_id = from_id, .id = id};
+        executor_check_in_epoch(preflights->executor, &spec, epoch_of(preflights, &spec), false, on_asked,
+                                visit);
     }
 }

@@ -6,17 +6,30 @@
 #include <jansson.h>
 #include <stdint.h>
 
+#include "controller/daemon/clusters.h"
+#include "controller/daemon/peers.h"
 #include "controller/executor/executor.h"
 
-struct daemon;
+struct preflights {
+    /* Set by the owner, who leaves the rest zero. */
+    uv_loop_t *loop;
+    const struct membership *membership;
+    const struct clusters *clusters;
+    struct peers *peers;
+    struct executor *executor;
+
+    uint64_t next_id;
+    struct preflight *running; /* Owned. */
+};
 
 /* Like executor_check(), from all controllers. */
-void preflight_start(struct daemon *daemon, const struct spec *spec, executor_check_cb cb, void *data);
+void preflight_start(struct preflights *preflights, const struct spec *spec, executor_check_cb cb,
+                     void *data);
 
 /* The daemon stops: who still waits for the others gets what there is. */
-void preflight_stop(struct daemon *daemon);
+void preflight_stop(struct preflights *preflights);
 
-/* Messages of the others: "check" from the leader, "checked" to it, and the monitor's "check-report". */
-void preflight_take(struct daemon *daemon, uint32_t from_id, const char *kind, const json_t *json);
+/* Messages of the others: "check" from the leader, "checked" to it. */
+void preflight_take(struct preflights *preflights, uint32_t from_id, const char *kind, const json_t *json);
 
 #endif

@@ -107,7 +107,7 @@ static void ask(struct daemon *daemon, struct core *core)
         return;
     }
     has_sent = false;
-    preflight_start(daemon, &spec, on_checked, NULL);
+    preflight_start(&daemon->preflights, &spec, on_checked, NULL);
     while (!has_sent) {
         servers_go_on(daemon->loop);
     }
@@ -119,29 +119,30 @@ static void ask(struct daemon *daemon, struct core *core)
 
 static void stop(struct daemon *daemon)
 {
-    daemon->is_stopping = true;
-    preflight_stop(daemon);
+    daemon->membership.is_stopping = true;
+    preflight_stop(&daemon->preflights);
     executor_close(daemon->executor, on_closed);
     while (daemon->executor != NULL) {
         servers_go_on(daemon->loop);
     }
+    monitor_free(daemon->monitor);
     everywhere_free(daemon->everywhere);
     peers_free(daemon->peers);
     while (uv_loop_alive(daemon->loop)) {
         servers_go_on(daemon->loop);
     }
-    free(daemon->clusters[0]);
-    free(daemon->clusters);
+    free(daemon->clusters.cores[0]);
+    free(daemon->clusters.cores);
     free(daemon);
 }
 
 static void hear(const struct world *world, uv_loop_t *loop, bool leads, const uint8_t *bytes, size_t length)
 {
     struct daemon *daemon = allocate(sizeof *daemon);
-    daemon->loop = loop;
+    daemon_init(daemon, loop);
     daemon->api = world->api;
-    daemon->self_id = SELF;
-    daemon->leader_id = leads ? SELF : OTHER;
+    daemon->membership.self_id = SELF;
+    daemon->membership.leader_id = leads ? SELF : OTHER;
     daemon->config.n_hooks = 1; /* The executor has none: no program is run. */
     daemon->config.hooks[0].run_on = RUN_ON_EVERY;
     daemon->config.hooks[0].events = 1U << HOOK_SWITCH;
@@ -149,9 +150,9 @@ static void hear(const struct world *world, uv_loop_t *loop, bool leads, const u
         .loop = loop, .controller = "c1", .group = "g", .passfile = "", .data = daemon, .done = on_done};
     int rv = executor_new(&options, &daemon->executor);
     assert(rv == ERR_OK);
-    daemon->peers = peers_new(daemon);
-    daemon->everywhere = everywhere_new(daemon);
-    struct core *core = clusters_add(daemon, "main");
+    rv = daemon_open_parts(daemon);
+    assert(rv == ERR_OK);
+    struct core *core = clusters_add(&daemon->clusters, "main");
     *core = world->core;
     core->leads = leads;
     ask(daemon, core);

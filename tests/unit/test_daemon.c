@@ -39,13 +39,21 @@ int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, c
     return ERR_NOT_LEADER;
 }
 
+static struct daemon *new_daemon(uv_loop_t *loop)
+{
+    struct daemon *daemon = calloc(1, sizeof *daemon);
+    assert_non_null(daemon);
+    daemon_init(daemon, loop);
+    return daemon;
+}
+
 /* One without a health room: nobody watched its clusters. */
 static void free_daemon(struct daemon *daemon)
 {
-    while (daemon->n_clusters > 0) {
-        free(daemon->clusters[--daemon->n_clusters]);
+    while (daemon->clusters.n_cores > 0) {
+        free(daemon->clusters.cores[--daemon->clusters.n_cores]);
     }
-    free(daemon->clusters);
+    free(daemon->clusters.cores);
     free(daemon);
 }
 
@@ -54,24 +62,22 @@ static void test_entry_that_cannot_be_proposed_is_tried_again_after_a_pause(void
     (void)state;
     uv_loop_t loop;
     assert_int_equal(uv_loop_init(&loop), 0);
-    struct daemon *daemon = calloc(1, sizeof *daemon);
-    assert_non_null(daemon);
-    daemon->loop = &loop;
-    struct core *core = clusters_add(daemon, "main");
-    daemon_feed(daemon, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
+    struct daemon *daemon = new_daemon(&loop);
+    struct core *core = clusters_add(&daemon->clusters, "main");
+    clusters_feed(&daemon->clusters, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
     assert_int_equal(proposed, 0);
 
     core->record.paused = true; /* For a time that is over by now: the leader has to write that down. */
     core->record.pause_for_ms = 1;
     core->pause_since_ms = 0;
     uint64_t start_ms = uv_now(&loop);
-    daemon_feed(daemon, core, &(struct event){.kind = EVENT_TICK});
+    clusters_feed(&daemon->clusters, core, &(struct event){.kind = EVENT_TICK});
     while (proposed < PROPOSALS) {
         assert_true(uv_run(&loop, UV_RUN_ONCE) != 0);
     }
     assert_true(uv_now(&loop) - start_ms >= AT_LEAST_MS);
 
-    daemon->is_stopping = true;
+    daemon->membership.is_stopping = true;
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&loop), 0);
     free_daemon(daemon);
@@ -83,31 +89,31 @@ static void test_cluster_that_was_let_go_goes_on_with_its_next_epoch(void **stat
     (void)state;
     uv_loop_t loop;
     assert_int_equal(uv_loop_init(&loop), 0);
-    struct daemon *daemon = calloc(1, sizeof *daemon);
+    struct daemon *daemon = new_daemon(&loop);
     struct entry *entry = calloc(1, sizeof *entry);
-    assert_true(daemon != NULL && entry != NULL);
+    assert_non_null(entry);
     const struct health_options options = {.loop = &loop, .controller = "c1", .passfile = "", .sslmode = ""};
     assert_int_equal(health_new(&options, &daemon->health), 0);
-    struct record *record = &clusters_add(daemon, "main")->record;
+    struct record *record = &clusters_add(&daemon->clusters, "main")->record;
     record->version = entry->version = 5;
     record->epoch = 7;
     record->rule_number = 9;
     entry->kind = ENTRY_FORGET;
     (void)snprintf(entry->cluster, sizeof entry->cluster, "main");
     char *text = fields_to_text(&entry_schema, entry);
-    clusters_apply(daemon, 1, text, strlen(text));
+    clusters_apply(&daemon->clusters, 1, text, strlen(text));
     free(text);
 
     size_t length;
-    void *snapshot = clusters_snapshot(daemon, &length);
-    clusters_restore(daemon, 2, snapshot, length);
+    void *snapshot = clusters_snapshot(&daemon->clusters, &length);
+    clusters_restore(&daemon->clusters, 2, snapshot, length);
     free(snapshot);
-    assert_int_equal(daemon->n_clusters, 1);
-    assert_int_equal(daemon->clusters[0]->record.version, 0); /* Nobody is shown it. */
-    assert_int_equal(daemon->clusters[0]->record.epoch, 7);
-    assert_int_equal(daemon->clusters[0]->record.rule_number, 9);
+    assert_int_equal(daemon->clusters.n_cores, 1);
+    assert_int_equal(daemon->clusters.cores[0]->record.version, 0); /* Nobody is shown it. */
+    assert_int_equal(daemon->clusters.cores[0]->record.epoch, 7);
+    assert_int_equal(daemon->clusters.cores[0]->record.rule_number, 9);
 
-    clusters_drop_all(daemon);
+    clusters_drop_all(&daemon->clusters);
     health_close(daemon->health, NULL);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&loop), 0);
@@ -119,11 +125,11 @@ static void test_cluster_that_was_let_go_goes_on_with_its_next_epoch(void **stat
 static void test_controller_that_stops_takes_entries_in_and_acts_on_nothing(void **state)
 {
     (void)state;
-    struct daemon *daemon = calloc(1, sizeof *daemon);
+    struct daemon *daemon = new_daemon(NULL);
     struct entry *entry = calloc(1, sizeof *entry);
-    assert_true(daemon != NULL && entry != NULL);
-    struct core *core = clusters_add(daemon, "main");
-    daemon_feed(daemon, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
+    assert_non_null(entry);
+    struct core *core = clusters_add(&daemon->clusters, "main");
+    clusters_feed(&daemon->clusters, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
     core->record.paused = true; /* For a time that is over: there would be something to do. */
     core->record.pause_for_ms = 1;
     core->pause_since_ms = 0;
@@ -131,8 +137,8 @@ static void test_controller_that_stops_takes_entries_in_and_acts_on_nothing(void
     (void)snprintf(entry->cluster, sizeof entry->cluster, "main");
     char *text = fields_to_text(&entry_schema, entry);
     proposed = 0;
-    daemon->is_stopping = true;
-    clusters_apply(daemon, 1, text, strlen(text));
+    daemon->membership.is_stopping = true;
+    clusters_apply(&daemon->clusters, 1, text, strlen(text));
     free(text);
     assert_int_equal(core->record.version, 1);
     assert_int_equal(proposed, 0);
@@ -144,16 +150,16 @@ static void test_controller_that_stops_takes_entries_in_and_acts_on_nothing(void
 static void test_record_that_lacks_entries_does_not_pass_in_silence(void **state)
 {
     (void)state;
-    struct daemon *daemon = calloc(1, sizeof *daemon);
+    struct daemon *daemon = new_daemon(NULL);
     struct entry *entry = calloc(1, sizeof *entry);
-    assert_true(daemon != NULL && entry != NULL);
-    struct core *core = clusters_add(daemon, "main");
+    assert_non_null(entry);
+    struct core *core = clusters_add(&daemon->clusters, "main");
     core->record.version = 5;
     entry->kind = ENTRY_HOOKS;
     (void)snprintf(entry->cluster, sizeof entry->cluster, "main");
     for (entry->version = 4; entry->version <= 6; entry->version += 2) {
         char *text = fields_to_text(&entry_schema, entry);
-        clusters_apply(daemon, 1, text, strlen(text));
+        clusters_apply(&daemon->clusters, 1, text, strlen(text));
         free(text);
         assert_int_equal(core->record.version, 5);
         assert_string_equal(complaint, entry->version == 4 ? "" : "record.incomplete");
@@ -171,18 +177,18 @@ static void on_reply(void *ctx, int code, const char *text)
 static void test_one_cluster_too_many_is_refused_and_what_the_log_says_is_not(void **state)
 {
     (void)state;
-    struct daemon *daemon = calloc(1, sizeof *daemon);
+    struct daemon *daemon = new_daemon(NULL);
     struct request *request = calloc(1, sizeof *request);
-    assert_true(daemon != NULL && request != NULL);
+    assert_non_null(request);
     for (unsigned i = 0; i <= CLUSTERS_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "c%u", i);
-        clusters_add(daemon, name)->record.version = 1;
+        clusters_add(&daemon->clusters, name)->record.version = 1;
     }
     int code = ERR_OK;
     request->kind = REQUEST_APPLY;
     (void)snprintf(request->cluster, sizeof request->cluster, "another");
-    daemon_request(daemon, request, on_reply, &code);
+    requests_ask(&daemon->requests, request, on_reply, &code);
     assert_int_equal(code, ERR_REFUSED);
     free(request);
     free_daemon(daemon);

@@ -13,7 +13,7 @@
 #include "controller/config/document.h"
 #include "controller/config/keys.h"
 #include "controller/config/specification.h"
-#include "controller/daemon/daemon.h"
+#include "controller/daemon/clusters.h"
 
 enum { ROW_SIZE = 2048 };
 

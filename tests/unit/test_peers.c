@@ -1,9 +1,6 @@
 /* Who tells others what it observes, and how old that is when it arrives, though no two clocks show the same. */
 #include "controller/daemon/peers.h"
 
-#include "controller/daemon/clusters.h"
-#include "controller/daemon/daemon.h"
-
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -43,62 +40,72 @@ int __wrap_raftlog_send(struct raftlog *raftlog, uint32_t to_id, const void *byt
     return ERR_OK;
 }
 
-static struct daemon *start(uint32_t id)
+struct controller {
+    struct membership membership;
+    struct peers *peers;
+    unsigned n_observed;
+    uint64_t late_ms; /* Of the last observation. */
+};
+
+static void on_observed(void *data, uint32_t from_id, uint64_t late_ms, const struct observation *observation)
 {
-    struct daemon *daemon = calloc(1, sizeof *daemon);
-    assert_non_null(daemon);
-    running = daemon->self_id = id;
-    daemon->peers = peers_new(daemon);
-    struct core *core = clusters_add(daemon, "main");
-    (void)snprintf(core->record.nodes[0].spec.name, NAME_SIZE, "pg1");
-    core->n_controllers = 2;
-    core->controllers[0] = LEADER;
-    core->controllers[1] = FOLLOWER;
-    return daemon;
+    struct controller *controller = data;
+    assert_int_equal(from_id, FOLLOWER);
+    assert_string_equal(observation->node, "pg1");
+    controller->n_observed++;
+    controller->late_ms = late_ms;
 }
 
-static void end(struct daemon *daemon)
+static struct controller *start(uint32_t id)
 {
-    peers_free(daemon->peers);
-    free(daemon->clusters[0]);
-    free(daemon->clusters);
-    free(daemon);
+    struct controller *controller = calloc(1, sizeof *controller);
+    assert_non_null(controller);
+    running = controller->membership.self_id = id;
+    controller->peers = peers_new(&(struct peers_options){
+        .membership = &controller->membership, .data = controller, .observed = on_observed});
+    return controller;
+}
+
+static void end(struct controller *controller)
+{
+    peers_free(controller->peers);
+    free(controller);
 }
 
 /* The last message, after so long. */
-static void arrive(struct daemon *daemon, uint64_t way_ms)
+static void arrive(struct controller *controller, uint64_t way_ms)
 {
     now_ms += way_ms;
-    running = daemon->self_id;
-    peers_take(daemon->peers, LEADER + FOLLOWER - running, message, message_length);
+    running = controller->membership.self_id;
+    peers_take(controller->peers, LEADER + FOLLOWER - running, message, message_length);
 }
 
 static void test_observation_is_as_late_as_the_way_there_and_back_took(void **state)
 {
     (void)state;
-    struct daemon *leader = start(LEADER), *follower = start(FOLLOWER);
+    struct controller *leader = start(LEADER), *follower = start(FOLLOWER);
     const struct observation observation = {.cluster = "main", .node = "pg1", .answered = true};
-    const struct seen *seen = &leader->clusters[0]->seen[0];
 
     peers_tell_observation(follower->peers,
                            &observation); /* It was told nothing yet, like an older release. */
     arrive(leader, 40);
-    assert_true(seen->at_ms != 0);
-    assert_int_equal(seen->late_ms, 0);
+    assert_int_equal(leader->n_observed, 1);
+    assert_int_equal(leader->late_ms, 0);
 
     peers_tell_clock(leader->peers);
     arrive(follower, 40);
     now_ms += 700;
     peers_tell_observation(follower->peers, &observation);
     arrive(leader, 800);
-    assert_int_equal(seen->late_ms, 840);
+    assert_int_equal(leader->late_ms, 840);
 
     end(leader);
     ahead_ms[LEADER] = 0; /* Its machine was started anew, and nobody has heard from it since. */
     leader = start(LEADER);
     peers_tell_observation(follower->peers, &observation);
     arrive(leader, 40);
-    assert_int_equal(leader->clusters[0]->seen[0].late_ms, 0);
+    assert_int_equal(leader->n_observed, 1);
+    assert_int_equal(leader->late_ms, 0);
     end(leader);
     end(follower);
 }
@@ -107,17 +114,17 @@ static void test_observation_is_as_late_as_the_way_there_and_back_took(void **st
 static void test_r8_who_leads_reports_to_nobody(void **state)
 {
     (void)state;
-    struct daemon *daemon = start(LEADER);
+    struct controller *controller = start(LEADER);
     const struct observation observation = {.cluster = "main", .node = "pg1", .answered = true};
     message_length = 0;
-    daemon->is_leader = true;
-    peers_tell_observation(daemon->peers, &observation);
+    controller->membership.is_leader = true;
+    peers_tell_observation(controller->peers, &observation);
     assert_int_equal(message_length, 0);
 
-    daemon->is_leader = false;
-    peers_tell_observation(daemon->peers, &observation);
+    controller->membership.is_leader = false;
+    peers_tell_observation(controller->peers, &observation);
     assert_int_not_equal(message_length, 0);
-    end(daemon);
+    end(controller);
 }
 
 /* A later release may add to a call, or allow longer arguments. */
@@ -125,7 +132,7 @@ static void test_call_that_cannot_be_read_in_full_is_refused(void **state)
 {
     (void)state;
     static char query[sizeof((struct api_call *)0)->query + 1];
-    struct daemon *leader = start(LEADER);
+    struct controller *leader = start(LEADER);
     for (int is_long = 0; is_long <= 1; is_long++) {
         (void)memset(query, 'x', is_long ? sizeof query - 1 : 0);
         json_t *call =

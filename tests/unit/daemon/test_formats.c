@@ -88,7 +88,7 @@ static int start(void **state)
         .peers = {{.member = {.id = 2, .name = "c2"}, .connected = true, .release = release},
                   {.member = {.id = 3, .name = "c3"}, .connected = true, .release = {"0.1.0", 1}}}};
     struct daemon *daemon = allocate(sizeof *daemon);
-    daemon->loop = &loop;
+    daemon_init(daemon, &loop);
     *state = daemon;
     return uv_loop_init(&loop);
 }
@@ -96,17 +96,17 @@ static int start(void **state)
 static int stop(void **state)
 {
     struct daemon *daemon = *state;
-    daemon->is_stopping = true;
+    daemon->membership.is_stopping = true;
     (void)uv_run(daemon->loop, UV_RUN_DEFAULT);
     int rv = uv_loop_close(daemon->loop);
-    clusters_drop_all(daemon);
+    clusters_drop_all(&daemon->clusters);
     free(daemon);
     return rv;
 }
 
 static void apply(struct daemon *daemon, const char *text)
 {
-    clusters_apply(daemon, 1, text, strlen(text));
+    clusters_apply(&daemon->clusters, 1, text, strlen(text));
 }
 
 static void raise_to(struct daemon *daemon, uint32_t format)
@@ -120,7 +120,7 @@ static void raise_to(struct daemon *daemon, uint32_t format)
 static json_t *take_snapshot(struct daemon *daemon)
 {
     size_t length = 0;
-    char *text = clusters_snapshot(daemon, &length);
+    char *text = clusters_snapshot(&daemon->clusters, &length);
     json_t *json = json_loadb(text, length, 0, NULL);
     free(text);
     return json;
@@ -143,25 +143,25 @@ static void test_format_rises_only_when_all_members_are_there_and_support_it(voi
 static void test_format_reaches_the_cores_and_survives_a_snapshot(void **state)
 {
     struct daemon *daemon = *state;
-    const struct core *core = clusters_add(daemon, "main");
+    const struct core *core = clusters_add(&daemon->clusters, "main");
     raise_to(daemon, 2);
     raise_to(daemon, 1);
     assert_int_equal(core->format, 2);
 
     size_t length = 0;
-    void *snapshot = clusters_snapshot(daemon, &length);
-    daemon->format = raft.status.group_format = 1;
-    clusters_restore(daemon, 2, snapshot, length);
+    void *snapshot = clusters_snapshot(&daemon->clusters, &length);
+    daemon->clusters.format = raft.status.group_format = 1;
+    clusters_restore(&daemon->clusters, 2, snapshot, length);
     free(snapshot);
     assert_int_equal(raft.status.group_format, 2);
-    assert_int_equal(daemon->n_clusters, 0);
-    assert_false(daemon->is_outdated);
+    assert_int_equal(daemon->clusters.n_cores, 0);
+    assert_false(daemon->clusters.is_outdated);
 }
 
 static void test_snapshot_has_nothing_beyond_the_format_of_the_group(void **state)
 {
     struct daemon *daemon = *state;
-    struct record *record = &clusters_add(daemon, "main")->record;
+    struct record *record = &clusters_add(&daemon->clusters, "main")->record;
     record->version = 1;
     record->pause_time_ms = 5;
     for (uint32_t format = 1; format <= 2; format++) {
@@ -195,13 +195,13 @@ static void test_request_with_a_new_key_is_refused_in_a_mixed_group(void **state
 {
     struct daemon *daemon = *state;
     struct error reply = {0};
-    daemon->is_leader = true;
+    daemon->membership.is_leader = true;
     raft.status.peers[0].connected = false;
-    daemon_request(daemon, new_key_request(), on_reply, &reply);
+    requests_ask(&daemon->requests, new_key_request(), on_reply, &reply);
     assert_int_equal(reply.code, ERR_REFUSED);
     assert_non_null(strstr(reply.message, "replication_host cannot be used"));
     assert_non_null(strstr(reply.message, "c2 is unreachable, c3 runs 0.1.0"));
-    assert_int_equal(daemon->n_clusters, 0);
+    assert_int_equal(daemon->clusters.n_cores, 0);
 }
 
 /* The core is told a format that the group does not have, as if it had forgotten to check. */
@@ -210,10 +210,11 @@ static void test_entry_beyond_the_format_is_never_submitted(void **state)
     struct daemon *daemon = *state;
     for (uint32_t format = 1; format <= 2; format++) {
         raise_to(daemon, format);
-        struct core *core = clusters_add(daemon, format == 1 ? "first" : "second");
+        struct core *core = clusters_add(&daemon->clusters, format == 1 ? "first" : "second");
         core->format = 2;
-        daemon_feed(daemon, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
-        daemon_feed(daemon, core, &(struct event){.kind = EVENT_REQUEST, .request = new_key_request()});
+        clusters_feed(&daemon->clusters, core, &(struct event){.kind = EVENT_ROLE, .leads = true, .term = 1});
+        clusters_feed(&daemon->clusters, core,
+                      &(struct event){.kind = EVENT_REQUEST, .request = new_key_request()});
         assert_int_not_equal(core->proposal_id, 0);
         assert_int_equal(raft.submitted, format - 1);
     }
@@ -221,12 +222,12 @@ static void test_entry_beyond_the_format_is_never_submitted(void **state)
 
 static void expect_halt(struct daemon *daemon, const char *words)
 {
-    assert_true(daemon->is_outdated);
+    assert_true(daemon->clusters.is_outdated);
     assert_non_null(strstr(raft.halted.message, "upgrade this controller"));
     assert_non_null(strstr(raft.halted.message, words));
-    assert_int_equal(daemon->n_clusters, 1);
-    assert_int_equal(daemon->clusters[0]->record.version, 0);
-    daemon->is_outdated = false;
+    assert_int_equal(daemon->clusters.n_cores, 1);
+    assert_int_equal(daemon->clusters.cores[0]->record.version, 0);
+    daemon->clusters.is_outdated = false;
     raft.halted = (struct error){0};
 }
 
@@ -247,13 +248,13 @@ static void test_what_a_later_release_wrote_stops_the_controller(void **state)
         {"binary", "not a JSON object"},
     };
     struct daemon *daemon = *state;
-    (void)clusters_add(daemon, "main");
+    (void)clusters_add(&daemon->clusters, "main");
     for (size_t i = 0; i < sizeof entries / sizeof entries[0]; i++) {
         apply(daemon, entries[i][0]);
         expect_halt(daemon, entries[i][1]);
     }
     for (size_t i = 0; i < sizeof snapshots / sizeof snapshots[0]; i++) {
-        clusters_restore(daemon, 1, snapshots[i][0], strlen(snapshots[i][0]));
+        clusters_restore(&daemon->clusters, 1, snapshots[i][0], strlen(snapshots[i][0]));
         expect_halt(daemon, snapshots[i][1]);
     }
 }
@@ -275,10 +276,10 @@ static void apply_range(struct daemon *daemon, const struct history *history, ui
         const struct history_entry *entry = history_get(history, index);
         assert_non_null(entry);
         if (entry->type == HISTORY_COMMAND) {
-            clusters_apply(daemon, index, entry->bytes, entry->length);
+            clusters_apply(&daemon->clusters, index, entry->bytes, entry->length);
         }
     }
-    assert_false(daemon->is_outdated);
+    assert_false(daemon->clusters.is_outdated);
 }
 
 static void test_released_directory_opens_whole(void **state)
@@ -287,14 +288,14 @@ static void test_released_directory_opens_whole(void **state)
     struct history history = {0};
     open_released(&history);
     const struct snapshot *snapshot = &history.snapshot;
-    clusters_restore(daemon, snapshot->index, snapshot->state, snapshot->state_length);
+    clusters_restore(&daemon->clusters, snapshot->index, snapshot->state, snapshot->state_length);
     json_t *stored = json_loadb((const char *)snapshot->state, snapshot->state_length, 0, NULL);
     json_t *kept = take_snapshot(daemon);
     assert_true(json_equal(stored, kept));
 
-    assert_false(daemon_cluster(daemon, "main")->record.paused);
+    assert_false(clusters_find(&daemon->clusters, "main")->record.paused);
     apply_range(daemon, &history, snapshot->index + 1, history_last(&history));
-    const struct record *record = &daemon_cluster(daemon, "main")->record;
+    const struct record *record = &clusters_find(&daemon->clusters, "main")->record;
     assert_int_equal(record->version, 58);
     assert_int_equal(record->epoch, 3);
     assert_string_equal(record->nodes[record->primary].spec.name, "pg1");

@@ -1,0 +1,25 @@
+/* Gives the API what it reads and carries out what it asks for, through the daemon's other parts. */
+#ifndef DAEMON_API_SOURCE_H
+#define DAEMON_API_SOURCE_H
+
+#include "controller/api/api.h"
+#include "controller/daemon/monitor.h"
+#include "controller/daemon/peers.h"
+#include "controller/daemon/preflight.h"
+#include "controller/daemon/requests.h"
+
+struct api_parts {
+    const struct membership *membership;
+    const struct config *config;
+    const struct clusters *clusters;
+    struct requests *requests;
+    struct executor *executor;
+    struct peers *peers;
+    struct preflights *preflights;
+    struct monitor *monitor;
+};
+
+/* @parts must live until the API is closed. */
+struct api_source api_source_of(struct api_parts *parts);
+
+#endif
