@@ -75,7 +75,7 @@ struct links {
     struct raftlog_member self;
     struct raftlog_release release;
     uint32_t format;   /* The lowest that a peer must support. */
-    char refusal[160]; /* Holds the result of check_release(). */
+    char refusal[192]; /* Holds the result of check_release(). */
     struct tls_stream_options limits;
     struct peer peers[PEERS_MAX];
     struct link *all; /* Newest first. */
