@@ -1,4 +1,6 @@
 subdir('config')
+subdir('action')
+subdir('steps')
 subdir('check')
 subdir('executor')
 subdir('api')

@@ -5,7 +5,7 @@
 
 #include "base/memory.h"
 #include "controller/check/inspection.h"
-#include "controller/executor/hooks.h"
+#include "controller/steps/hooks.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,

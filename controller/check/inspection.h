@@ -3,7 +3,7 @@
 #define CHECK_INSPECTION_H
 
 #include "controller/check/hba.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* Settings that are compared across nodes. A standby needs at least the primary's value of the first five. */
 #define COMPARED_MAP(X)                                                                                      \

@@ -5,7 +5,7 @@
 
 #include "base/memory.h"
 #include "controller/daemon/gate.h"
-#include "controller/executor/rollout.h"
+#include "controller/steps/rollout.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
  * of what it could ask is gone. */

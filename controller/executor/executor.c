@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* Which routine carries out which command, and what may run at the same time.
  *

@@ -5,7 +5,7 @@
 
 #include "base/pg_session.h"
 #include "controller/core/schema.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 #include "hooks/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"

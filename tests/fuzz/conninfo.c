@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Whatever our libpq accepts must mean the same to us. */

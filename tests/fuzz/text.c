@@ -11,7 +11,7 @@
 #include "controller/config/config.h"
 #include "controller/config/specification.h"
 #include "controller/core/schema.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 #include "tests/fuzz/fuzz.h"
 
 static char *copy_text(const uint8_t *bytes, size_t length)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* What controller/executor does for each command, statement by statement. */
+/* What controller/steps does for each command, statement by statement. */
 
 /* Looks at a copy under way, before it takes the place of the server's files. */
 enum { COPY_TAKES = 8 };

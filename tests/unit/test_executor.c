@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 static void test_history_parse_tells_where_each_timeline_began(void **state)
 {

@@ -1,4 +1,4 @@
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 #include <assert.h>
 #include <stdio.h>

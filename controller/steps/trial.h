@@ -2,8 +2,8 @@
 #ifndef EXECUTOR_TRIAL_H
 #define EXECUTOR_TRIAL_H
 
-#include "controller/executor/action.h"
-#include "controller/executor/rollout.h"
+#include "controller/action/action.h"
+#include "controller/steps/rollout.h"
 
 struct rollout {
     struct action *owner;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* A standby that is frozen acknowledges nothing any more, and its position is final (R3, R4).
  *

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* FOLLOW for a standby with recovery_min_apply_delay that is neither synchronous nor a candidate.
  *

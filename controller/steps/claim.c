@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* Nobody but the newest leader acts on a node (R8).
  *

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* One standby counts once (R9).
  *

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* Somebody else acknowledges commits under a standby's name (R9): its files were copied to another host, and
  * started there. What only the copy holds is lost in a failover. So that is said aloud, and its walsender

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* What a node's primary_conninfo says.
  *

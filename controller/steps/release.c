@@ -1,6 +1,6 @@
 #include <assert.h>
 
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* `forget --release`: the cluster lives on without us. Standbys keep their primary, and commits wait for them
  * as before, under the nodes' plain names. All else that was written on a node is taken back, so that whoever

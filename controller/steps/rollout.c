@@ -1,12 +1,12 @@
-#include "controller/executor/rollout.h"
+#include "controller/steps/rollout.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/executor/action.h"
-#include "controller/executor/trial.h"
+#include "controller/action/action.h"
+#include "controller/steps/trial.h"
 
 /* The order of a rollout. Each step is one action on one node (trial.c), and the first failure ends it.
  *

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* How settings of a node are changed: one ALTER SYSTEM each (1 ms, and none where the file says so already),
  * one reload for all. A reload that was asked for proves nothing, so what is in force is read in a new

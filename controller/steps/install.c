@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* The rule is in force on its primary, or on the candidate that is to be promoted (R2 step 2, R13).
  *

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* A hook may say that it moved the clients, and be wrong. So the leader goes in through each front door
  * itself and looks at the stamp of the server it meets. The outcome stands in the ledger like that of a hook.

@@ -1,4 +1,4 @@
-#include "controller/executor/trial.h"
+#include "controller/steps/trial.h"
 
 #include <stdio.h>
 #include <stdlib.h>

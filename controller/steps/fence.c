@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* An old primary that nobody may use any more, and one that is to be moved.
  *

@@ -6,7 +6,7 @@
 
 #include "base/mutant.h"
 #include "base/pg_conninfo.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* A standby gets its name of this epoch, and with it the right to acknowledge, after it was verified (R9).
  *

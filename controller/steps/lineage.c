@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* A server knows its timelines better than our record, which knows those that began while the cluster was
  * ours. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/hooks.h"
+#include "controller/steps/hooks.h"
 
 /* A node that diverged, or that was the primary, needs its files put right by somebody on its host (R11): the
  * hooks `rejoin` (pg_rewind) and `reclone` (pg_basebackup), which start it as a standby afterwards. It comes

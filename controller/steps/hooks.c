@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/mutant.h"
-#include "controller/executor/hooks.h"
+#include "controller/steps/hooks.h"
 #include "hooks/environment.h"
 #include "hooks/runner.h"
 

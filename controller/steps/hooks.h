@@ -2,7 +2,7 @@
 #ifndef EXECUTOR_HOOKS_H
 #define EXECUTOR_HOOKS_H
 
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* The whole output of this action's run of the hook whose ledger name is @name; "" if there was no such run.
  * Valid until the action is freed. */

@@ -1,5 +1,5 @@
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* No walsender may be attached when the node leaves recovery: one that was keeps the flush position of the
  * old timeline, and commits that nobody holds would count as acknowledged (R9). So they are ended before, and

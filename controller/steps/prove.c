@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/executor/action.h"
+#include "controller/action/action.h"
 
 /* A marker in the WAL that enough listed standbys have flushed proves the rule, and settles a new primary
  * (R7).

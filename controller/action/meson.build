@@ -1,0 +1,1 @@
+action_sources = files('action.c')
