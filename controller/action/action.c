@@ -28,8 +28,8 @@ static struct frame *top(struct action *action)
 
 static void free_action(struct action *action)
 {
-    hooks_free(action);
-    check_free(action);
+    action->executor->policy->release(action);
+    free(action->notes);
     free(action->description);
     free(action);
 }
@@ -82,7 +82,7 @@ static void end(struct action *action)
         server_release(server);
     }
     close_look(action);
-    hooks_cancel(action);
+    action->executor->policy->stop(action);
     action->pending++;
     uv_close((uv_handle_t *)&action->timer, on_timer_close);
 }
@@ -131,6 +131,7 @@ struct action *action_new(struct executor *executor, const struct record *record
 {
     struct action *action = allocate(sizeof *action);
     action->executor = executor;
+    action->notes = allocate(executor->policy->notes_size);
     action->command = *command;
     action->record = *record;
     action->spec = command->node < NODES_MAX ? &action->record.nodes[command->node].spec : NULL;
@@ -156,18 +157,6 @@ void action_cancel(struct action *action, int code, const char *why)
         (void)snprintf(action->result.text, sizeof action->result.text, "%s", why);
         end(action);
     }
-}
-
-char *action_stamp(const struct action *action, char *ret_text, size_t size)
-{
-    const struct command *command = &action->command;
-    return stamp_format(action->executor->options.group, &action->record, command->node, command->epoch,
-                        action->stamp.rule_number, ret_text, size);
-}
-
-void action_place(struct action *action)
-{
-    action->stamp.rule_number = action->command.rule_number;
 }
 
 uint64_t action_remaining_ms(const struct action *action)

@@ -12,9 +12,9 @@
 #include <uv.h>
 
 #include "base/error.h"
+#include "controller/check/check.h"
 #include "controller/check/readiness.h"
 #include "controller/core/core.h"
-#include "controller/executor/executor.h"
 #include "raftlog/raftlog.h"
 
 /* One call, from a client or passed on by a follower. */

@@ -4,6 +4,11 @@
 #include <string.h>
 
 #include "controller/check/inspection.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/slots.h"
+#include "controller/steps/upstream.h"
 
 static bool inherits_login(const struct action *action, uint32_t primary)
 {
@@ -67,48 +72,18 @@ void adoption_announce(struct action *action, uint32_t node)
     if (record_needs_slots(record)) {
         (void)slot_format(record, node, slot, sizeof slot);
     }
-    (void)memcpy(action->settings, facts->settings, sizeof action->settings);
+    (void)memcpy(action->notes->settings, facts->settings, sizeof action->notes->settings);
     want_following(action, record->primary, standby_name_format(record, node, 1, standby, sizeof standby),
                    slot);
     settings_show_changes(action, out);
     (void)fclose(out);
     if (conninfo_lost(facts->settings[SETTING_PRIMARY_CONNINFO].value,
-                      action->settings[SETTING_PRIMARY_CONNINFO].wanted, lost, sizeof lost)[0] != '\0') {
+                      action->notes->settings[SETTING_PRIMARY_CONNINFO].wanted, lost,
+                      sizeof lost)[0] != '\0') {
         finding_set_fix(
             finding_add(action, FINDING_WARNING, 0, node, "its primary_conninfo will be without %s", lost),
             "Put the password into the file replication.passfile, and certificates into"
             " ~postgres/.postgresql, on every node.");
     }
     warn_of_login(action, node);
-}
-
-/* COMMAND_SURVEY: take the cluster over as it is, if nothing is in the way (R15). */
-void run_survey(struct action *action, int step)
-{
-    enum { START, SEEN };
-    if (step == START) {
-        action_call(action, run_check, SEEN);
-        return;
-    }
-    const struct inspection *it = action->inspection;
-    for (unsigned i = 0; i < it->n_findings; i++) {
-        const struct finding *finding = &it->findings[i];
-        if (finding->level == FINDING_ERROR) {
-            action_fail(action, ERR_REFUSED, "%s%s%s. %s", finding->node,
-                        finding->node[0] == '\0' ? "" : ": ", finding->what, finding->mend);
-            return;
-        }
-    }
-    struct survey *survey = &action->result.survey;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct facts *facts = &it->nodes[i];
-        if (facts->is_known && !facts->in_recovery) {
-            survey->node = i;
-            survey->system_identifier = facts->system_identifier;
-        }
-        survey->epoch = facts->stamp.epoch > survey->epoch ? facts->stamp.epoch : survey->epoch;
-        survey->rule_number =
-            facts->stamp.rule_number > survey->rule_number ? facts->stamp.rule_number : survey->rule_number;
-    }
-    action_return(action);
 }

@@ -4,8 +4,10 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "controller/action/queue.h"
 #include "controller/check/inspection.h"
 #include "controller/steps/hooks.h"
+#include "controller/steps/slots.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,
@@ -15,14 +17,6 @@ enum {
 };
 
 #define WARNING_PREFIX "warning: "
-
-void check_free(struct action *action)
-{
-    if (action->inspection != NULL) {
-        free(action->inspection->findings);
-        free(action->inspection);
-    }
-}
 
 /* --- Nodes */
 

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "controller/check/inspection.h"
+#include "controller/steps/settings.h"
 
 #define X(name, text) text,
 static const char *const compared_names[] = {COMPARED_MAP(X)};

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "controller/check/inspection.h"
+#include "controller/steps/settings.h"
 
 struct finding *finding_add(struct action *action, enum finding_level level, unsigned effects, uint32_t node,
                             const char *format, ...)

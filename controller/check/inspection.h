@@ -2,8 +2,10 @@
 #ifndef CHECK_INSPECTION_H
 #define CHECK_INSPECTION_H
 
-#include "controller/check/hba.h"
 #include "controller/action/action.h"
+#include "controller/check/check.h"
+#include "controller/check/hba.h"
+#include "controller/steps/settings.h"
 
 /* Settings that are compared across nodes. A standby needs at least the primary's value of the first five. */
 #define COMPARED_MAP(X)                                                                                      \
@@ -63,6 +65,10 @@ struct inspection {
     executor_check_cb cb;
     void *data;
 };
+
+/* --- check.c */
+
+void run_check(struct action *action, int step);
 
 /* --- findings.c */
 

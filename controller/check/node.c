@@ -7,6 +7,8 @@
 
 #include "controller/check/inspection.h"
 #include "controller/check/requirements.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/conninfo.h"
 
 static const char facts_sql[] =
     "SELECT current_setting('server_version_num'), pg_is_in_recovery(), system_identifier,"

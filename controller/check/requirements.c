@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-#include "controller/action/action.h"
+#include "controller/steps/settings.h"
 
 /* A cluster that fails a MUST is not adopted. */
 #define MUST   FINDING_ERROR

@@ -2,7 +2,7 @@
 #ifndef CHECK_REQUIREMENTS_H
 #define CHECK_REQUIREMENTS_H
 
-#include "controller/executor/executor.h"
+#include "controller/check/check.h"
 
 #define GRANT_HBA "GRANT EXECUTE ON FUNCTION pg_hba_file_rules() TO @;"
 

@@ -5,11 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/failpoint.h"
 #include "base/log.h"
-#include "base/memory.h"
 #include "base/mutant.h"
 #include "controller/action/action.h"
+#include "controller/action/queue.h"
+#include "controller/check/survey.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/hooks.h"
+#include "controller/steps/impostor.h"
+#include "controller/steps/notes.h"
 
 /* Which routine carries out which command, and what may run at the same time.
  *
@@ -74,79 +80,23 @@ static bool must_end(const struct action *rejoin, const struct action *by)
            is_same_cluster(rejoin, by) && strcmp(rejoin->spec->name, by->spec->name) == 0;
 }
 
-static bool reach_failpoint(const struct action *action, const char *suffix)
+static bool must_wait(const struct action *before, const struct action *action)
 {
-    char name[32];
-    (void)snprintf(name, sizeof name, "%s%s", command_names[action->command.kind], suffix);
-    return FAILPOINT(name);
+    return shares_line(before, action) || must_end(before, action);
 }
 
-/* Start whoever has nobody before him. */
-static void start_next(struct executor *executor)
+static void release(struct action *action)
 {
-    for (struct action *action = executor->actions; action != NULL; action = action->next) {
-        struct action *before = executor->actions;
-        while (before != action && !shares_line(before, action) && !must_end(before, action)) {
-            before = before->next;
-        }
-        if (before != action || action->is_started || action->is_ended) {
-            continue;
-        }
-        if (reach_failpoint(action, "")) {
-            action_cancel(action, ERR_UNKNOWN, "failpoint");
-        } else {
-            action_start(action);
-        }
-    }
+    hooks_free(action);
+    check_free(action);
 }
 
-/* --- Ends */
-
-static void on_close(uv_handle_t *handle)
-{
-    struct executor *executor = handle->data;
-    void (*closed)(void *data) = executor->closed;
-    void *data = executor->options.data;
-    while (executor->servers != NULL) {
-        struct server *server = executor->servers;
-        executor->servers = server->next;
-        server_release(server);
-        if (server->is_resolving) {
-            resolve_cancel(&server->resolve);
-        }
-        free(server);
-    }
-    free(executor);
-    closed(data);
-}
-
-static void close_if_idle(struct executor *executor)
-{
-    if (executor->closed != NULL && executor->actions == NULL) {
-        uv_close((uv_handle_t *)&executor->handle, on_close);
-    }
-}
-
-void executor_enter(struct action *action)
-{
-    struct action **link = &action->executor->actions;
-    while (*link != NULL) {
-        link = &(*link)->next;
-    }
-    *link = action;
-    start_next(action->executor);
-}
-
-void executor_leave(struct action *action)
-{
-    struct action **link = &action->executor->actions;
-    while (*link != action) {
-        link = &(*link)->next;
-    }
-    *link = action->next;
-    start_next(action->executor);
-    close_if_idle(action->executor);
-}
+static const struct action_policy policy = {
+    .notes_size = sizeof(struct notes),
+    .must_wait = must_wait,
+    .stop = hooks_cancel,
+    .release = release,
+};
 
 static void conclude_command(struct action *action, int code)
 {
@@ -167,45 +117,13 @@ int executor_new(const struct executor_options *options, struct executor **ret_e
         return ERR_NOMEM;
     }
     executor->options = *options;
+    executor->policy = &policy;
     (void)snprintf(executor->probe_name, sizeof executor->probe_name, "pgregent-probe/%s",
                    options->controller);
     (void)uv_timer_init(options->loop, &executor->handle);
     executor->handle.data = executor;
     *ret_executor = executor;
     return ERR_OK;
-}
-
-static struct server *find_server(const struct executor *executor, const char *cluster, const char *node)
-{
-    struct server *server = executor->servers;
-    while (server != NULL && (strcmp(server->cluster, cluster) != 0 || strcmp(server->name, node) != 0)) {
-        server = server->next;
-    }
-    return server;
-}
-
-struct pg_session *executor_session(const struct executor *executor, const char *cluster, const char *node)
-{
-    const struct server *server = find_server(executor, cluster, node);
-    return server != NULL && server->is_claimed ? server->session : NULL;
-}
-
-struct server *executor_server(struct executor *executor, const char *cluster, const struct node_spec *spec)
-{
-    struct server *server = find_server(executor, cluster, spec->name);
-    if (server == NULL) {
-        server = allocate(sizeof *server);
-        (void)snprintf(server->cluster, sizeof server->cluster, "%s", cluster);
-        (void)snprintf(server->name, sizeof server->name, "%s", spec->name);
-        server->next = executor->servers;
-        executor->servers = server;
-    }
-    if (strcmp(server->host, spec->host) != 0 || server->port != spec->port) { /* It moved. */
-        server_release(server);
-        (void)snprintf(server->host, sizeof server->host, "%s", spec->host);
-        server->port = spec->port;
-    }
-    return server;
 }
 
 static void supersede(const struct action *by)
@@ -233,14 +151,6 @@ static nodeset find_replicas(const struct core *core)
         replicas |= status.readable ? NODE_BIT(i) : 0;
     }
     return replicas;
-}
-
-void executor_enter_term(struct executor *executor, uint64_t term)
-{
-    if (executor->term != term) {
-        executor_deposed(executor);
-        executor->term = term;
-    }
 }
 
 static bool is_in_use(const struct executor *executor, const struct server *server)
@@ -340,40 +250,4 @@ void executor_set_hooks(struct executor *executor, const struct hook_config *hoo
 {
     executor->options.hooks = hooks;
     executor->options.n_hooks = n_hooks;
-}
-
-void executor_deposed(struct executor *executor)
-{
-    for (struct action *action = executor->actions; action != NULL; action = action->next) {
-        if (action->is_leading) { /* Looking at nodes, and a follower's own hooks, need no office. */
-            action_cancel(action, ERR_DEPOSED, "this controller is no longer the leader");
-        }
-    }
-    for (struct server *server = executor->servers; server != NULL; server = server->next) {
-        server_release(server);
-    }
-}
-
-void executor_forget(struct executor *executor, const char *cluster)
-{
-    for (struct action *action = executor->actions; action != NULL; action = action->next) {
-        if (strcmp(action->record.settings.cluster, cluster) == 0) {
-            action_cancel(action, ERR_CANCELED, "the cluster is no longer managed");
-        }
-    }
-    for (struct server *server = executor->servers; server != NULL; server = server->next) {
-        if (strcmp(server->cluster, cluster) == 0) {
-            server_release(server);
-        }
-    }
-}
-
-void executor_close(struct executor *executor, void (*closed)(void *data))
-{
-    executor->closed = closed;
-    for (struct action *action = executor->actions; action != NULL; action = action->next) {
-        action_cancel(action, ERR_CANCELED, "this controller is shutting down");
-    }
-    executor_deposed(executor);
-    close_if_idle(executor);
 }

@@ -1,3 +1,4 @@
-executor = static_library('executor', 'executor.c', action_sources, steps_sources, check_sources,
-  dependencies: [core_dep, hooks_dep, pg_dep, uv])
-executor_dep = declare_dependency(link_with: executor, dependencies: [core_dep, hooks_dep, pg_dep, uv])
+# Maps the commands of the core to steps and checks.
+executor = static_library('executor', 'executor.c',
+  dependencies: check_dep)
+executor_dep = declare_dependency(link_with: executor, dependencies: check_dep)

@@ -1,3 +1,5 @@
+#include "controller/steps/claim.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -5,7 +7,7 @@
 #include <strings.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/notes.h"
 
 /* Nobody but the newest leader acts on a node (R8).
  *
@@ -22,15 +24,6 @@ const char *const setting_names[] = {
 
 /* "pgregent" in ASCII. Held as long as the claimed session lives; the same for all groups. */
 #define LOCK_KEY "x'7067726567656e74'::bigint"
-
-void server_release(struct server *server)
-{
-    if (server->session != NULL) {
-        pg_session_close(server->session);
-        server->session = NULL;
-    }
-    server->is_claimed = false;
-}
 
 static void on_end(struct pg_session *session, void *data, const struct error *err)
 {
@@ -111,7 +104,7 @@ bool is_of_another_cluster(const struct action *action, const struct stamp *stam
 
 bool has_stamp_of_another(const struct action *action)
 {
-    uint32_t owner = record_find(&action->record, action->stamp.node);
+    uint32_t owner = record_find(&action->record, action->notes->stamp.node);
     return owner != NO_NODE && owner != action->command.node;
 }
 
@@ -130,9 +123,9 @@ bool has_stamp_of_another(const struct action *action)
 static bool is_another_server(const struct action *action)
 {
     const struct record *record = &action->record;
-    uint32_t owner = record_find(record, action->stamp.node);
+    uint32_t owner = record_find(record, action->notes->stamp.node);
     enum command_kind kind = action->command.kind;
-    bool is_taken_over = record_is_taken_over(record, action->stamp.epoch);
+    bool is_taken_over = record_is_taken_over(record, action->notes->stamp.epoch);
     return has_stamp_of_another(action) &&
            ((kind == COMMAND_INSTALL && !is_taken_over) || kind == COMMAND_PROMOTE ||
             (kind == COMMAND_FREEZE && owner != record->recovery.old_primary));
@@ -140,7 +133,7 @@ static bool is_another_server(const struct action *action)
 
 static void refuse_another(struct action *action, const char *why)
 {
-    const struct stamp *stamp = &action->stamp;
+    const struct stamp *stamp = &action->notes->stamp;
     char own[STAMP_SIZE];
     action_fail(action, ERR_REFUSED,
                 "it has the stamp of %s%s. If it is a copy of that node, run on it: ALTER SYSTEM SET pgregent.stamp = '%s'",
@@ -152,9 +145,9 @@ static void refuse_another(struct action *action, const char *why)
 /* Refuses what a higher epoch, another group or another cluster has left its stamp on. */
 static void check_stamp(struct action *action)
 {
-    const struct setting_value *setting = &action->settings[SETTING_STAMP];
+    const struct setting_value *setting = &action->notes->settings[SETTING_STAMP];
     const struct command *command = &action->command;
-    struct stamp *stamp = &action->stamp;
+    struct stamp *stamp = &action->notes->stamp;
     if (!setting->is_set) {
         action_fail(action, ERR_REFUSED, 
                     "pgregent.stamp is not set: add pgregent.stamp = 'none' to its postgresql.conf and reload");
@@ -187,7 +180,7 @@ void run_claim(struct action *action, int step)
     struct server *server = action->server;
     switch (step) {
     case START:
-        if (server->is_claimed && action->settings[SETTING_STAMP].is_set) {
+        if (server->is_claimed && action->notes->settings[SETTING_STAMP].is_set) {
             /* This command has read them, and nobody else writes while the session lives. */
             action_return(action);
         } else if (server->is_claimed) {
@@ -224,7 +217,7 @@ void run_claim(struct action *action, int step)
         return;
     case READ: action_ask(action, server->session, CHECK, "%s", settings_sql); return;
     case CHECK:
-        if (!settings_read(action, action->settings)) {
+        if (!settings_read(action, action->notes->settings)) {
             action_fail(action, ERR_REFUSED, 
                         "it cannot reload its configuration until you fix this error: %s",
                         find_damage(action));
@@ -244,23 +237,23 @@ void run_tell_apart(struct action *action, int step)
         "SELECT (extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint,"
         " current_setting('pgregent.stamp', true)";
     const struct record *record = &action->record;
-    uint32_t owner = record_find(record, action->stamp.node);
+    uint32_t owner = record_find(record, action->notes->stamp.node);
     struct pg_target target;
     struct stamp stamp;
     switch (step) {
     case START: action_ask(action, action->server->session, STARTED, "%s", start_sql); return;
     case STARTED:
-        action->started_us = strtoull(action_text(action, 0, 0), NULL, 10);
+        action->notes->started_us = strtoull(action_text(action, 0, 0), NULL, 10);
         target = action_target(action, &record->nodes[owner].spec, action->executor->probe_name);
         action_rescue(action, SILENT);
         action_open_target(action, &target, SILENT_AFTER_MS, REACHED);
         return;
     case REACHED: action_ask(action, action->look, SEEN, "%s", start_sql); return;
     case SEEN:
-        if (strtoull(action_text(action, 0, 0), NULL, 10) == action->started_us) {
+        if (strtoull(action_text(action, 0, 0), NULL, 10) == action->notes->started_us) {
             refuse_another(action, ": both addresses lead to one server");
         } else if (!stamp_parse(action_text(action, 0, 1), &stamp) ||
-                   strcmp(stamp.node, action->stamp.node) != 0) {
+                   strcmp(stamp.node, action->notes->stamp.node) != 0) {
             refuse_another(action, ", but another server answers at that node's address");
         } else {
             action_return(action);
@@ -275,4 +268,16 @@ void run_tell_apart(struct action *action, int step)
         return;
     default: return;
     }
+}
+
+char *action_stamp(const struct action *action, char *ret_text, size_t size)
+{
+    const struct command *command = &action->command;
+    return stamp_format(action->executor->options.group, &action->record, command->node, command->epoch,
+                        action->notes->stamp.rule_number, ret_text, size);
+}
+
+void action_place(struct action *action)
+{
+    action->notes->stamp.rule_number = action->command.rule_number;
 }

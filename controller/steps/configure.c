@@ -1,9 +1,13 @@
+#include "controller/steps/configure.h"
+
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/notes.h"
 
 /* How settings of a node are changed: one ALTER SYSTEM each (1 ms, and none where the file says so already),
  * one reload for all. A reload that was asked for proves nothing, so what is in force is read in a new
@@ -16,7 +20,7 @@
 
 void want(struct action *action, enum setting setting, const char *value)
 {
-    struct setting_value *it = &action->settings[setting];
+    struct setting_value *it = &action->notes->settings[setting];
     int length = snprintf(it->wanted, sizeof it->wanted, "%s", value);
     assert((size_t)length < sizeof it->wanted);
     it->is_wanted = true;
@@ -25,22 +29,36 @@ void want(struct action *action, enum setting setting, const char *value)
 
 void want_reset(struct action *action, enum setting setting)
 {
-    struct setting_value *it = &action->settings[setting];
+    struct setting_value *it = &action->notes->settings[setting];
     it->is_wanted = it->is_reset = it->is_ours;
 }
 
 void want_back(struct action *action, enum setting setting, const char *ours)
 {
-    struct setting_value *it = &action->settings[setting];
+    struct setting_value *it = &action->notes->settings[setting];
     it->is_wanted = it->is_reset = it->is_ours && strcmp(it->value, ours) == 0;
+}
+
+/* There is no such file: a session that loads it ends. */
+const char fence_library[] = "pgregent_fenced";
+
+void want_logins(struct action *action)
+{
+    want_back(action, SETTING_SESSION_PRELOAD_LIBRARIES, fence_library);
+}
+
+void want_unfenced(struct action *action)
+{
+    want_logins(action);
+    want_back(action, SETTING_DEFAULT_TRANSACTION_READ_ONLY, "on");
 }
 
 void want_parked(struct action *action, enum parking parking)
 {
     char conninfo[CONNINFO_SIZE];
     want(action, SETTING_PRIMARY_CONNINFO,
-         conninfo_park(&action->record, NULL, action->settings[SETTING_PRIMARY_CONNINFO].value, parking,
-                       conninfo, sizeof conninfo));
+         conninfo_park(&action->record, NULL, action->notes->settings[SETTING_PRIMARY_CONNINFO].value,
+                       parking, conninfo, sizeof conninfo));
 }
 
 void want_detached(struct action *action)
@@ -62,7 +80,7 @@ bool settings_need_writing(const struct action *action)
 {
     bool differ = false;
     for (unsigned i = 0; i < SETTING_NR; i++) {
-        differ |= !is_in_files(&action->settings[i]);
+        differ |= !is_in_files(&action->notes->settings[i]);
     }
     return differ;
 }
@@ -70,7 +88,7 @@ bool settings_need_writing(const struct action *action)
 void settings_show_changes(const struct action *action, FILE *out)
 {
     for (unsigned i = 0; i < SETTING_NR; i++) {
-        const struct setting_value *it = &action->settings[i];
+        const struct setting_value *it = &action->notes->settings[i];
         char quote = i == SETTING_PRIMARY_CONNINFO ? '"' : '\'', shown[CONNINFO_SIZE];
         if (is_in_files(it)) {
             continue;
@@ -99,7 +117,7 @@ void settings_show_changes(const struct action *action, FILE *out)
 static unsigned turn_of(const struct action *action, enum setting setting)
 {
     enum { GIVEN, ANY, LIST, NAME, TAKEN_AWAY };
-    const struct setting_value *it = &action->settings[setting];
+    const struct setting_value *it = &action->notes->settings[setting];
     if (setting == SETTING_STAMP || setting == SETTING_PRIMARY_SLOT_NAME) {
         return it->is_reset || it->wanted[0] == '\0' ? TAKEN_AWAY : GIVEN;
     }
@@ -113,7 +131,7 @@ static bool write_next(struct action *action, int next)
 {
     unsigned i = SETTING_NR;
     for (unsigned other = 0; other < SETTING_NR; other++) {
-        if (!is_in_files(&action->settings[other]) &&
+        if (!is_in_files(&action->notes->settings[other]) &&
             (i == SETTING_NR || turn_of(action, other) < turn_of(action, i))) {
             i = other;
         }
@@ -121,7 +139,7 @@ static bool write_next(struct action *action, int next)
     if (i == SETTING_NR) {
         return false;
     }
-    struct setting_value *it = &action->settings[i];
+    struct setting_value *it = &action->notes->settings[i];
     struct pg_session *session = action->server->session;
     if (it->is_reset) {
         action_ask(action, session, next, "ALTER SYSTEM RESET %s", setting_names[i]);
@@ -141,7 +159,7 @@ static bool write_next(struct action *action, int next)
 static bool is_in_force(const struct action *action)
 {
     for (unsigned i = 0; i < SETTING_NR; i++) {
-        const struct setting_value *it = &action->settings[i];
+        const struct setting_value *it = &action->notes->settings[i];
         bool is_by_role = i == SETTING_STAMP || i == SETTING_DEFAULT_TRANSACTION_READ_ONLY ||
                           i == SETTING_SESSION_PRELOAD_LIBRARIES;
         if (it->is_wanted && !it->is_reset && !is_by_role &&
@@ -161,15 +179,15 @@ static bool is_unread(const char *list)
 void run_write(struct action *action, int step)
 {
     enum { START, WRITE, RELOADED };
-    const struct setting_value *list = &action->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
+    const struct setting_value *list = &action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
     char stamp[STAMP_SIZE];
     switch (step) {
     case START:
-        if (!action->settings[SETTING_STAMP].is_wanted && action->command.kind != COMMAND_RELEASE) {
+        if (!action->notes->settings[SETTING_STAMP].is_wanted && action->command.kind != COMMAND_RELEASE) {
             want(action, SETTING_STAMP, action_stamp(action, stamp, sizeof stamp));
         }
         if (list->is_wanted && !list->is_reset && !is_unread(list->wanted) && is_unread(list->value) &&
-            !action->is_list_read) {
+            !action->notes->is_list_read) {
             char text[CONNINFO_SIZE + 1];
             (void)snprintf(text, sizeof text, " %s", list->wanted);
             want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, text);
@@ -183,7 +201,8 @@ void run_write(struct action *action, int step)
         }
         return;
     case RELOADED:
-        (void)snprintf(action->reloaded, sizeof action->reloaded, "%s", action_text(action, 0, 0));
+        (void)snprintf(action->notes->reloaded, sizeof action->notes->reloaded, "%s",
+                       action_text(action, 0, 0));
         action_return(action);
         return;
     default: return;
@@ -193,14 +212,15 @@ void run_write(struct action *action, int step)
 void run_configure(struct action *action, int step)
 {
     enum { START, OPEN, ASK, SEEN, READ };
-    const struct setting_value *list = &action->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
+    const struct setting_value *list = &action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
     switch (step) {
     case START: action_call(action, run_write, OPEN); return;
     case OPEN: action_open(action, action->spec, ASK); return;
     case ASK:
 #define X(name, text) ", current_setting('" text "')"
         action_ask(action, action->look, SEEN,
-                   "SELECT extract(epoch FROM pg_conf_load_time()) >= %s" SETTING_MAP(X), action->reloaded);
+                   "SELECT extract(epoch FROM pg_conf_load_time()) >= %s" SETTING_MAP(X),
+                   action->notes->reloaded);
 #undef X
         return;
     case SEEN:
@@ -209,7 +229,7 @@ void run_configure(struct action *action, int step)
             return;
         }
         for (unsigned i = 0; i < SETTING_NR; i++) {
-            action->settings[i].is_wanted = false;
+            action->notes->settings[i].is_wanted = false;
         }
         if (list->is_ours && list->value[0] == ' ') {
             action_ask(action, action->look, READ, MUTANT("r2-show-believed") ? "SELECT" : "CHECKPOINT");
@@ -218,7 +238,7 @@ void run_configure(struct action *action, int step)
         }
         return;
     case READ:
-        action->is_list_read = true;
+        action->notes->is_list_read = true;
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, list->value + 1);
         action_call(action, run_write, OPEN);
         return;

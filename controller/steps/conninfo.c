@@ -1,10 +1,12 @@
+#include "controller/steps/conninfo.h"
+
 #include <inttypes.h>
 #include <libpq-fe.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/action/action.h"
+#include "controller/steps/settings.h"
 
 /* What a node's primary_conninfo says.
  *

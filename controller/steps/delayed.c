@@ -1,9 +1,17 @@
+#include "controller/steps/delayed.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/lineage.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/slots.h"
+#include "controller/steps/upstream.h"
 
 /* FOLLOW for a standby with recovery_min_apply_delay that is neither synchronous nor a candidate.
  *
@@ -39,13 +47,13 @@ static void ask_state(struct action *action, int next)
 static void run_locate(struct action *action, int step)
 {
     enum { START, SEEN, ASKED, DETACHED, WAIT };
-    struct delayed *it = &action->delayed;
+    struct delayed *it = &action->notes->delayed;
     char name[64], literal[2 * sizeof name + 4];
     switch (step) {
     case START: ask_state(action, SEEN); return;
     case SEEN:
-        it->is_loaded =
-            strcmp(action_text(action, 0, CONNINFO), action->settings[SETTING_PRIMARY_CONNINFO].value) == 0;
+        it->is_loaded = strcmp(action_text(action, 0, CONNINFO),
+                               action->notes->settings[SETTING_PRIMARY_CONNINFO].value) == 0;
         it->is_attached = action_true(action, 0, AT_UPSTREAM);
         it->is_idle = action_true(action, 0, IS_IDLE);
         /* Once replay is idle, what was received beyond it is an incomplete record (R4). */
@@ -91,14 +99,14 @@ static void run_verify(struct action *action, int step)
     enum { START, IDENTIFIED, REACHED, LEARNT, LOCATED, EXAMINED, ASKED };
     const struct record *record = &action->record;
     const struct position *held = &action->result.position;
-    const struct setting_value *archive = &action->settings[SETTING_RESTORE_COMMAND];
-    struct delayed *it = &action->delayed;
+    const struct setting_value *archive = &action->notes->settings[SETTING_RESTORE_COMMAND];
+    struct delayed *it = &action->notes->delayed;
     char lsn[LSN_TEXT_SIZE];
     switch (step) {
     case START: action_call(action, run_identify, IDENTIFIED); return;
     case IDENTIFIED:
-        action->is_known =
-            record_knows(record, held->timeline) || action->stamp.rule_number >= record->recovery.rule_number;
+        action->notes->is_known = record_knows(record, held->timeline) ||
+                                  action->notes->stamp.rule_number >= record->recovery.rule_number;
         action_reach(action, action->command.upstream, REACHED);
         return;
     case REACHED: action_call(action, run_locate, LEARNT); return;
@@ -106,8 +114,8 @@ static void run_verify(struct action *action, int step)
     case LOCATED:
         if (it->is_attached) {
             action_return(action);
-        } else if (!action->is_known || !record_contains(record, action->timeline, *held) ||
-                   (held->timeline == action->timeline && held->lsn > action->end)) {
+        } else if (!action->notes->is_known || !record_contains(record, action->notes->timeline, *held) ||
+                   (held->timeline == action->notes->timeline && held->lsn > action->notes->end)) {
             action->result.diverged = true;
             action_fail(action, ERR_REFUSED, "it has diverged from %s (WAL up to %s on timeline %" PRIu32 ")",
                         upstream_name(action), lsn_format(held->lsn, lsn, sizeof lsn), held->timeline);
@@ -152,8 +160,8 @@ static void ask_for_slot(struct action *action, const char *slot, int next)
 /* As in run_open_archive(): a former primary may have archived WAL that the new one never had (R9). */
 static bool must_avoid_archive(const struct action *action)
 {
-    return action->settings[SETTING_RESTORE_COMMAND].is_set && !action->delayed.needs_archive &&
-           action->result.position.timeline != action->timeline;
+    return action->notes->settings[SETTING_RESTORE_COMMAND].is_set && !action->notes->delayed.needs_archive &&
+           action->result.position.timeline != action->notes->timeline;
 }
 
 static void want_following_late(struct action *action, const char *slot)
@@ -167,7 +175,7 @@ static void want_following_late(struct action *action, const char *slot)
                    slot);
     /* A short timeout would turn each hiccup of the network into a whole delay without a receiver. */
     want_back(action, SETTING_WAL_RECEIVER_TIMEOUT, "1ms");
-    if (must_avoid_archive(action) && action->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
+    if (must_avoid_archive(action) && action->notes->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
         want(action, SETTING_RESTORE_COMMAND, "");
     }
 }
@@ -177,13 +185,13 @@ static void report_divergence(struct action *action)
     action_fail(action, ERR_REFUSED,
                 "%.100s. It keeps its delay and its data; when you no longer need them, run "
                 "`pgregent node reclone %s %s`",
-                action->delayed.why, action->record.settings.cluster, action->spec->name);
+                action->notes->delayed.why, action->record.settings.cluster, action->spec->name);
 }
 
 void run_follow_delayed(struct action *action, int step)
 {
     enum { START, VERIFIED, POINT, POINTED, WAIT, WAITED, FAILED, DETACHED };
-    struct delayed *it = &action->delayed;
+    struct delayed *it = &action->notes->delayed;
     char slot[64], is_streaming[STREAMING_SQL_SIZE];
     (void)slot_format(&action->record, action->command.node, slot, sizeof slot);
     switch (step) {

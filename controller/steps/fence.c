@@ -2,7 +2,12 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/hooks.h"
+#include "controller/steps/notes.h"
 
 /* An old primary that nobody may use any more, and one that is to be moved.
  *
@@ -14,20 +19,6 @@
  * HALT: where hooks can stop the server, and start it again should the move be rolled back, it is stopped
  * cleanly and needs no rewind. Elsewhere its writes are stopped, and the standbys get what there is. */
 
-/* There is no such file: a session that loads it ends. */
-static const char fence_library[] = "pgregent_fenced";
-
-void want_logins(struct action *action)
-{
-    want_back(action, SETTING_SESSION_PRELOAD_LIBRARIES, fence_library);
-}
-
-void want_unfenced(struct action *action)
-{
-    want_logins(action);
-    want_back(action, SETTING_DEFAULT_TRANSACTION_READ_ONLY, "on");
-}
-
 void run_fence(struct action *action, int step)
 {
     const struct record *record = &action->record;
@@ -36,7 +27,7 @@ void run_fence(struct action *action, int step)
     case START: action_call(action, run_claim, TELL_APART); return;
     case TELL_APART:
         if (has_stamp_of_another(action) &&
-            record_find(record, action->stamp.node) == record_acting_primary(record)) {
+            record_find(record, action->notes->stamp.node) == record_acting_primary(record)) {
             action_call(action, run_tell_apart, IDENTIFY);
         } else {
             action_go(action, IDENTIFY);
@@ -44,7 +35,7 @@ void run_fence(struct action *action, int step)
         return;
     case IDENTIFY: action_call(action, run_identify, WRITE); return;
     case WRITE:
-        if (action->is_standby && !record->nodes[action->command.node].fenced) {
+        if (action->notes->is_standby && !record->nodes[action->command.node].fenced) {
             /* A hook that has yet to end made it one. Its readers see nothing that was not acknowledged. */
             action_fail(action, ERR_REFUSED, "it is a standby by now");
             return;
@@ -75,7 +66,7 @@ void run_fence(struct action *action, int step)
             "usesysid"
             " WHERE backend_type = 'client backend' AND NOT rolsuper AND backend_start < to_timestamp(%s)"
             " AND application_name NOT LIKE 'pgregent%%'",
-            action->reloaded);
+            action->notes->reloaded);
         return;
     case SEEN:
         if (!action_true(action, 0, 0)) {

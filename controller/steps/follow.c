@@ -1,101 +1,24 @@
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mutant.h"
-#include "base/pg_conninfo.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/delayed.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/lineage.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/slots.h"
+#include "controller/steps/upstream.h"
 
 /* A standby gets its name of this epoch, and with it the right to acknowledge, after it was verified (R9).
  *
  * One that diverged would report its own larger position, and the primary would acknowledge commits that
  * nobody holds. So it is frozen first, which makes its position final, and the upstream's own history has to
  * contain that position. What follows already is left alone. */
-
-static void ask_about_role(struct action *action, const char *role, int next)
-{
-    char literal[2 * CONNINFO_SIZE + 4];
-    (void)pg_literal_format(role, literal, sizeof literal);
-    action_ask(action, action->server->session, next, "SELECT rolsuper FROM pg_roles WHERE rolname = %s", literal);
-}
-
-void run_examine_login(struct action *action, int step)
-{
-    enum { START, RECEIVER, SEEN };
-    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value, *user;
-    char role[64];
-    struct pg_conninfo used;
-    switch (step) {
-    case START:
-        if (!conninfo_has_own_login(&action->record, own)) {
-            action_return(action);
-        } else if (conninfo_user(&action->record, own, role, sizeof role)[0] != '\0') {
-            ask_about_role(action, role, SEEN);
-        } else { /* The receiver shows what libpq chose. */
-            action_ask(action, action->server->session, RECEIVER, "SELECT conninfo FROM pg_stat_wal_receiver");
-        }
-        return;
-    case RECEIVER:
-        (void)pg_conninfo_parse(action_text(action, 0, 0), &used);
-        user = pg_conninfo_get(&used, "user");
-        if (user != NULL) {
-            ask_about_role(action, user, SEEN);
-        } else if (pg_conninfo_parse(own, &used) && pg_conninfo_get(&used, "service") != NULL) {
-            action_return(action);
-        } else {
-            ask_about_role(action, "postgres", SEEN); /* libpq takes the name of the server's account. */
-        }
-        return;
-    case SEEN:
-        action->has_superuser_login = action_true(action, 0, 0);
-        action_return(action);
-        return;
-    default: return;
-    }
-}
-
-const struct settings *login_replaces(const struct action *action, const struct settings *before)
-{
-    static const struct settings another_role = {.replication_sslmode = "prefer"};
-    return action->has_superuser_login ? &another_role : before;
-}
-
-static char *upstream_format(const struct action *action, uint32_t upstream, const char *name, char *ret_text,
-                             size_t size)
-{
-    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value;
-    /* PostgreSQL would cut a longer value. The specification's login may still work. */
-    bool fits = conninfo_compose(&action->record, login_replaces(action, NULL), own, upstream, name, ret_text, size);
-    return fits ? ret_text : conninfo_format(&action->record, upstream, name, ret_text, size);
-}
-
-void want_upstream(struct action *action, uint32_t upstream, const char *name)
-{
-    char conninfo[CONNINFO_SIZE];
-    want(action, SETTING_PRIMARY_CONNINFO, upstream_format(action, upstream, name, conninfo, sizeof conninfo));
-}
-
-void want_following(struct action *action, uint32_t upstream, const char *name, const char *slot)
-{
-    want_upstream(action, upstream, name);
-    want(action, SETTING_PRIMARY_SLOT_NAME, slot);
-    /* Never empty, so that commits wait from the first moment should it be promoted (R13). */
-    want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);
-    want(action, SETTING_WAL_RECEIVER_TIMEOUT,
-         "2s"); /* What it hears from its primary counts as evidence (R12). */
-    want(action, SETTING_WAL_RETRIEVE_RETRY_INTERVAL,
-         "200ms"); /* Until it is back after a walsender was ended. */
-    want_unfrozen(action);
-    want_unfenced(action);
-}
-
-static void refuse_diverged(struct action *action, const char *why)
-{
-    action->result.diverged = true;
-    action_fail(action, ERR_REFUSED, "%s", why);
-}
 
 /* A primary sends what it has on disk, so none of its standbys can hold more, unless it has lost some of that:
  * it was restored from a backup, or its disk lied. PostgreSQL lets the standby in all the same, as long as both
@@ -106,11 +29,11 @@ static bool has_lost_some(const struct action *action)
 {
     const struct record *record = &action->record;
     const struct position held = action->result.position;
-    if (held.timeline == action->timeline) {
-        return action->end < held.lsn;
+    if (held.timeline == action->notes->timeline) {
+        return action->notes->end < held.lsn;
     }
     return !record_is_unsettled(record) && held.timeline == record->timeline &&
-           !record_contains(record, action->timeline, held);
+           !record_contains(record, action->notes->timeline, held);
 }
 
 static void refuse_loser(struct action *action)
@@ -124,60 +47,10 @@ static void refuse_loser(struct action *action)
                 lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream);
 }
 
-/* A primary that dies while it writes a record across the end of a segment may leave its standbys with
- * exactly the first part. PostgreSQL then asks the next primary for the following segment, not for the place
- * where the record began. It acknowledges what it gets, although all between the two is missing, and panics
- * when it notices (seen in 15.20).
- *
- * NULL: it was started since, and does not say. What it is going to ask for shows here as soon as it has
- * asked anybody, even where nobody answers. */
-static const char would_skip_sql[] =
-    "SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() AND"
-    " (pg_last_wal_receive_lsn() - '0/0') % pg_size_bytes(current_setting('wal_segment_size')) = 0";
-
-/* The standby is frozen. Will it go on where its WAL ends? */
-void run_examine_end(struct action *action, int step)
-{
-    enum { START, SEEN, DETACHED };
-    const struct setting_value *source = &action->settings[SETTING_PRIMARY_CONNINFO];
-    switch (step) {
-    case START: action_ask(action, action->server->session, SEEN, "%s", would_skip_sql); return;
-    case SEEN:
-        if (action_true(action, 0, 0)) {
-            want_detached(action);
-            action_call(action, run_write, DETACHED);
-        } else if (action_text(action, 0, 0)[0] != '\0') {
-            action_return(action);
-        } else if (!conninfo_is_parked(source->value, PARK_ASKING)) {
-            want_parked(action, PARK_ASKING);
-            action_call(action, run_write, START);
-        } else {
-            action_wait(action, POLL_MS, START, "it has not reported the end of its WAL");
-        }
-        return;
-    case DETACHED:
-        refuse_diverged(action,
-                        "its WAL ends with an incomplete record at a segment boundary, so it would skip WAL");
-        return;
-    default: return;
-    }
-}
-
 static void refuse_without_a_clone(struct action *action, const char *what)
 {
     action->result.diverged = action->result.needs_clone = true;
     action_fail(action, ERR_REFUSED, "%s %s", action->record.nodes[action->command.upstream].spec.name, what);
-}
-
-/* Has the source removed the WAL that a standby needs next that has replayed up to @lsn? Segments of all timelines are
- * numbered alike, and removed in that order. */
-void ask_for_gap(struct action *action, uint64_t lsn, int next)
-{
-    char text[LSN_TEXT_SIZE];
-    action_ask(action, action_source(action), next,
-               "SELECT min(substr(name, 9)) > substr(pg_walfile_name('%s'), 9) FROM pg_ls_waldir()"
-               " WHERE name ~ '^[0-9A-F]{24}$'",
-               lsn_format(lsn + 1, text, sizeof text));
 }
 
 /* The answer is the standby's history of its new primary's timeline. Did that begin elsewhere? */
@@ -187,7 +60,7 @@ static bool has_another_history(const struct action *action)
     const struct timeline *last =
         record->n_timelines > 0 ? &record->timelines[record->n_timelines - 1] : NULL;
     struct timeline its;
-    return last == NULL || history_parse(action_text(action, 0, 1), action->timeline, &its, 1) == 0 ||
+    return last == NULL || history_parse(action_text(action, 0, 1), action->notes->timeline, &its, 1) == 0 ||
            its.parent != last->parent || its.switch_lsn != last->switch_lsn;
 }
 
@@ -209,7 +82,7 @@ static bool waits_for_a_lost_one(const struct action *action)
 static void run_examine_supply(struct action *action, int step)
 {
     enum { START, SEEN, COMPARE, PASSED_OVER, ASKED };
-    bool is_there = action->result.position.timeline == action->timeline;
+    bool is_there = action->result.position.timeline == action->notes->timeline;
     uint32_t newest;
     switch (step) {
     case START:
@@ -221,12 +94,12 @@ static void run_examine_supply(struct action *action, int step)
         return;
     case SEEN:
         newest = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
-        if (newest > action->timeline) {
+        if (newest > action->notes->timeline) {
             refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
-        } else if (newest == action->timeline && !is_there) {
+        } else if (newest == action->notes->timeline && !is_there) {
             action_ask(action, action->server->session, COMPARE, "TIMELINE_HISTORY %" PRIu32, newest);
         } else if (newest > action->result.position.timeline &&
-                   !record_contains(&action->record, action->timeline, (struct position){newest, 0})) {
+                   !record_contains(&action->record, action->notes->timeline, (struct position){newest, 0})) {
             action_ask(action, action->server->session, PASSED_OVER, "TIMELINE_HISTORY %" PRIu32, newest);
         } else if (is_there && action_true(action, 0, 0)) {
             action_return(action);
@@ -266,7 +139,7 @@ static void run_examine_supply(struct action *action, int step)
 static void run_open_archive(struct action *action, int step)
 {
     enum { START, SEEN, DONE };
-    const struct setting_value *it = &action->settings[SETTING_RESTORE_COMMAND];
+    const struct setting_value *it = &action->notes->settings[SETTING_RESTORE_COMMAND];
     switch (step) {
     case START:
         if (it->is_ours && it->value[0] == '\0') {
@@ -276,7 +149,7 @@ static void run_open_archive(struct action *action, int step)
         }
         return;
     case SEEN:
-        if (strtoul(action_text(action, 0, 1), NULL, 10) == action->timeline) {
+        if (strtoul(action_text(action, 0, 1), NULL, 10) == action->notes->timeline) {
             action_call(action, run_unfreeze_archive, DONE);
         } else {
             action_wait(action, POLL_MS, START,
@@ -286,20 +159,6 @@ static void run_open_archive(struct action *action, int step)
     case DONE: action_return(action); return;
     default: return;
     }
-}
-
-/* An expression: does it get WAL from @upstream? What is set says little: see freeze.c on receivers that wait. */
-char *streaming_format(const struct record *record, uint32_t upstream, char *ret_sql, size_t size)
-{
-    const struct node_spec *node = &record->nodes[upstream].spec;
-    char host[2 * HOST_SIZE];
-    bool fits = pg_literal_format(node_replication_host(node), host, sizeof host);
-    assert(fits);
-    (void)snprintf(ret_sql, size,
-                   "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming' AND sender_host = %s"
-                   " AND sender_port = %" PRIu32 ")",
-                   host, node_replication_port(node));
-    return ret_sql;
 }
 
 void run_follow(struct action *action, int step)
@@ -351,8 +210,8 @@ void run_follow(struct action *action, int step)
         return;
     case SEEN: {
         (void)upstream_format(action, command->upstream, name, conninfo, sizeof conninfo);
-        bool is_set_up = strcmp(action->settings[SETTING_PRIMARY_CONNINFO].value, conninfo) == 0 &&
-                         strcmp(action->settings[SETTING_PRIMARY_SLOT_NAME].value, slot) == 0;
+        bool is_set_up = strcmp(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, conninfo) == 0 &&
+                         strcmp(action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value, slot) == 0;
         action->result.position.lsn = action_lsn(action, 0, 3);
         if (!action_true(action, 0, 0)) {
             refuse_diverged(action, "it is running as a primary");
@@ -362,7 +221,7 @@ void run_follow(struct action *action, int step)
             action_call(action, run_follow_delayed, DONE);
         } else if (is_set_up && action_true(action, 0, 1)) {
             action_reach(action, command->upstream, ASK);
-        } else if (is_set_up && action->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
+        } else if (is_set_up && action->notes->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
             action_reach(action, command->upstream, ASK_FOR_GAP);
         } else {
             action_call(action, run_freeze, FROZEN);
@@ -385,26 +244,26 @@ void run_follow(struct action *action, int step)
         return;
     case FROZEN:
         /* Whoever got its place since this primary was chosen is a copy of it. */
-        action->is_known = record_knows(record, action->result.position.timeline) ||
-                           action->stamp.rule_number >= record->recovery.rule_number;
+        action->notes->is_known = record_knows(record, action->result.position.timeline) ||
+                                  action->notes->stamp.rule_number >= record->recovery.rule_number;
         action_call(action, run_examine_end, EXAMINED);
         return;
     case EXAMINED: action_reach(action, command->upstream, REACHED); return;
     case REACHED: action_call(action, run_lineage, LEARNT); return;
     case LEARNT:
-        if (action->is_known && has_lost_some(action)) {
+        if (action->notes->is_known && has_lost_some(action)) {
             refuse_loser(action);
-        } else if (!record_contains(record, action->timeline, action->result.position) &&
+        } else if (!record_contains(record, action->notes->timeline, action->result.position) &&
                    !MUTANT("r9-history-unread")) {
             char lsn[LSN_TEXT_SIZE], why[TEXT_SIZE];
             (void)snprintf(
                 why, sizeof why, "it has diverged: the primary lacks its WAL up to %s on timeline %" PRIu32,
                 lsn_format(action->result.position.lsn, lsn, sizeof lsn), action->result.position.timeline);
             refuse_diverged(action, why);
-        } else if (!action->is_known) {
+        } else if (!action->notes->is_known) {
             action->result.needs_clone = true;
             refuse_diverged(action, "it is on a timeline from a promotion that pgregent did not make");
-        } else if (action->is_spent) {
+        } else if (action->notes->is_spent) {
             refuse_diverged(action, "its WAL receiver is stuck on a connection to a former primary");
         } else {
             action_call(action, run_examine_supply, SUPPLIED);
@@ -427,7 +286,7 @@ void run_follow(struct action *action, int step)
     case WAITED:
         if (!action_true(action, 0, 0)) {
             action_wait(action, POLL_MS, WAIT, "it does not stream from the primary; see its PostgreSQL log");
-        } else if (action->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value[0] == ' ') {
+        } else if (action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value[0] == ' ') {
             /* The checkpoint after its first list: a failover shall not wait for that. */
             action_call(action, run_configure, DONE);
         } else {
@@ -452,8 +311,8 @@ void run_forward(struct action *action, int step)
     case START: action_call(action, run_freeze, FROZEN); return;
     case FROZEN:
         if (is_as_frozen(action)) {
-            action->stamp.rule_number =
-                first_rule > action->stamp.rule_number ? first_rule : action->stamp.rule_number;
+            action->notes->stamp.rule_number =
+                first_rule > action->notes->stamp.rule_number ? first_rule : action->notes->stamp.rule_number;
             (void)snprintf(name, sizeof name, "%s_forward", action->spec->name);
             want_following(action, action->command.upstream, name, "");
             action_call(action, run_configure, LOOK);

@@ -1,9 +1,14 @@
+#include "controller/steps/freeze.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/notes.h"
 
 /* A standby that is frozen acknowledges nothing any more, and its position is final (R3, R4).
  *
@@ -73,8 +78,8 @@ static const char end_oldest_sql[] =
 static bool came_by_another_promotion(const struct action *action, uint32_t timeline)
 {
     const struct record *record = &action->record;
-    return !record_trusts_stamp(record, record_find(record, action->stamp.node), action->stamp.rule_number,
-                                timeline) &&
+    return !record_trusts_stamp(record, record_find(record, action->notes->stamp.node),
+                                action->notes->stamp.rule_number, timeline) &&
            !record_is_forced(record, action->command.node) && !MUTANT("r10-same-number-same-timeline");
 }
 
@@ -93,11 +98,11 @@ void run_identify(struct action *action, int step)
     case START: action_ask(action, action->server->session, SEEN, "%s", identify_sql); return;
     case SEEN:
         action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, TIMELINE), NULL, 10);
-        action->is_standby = action_true(action, 0, IN_RECOVERY);
+        action->notes->is_standby = action_true(action, 0, IN_RECOVERY);
         if (strtoull(action_text(action, 0, IDENTIFIER), NULL, 10) != action->record.system_identifier) {
             action_fail(action, ERR_REFUSED, "its system identifier %s is not this cluster's: check its address",
                         action_text(action, 0, IDENTIFIER));
-        } else if (action->is_standby &&
+        } else if (action->notes->is_standby &&
                    came_by_another_promotion(action, action->result.position.timeline)) {
             refuse_other_promotion(action);
         } else {
@@ -121,7 +126,7 @@ void run_unfreeze_archive(struct action *action, int step)
     switch (step) {
     case START:
         want_back(action, SETTING_RESTORE_COMMAND, "");
-        if (action->settings[SETTING_RESTORE_COMMAND].is_wanted) {
+        if (action->notes->settings[SETTING_RESTORE_COMMAND].is_wanted) {
             action_rescue(action, DONE); /* Not allowed: then it was not us who emptied it. */
             action_call(action, run_write, DONE);
         } else {
@@ -171,8 +176,8 @@ static void run_set_free(struct action *action, int step)
 static bool wake_receiver(struct action *action, const char *receiver, bool is_idle, int next)
 {
     bool was_asked = strcmp(receiver, "asked") == 0, waits = was_asked || strcmp(receiver, "waiting") == 0;
-    if (!conninfo_is_parked(action->settings[SETTING_PRIMARY_CONNINFO].value, PARK_ASKING)) {
-        if (!is_idle || !waits || action->is_spent || MUTANT("r3-waiting-is-detached")) {
+    if (!conninfo_is_parked(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, PARK_ASKING)) {
+        if (!is_idle || !waits || action->notes->is_spent || MUTANT("r3-waiting-is-detached")) {
             return false;
         }
         want_parked(action, PARK_ASKING);
@@ -180,7 +185,7 @@ static bool wake_receiver(struct action *action, const char *receiver, bool is_i
         action_wait(action, SAMPLES_APART_MS, next, "its WAL receiver waits for another timeline");
         return true;
     } else {
-        action->is_spent = waits;
+        action->notes->is_spent = waits;
         want_detached(action);
     }
     action->count = 0;
@@ -214,7 +219,7 @@ void run_freeze(struct action *action, int step)
     case DETACH:
         action->since = now;
         if (action->record.nodes[action->command.node].frozen_epoch == action->command.epoch &&
-            conninfo_is_parked(action->settings[SETTING_PRIMARY_CONNINFO].value, PARK_DETACHED)) {
+            conninfo_is_parked(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, PARK_DETACHED)) {
             action->count = 1; /* Proven before, and not touched since: one look will do. */
             action_go(action, LOOK);
             return;
@@ -225,7 +230,7 @@ void run_freeze(struct action *action, int step)
         /* Should somebody start it as a primary: its old list must not serve again. */
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);
         /* Others may have to fetch what it holds. Before PostgreSQL 15 a fence keeps them out. */
-        if (action->is_standby) {
+        if (action->notes->is_standby) {
             want_logins(action);
         }
         action_call(action, run_configure, LOOK);
@@ -243,7 +248,7 @@ void run_freeze(struct action *action, int step)
         } else if (wake_receiver(action, receiver, is_idle, LOOK)) {
             return;
         } else if ((!is_attached && is_idle) || MUTANT("r3-told-is-frozen")) {
-            action->is_spent = action->is_spent && receiver[0] != '\0';
+            action->notes->is_spent = action->notes->is_spent && receiver[0] != '\0';
             action->result.position.lsn = action_lsn(action, 0, REPLAY_LSN);
             if (++action->count < 2) {
                 action_wait(action, SAMPLES_APART_MS, LOOK, "its final WAL position is not confirmed yet");

@@ -1,7 +1,9 @@
+#include "controller/steps/frontends.h"
+
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/action/action.h"
+#include "controller/steps/ledger.h"
 
 /* A hook may say that it moved the clients, and be wrong. So the leader goes in through each front door
  * itself and looks at the stamp of the server it meets. The outcome stands in the ledger like that of a hook.

@@ -1,8 +1,20 @@
-/* What other files need from hooks.c besides the routines in action.h. */
-#ifndef EXECUTOR_HOOKS_H
-#define EXECUTOR_HOOKS_H
+/* Running the hooks of an action. */
+#ifndef STEPS_HOOKS_H
+#define STEPS_HOOKS_H
 
 #include "controller/action/action.h"
+
+/* COMMAND_HOOKS */
+void run_hooks(struct action *action, int step);
+
+/* Run what is configured for @event and still due, all at once; the outcomes are in action->result then.
+ * @conninfo: for who rejoins, else NULL. */
+void action_hooks(struct action *action, enum hook_event event, const char *conninfo, int next);
+bool hooks_configured(const struct action *action, enum hook_event event);
+/* False: one did not, and the action has failed for it. */
+bool hooks_succeeded(struct action *action);
+void hooks_cancel(struct action *action);
+void hooks_free(struct action *action);
 
 /* The whole output of this action's run of the hook whose ledger name is @name; "" if there was no such run.
  * Valid until the action is freed. */

@@ -1,8 +1,10 @@
+#include "controller/steps/impostor.h"
+
 #include <arpa/inet.h>
 #include <string.h>
 
 #include "base/log.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
 
 /* Somebody else acknowledges commits under a standby's name (R9): its files were copied to another host, and
  * started there. What only the copy holds is lost in a failover. So that is said aloud, and its walsender

@@ -1,9 +1,15 @@
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/slots.h"
 
 /* The rule is in force on its primary, or on the candidate that is to be promoted (R2 step 2, R13).
  *
@@ -124,7 +130,8 @@ void run_install(struct action *action, int step)
     enum { START, CLAIMED, TOLD, WRITE, FLAG, LOOK, SEEN };
     bool is_candidate = action->record.nodes[action->command.node].frozen_epoch == action->command.epoch;
     bool was_primary = !is_candidate && action->record.recovery.step == STEP_CHOSEN;
-    bool is_fenced = strcmp(action->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value, RULE_FENCED) == 0;
+    bool is_fenced =
+        strcmp(action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value, RULE_FENCED) == 0;
     char list[LIST_SIZE], drop[SQL_SIZE / 2];
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;

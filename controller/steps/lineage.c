@@ -1,9 +1,11 @@
+#include "controller/steps/lineage.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "controller/action/action.h"
+#include "controller/steps/notes.h"
 
 /* A server knows its timelines better than our record, which knows those that began while the cluster was
  * ours. */
@@ -38,19 +40,20 @@ void run_lineage(struct action *action, int step)
     switch (step) {
     case START: action_ask(action, action_source(action), IDENTIFIED, "IDENTIFY_SYSTEM"); return;
     case IDENTIFIED:
-        action->timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
-        action->end = action_lsn(action, 0, 2);
+        action->notes->timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        action->notes->end = action_lsn(action, 0, 2);
         record->n_timelines = 0;
-        if (action->timeline > 1) {
+        if (action->notes->timeline > 1) {
             action_rescue(action, UNKNOWN);
-            action_ask(action, action_source(action), READ, "TIMELINE_HISTORY %" PRIu32, action->timeline);
+            action_ask(action, action_source(action), READ, "TIMELINE_HISTORY %" PRIu32,
+                       action->notes->timeline);
         } else {
             action_return(action);
         }
         return;
     case READ:
-        record->n_timelines =
-            history_parse(action_text(action, 0, 1), action->timeline, record->timelines, TIMELINES_MAX);
+        record->n_timelines = history_parse(action_text(action, 0, 1), action->notes->timeline,
+                                            record->timelines, TIMELINES_MAX);
         action_return(action);
         return;
     case UNKNOWN:

@@ -1,5 +1,8 @@
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/lineage.h"
+#include "controller/steps/notes.h"
 
 /* No walsender may be attached when the node leaves recovery: one that was keeps the flush position of the
  * old timeline, and commits that nobody holds would count as acknowledged (R9). So they are ended before, and
@@ -65,7 +68,7 @@ void run_promote(struct action *action, int step)
     case LEARN: action_call(action, run_lineage, DONE); return;
     case DONE: {
         const struct record *record = &action->record;
-        action->result.position.timeline = action->timeline;
+        action->result.position.timeline = action->notes->timeline;
         if (record->n_timelines > 0) {
             action->result.parent = record->timelines[record->n_timelines - 1].parent;
             action->result.position.lsn = record->timelines[record->n_timelines - 1].switch_lsn;

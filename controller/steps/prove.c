@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "controller/action/action.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/slots.h"
 
 /* A marker in the WAL that enough listed standbys have flushed proves the rule, and settles a new primary
  * (R7).
@@ -46,11 +48,11 @@ static const char *count_holders(struct action *action)
         if (row >= 0 && flushed > action_lsn(action, row, 2) && !MUTANT("r9-more-than-written")) {
             return node;
         }
-        if (flushed >= action->marker) {
+        if (flushed >= action->notes->marker) {
             /* The marker's own position: flushed bytes after it may be half a record. */
             struct frozen *holder = &result->frozen[result->n_frozen++];
             holder->epoch = rule->epoch;
-            holder->position = (struct position){action->timeline, action->marker};
+            holder->position = (struct position){action->notes->timeline, action->notes->marker};
             (void)snprintf(holder->node, sizeof holder->node, "%s", node);
         }
     }
@@ -71,7 +73,7 @@ void run_prove(struct action *action, int step)
                    rule->number);
         return;
     case MARKED:
-        action->marker = action_lsn(action, 0, 0);
+        action->notes->marker = action_lsn(action, 0, 0);
         if (strcmp(action_text(action, 0, 1), rule_format(&action->record, rule, list, sizeof list)) != 0) {
             action_fail(action, ERR_REFUSED, "synchronous_standby_names differs from what pgregent set: %s", list);
         } else {
@@ -79,8 +81,8 @@ void run_prove(struct action *action, int step)
         }
         return;
     case IDENTIFIED:
-        action->timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
-        action->result.position = (struct position){action->timeline, action->marker};
+        action->notes->timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        action->result.position = (struct position){action->notes->timeline, action->notes->marker};
         action_go(action, LOOK);
         return;
     case LOOK:

@@ -3,7 +3,11 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/conninfo.h"
 #include "controller/steps/hooks.h"
+#include "controller/steps/settings.h"
 
 /* A node that diverged, or that was the primary, needs its files put right by somebody on its host (R11): the
  * hooks `rejoin` (pg_rewind) and `reclone` (pg_basebackup), which start it as a standby afterwards. It comes

@@ -1,6 +1,12 @@
 #include <assert.h>
 
-#include "controller/action/action.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/commands.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/freeze.h"
+#include "controller/steps/settings.h"
+#include "controller/steps/slots.h"
+#include "controller/steps/upstream.h"
 
 /* `forget --release`: the cluster lives on without us. Standbys keep their primary, and commits wait for them
  * as before, under the nodes' plain names. All else that was written on a node is taken back, so that whoever

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/action/action.h"
+#include "controller/action/queue.h"
 #include "controller/steps/trial.h"
 
 /* The order of a rollout. Each step is one action on one node (trial.c), and the first failure ends it.

@@ -1,9 +1,11 @@
 /* The part of `apply` that changes how standbys reach the primary. It runs before the specification is
  * recorded, so a specification under which a standby cannot stream never takes effect. */
-#ifndef EXECUTOR_ROLLOUT_H
-#define EXECUTOR_ROLLOUT_H
+#ifndef STEPS_ROLLOUT_H
+#define STEPS_ROLLOUT_H
 
-#include "controller/executor/executor.h"
+#include "controller/core/core.h"
+
+struct executor;
 
 /* @code is an enum error_code. @text tells an operator why it failed, and is borrowed for the call. */
 typedef void (*rollout_cb)(void *data, int code, const char *text);

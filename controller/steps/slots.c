@@ -1,7 +1,7 @@
+#include "controller/steps/slots.h"
+
 #include <stdio.h>
 #include <string.h>
-
-#include "controller/action/action.h"
 
 /* One standby counts once (R9).
  *

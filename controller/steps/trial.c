@@ -5,6 +5,10 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/notes.h"
+#include "controller/steps/upstream.h"
 
 /* Only a standby's own WAL receiver can tell whether a primary_conninfo works: the files, routes and
  * pg_hba.conf lines that it depends on are those of its host.
@@ -48,7 +52,7 @@ static void write_conninfo(struct action *action, const char *conninfo, int next
 
 static void write_previous(struct action *action, int next)
 {
-    if (action->settings[SETTING_PRIMARY_CONNINFO].is_ours) {
+    if (action->notes->settings[SETTING_PRIMARY_CONNINFO].is_ours) {
         write_conninfo(action, action->rollout->previous, next);
     } else {
         action_ask(action, action->server->session, next, "ALTER SYSTEM RESET primary_conninfo");
@@ -88,7 +92,7 @@ static void run_examine(struct action *action, int step)
 {
     enum { START, CLAIMED, REPAIRED, VET, LOOK, SEEN };
     struct rollout *it = action->rollout;
-    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value;
+    const char *own = action->notes->settings[SETTING_PRIMARY_CONNINFO].value;
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED:
@@ -147,7 +151,7 @@ static void run_confirm(struct action *action, int step)
         action_ask(action, action->look, SEEN,
                    "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE application_name = %s"
                    " AND state IN ('streaming', 'catchup') AND extract(epoch FROM backend_start) > %s)",
-                   name, action->reloaded);
+                   name, action->notes->reloaded);
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {
@@ -262,7 +266,7 @@ static bool note_standby(struct action *action)
 static void ask_for_visitors_slot(struct action *action, bool is_wanted, int next)
 {
     char slot[2 * CONNINFO_SIZE + 4];
-    const char *name = action->settings[SETTING_PRIMARY_SLOT_NAME].value;
+    const char *name = action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value;
     (void)pg_literal_format(name, slot, sizeof slot);
     if (name[0] == '\0' || action->command.upstream == action->rollout->primary) {
         action_go(action, next);
@@ -297,7 +301,8 @@ void run_trial(struct action *action, int step)
         action_ask(action, action->look, ATTEMPT, "SELECT extract(epoch FROM clock_timestamp())");
         return;
     case ATTEMPT:
-        (void)snprintf(action->reloaded, sizeof action->reloaded, "%s", action_text(action, 0, 0));
+        (void)snprintf(action->notes->reloaded, sizeof action->notes->reloaded, "%s",
+                       action_text(action, 0, 0));
         it->failure = (struct error){0};
         action_rescue(action, FAILED);
         action_call(action, run_attempt, RESTORE);
@@ -364,7 +369,7 @@ void run_prepare_primary(struct action *action, int step)
 {
     enum { START, CLAIMED, LOOK, SEEN, DONE };
     struct rollout *it = action->rollout;
-    const char *own = action->settings[SETTING_PRIMARY_CONNINFO].value;
+    const char *own = action->notes->settings[SETTING_PRIMARY_CONNINFO].value;
     char login[CONNINFO_SIZE];
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;

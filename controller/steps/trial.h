@@ -1,9 +1,10 @@
 /* What rollout.c and trial.c share. Nodes are numbered as in the new specification. */
-#ifndef EXECUTOR_TRIAL_H
-#define EXECUTOR_TRIAL_H
+#ifndef STEPS_TRIAL_H
+#define STEPS_TRIAL_H
 
 #include "controller/action/action.h"
 #include "controller/steps/rollout.h"
+#include "controller/steps/settings.h"
 
 struct rollout {
     struct action *owner;

@@ -4,8 +4,11 @@
 #include <string.h>
 
 #include "base/pg_session.h"
-#include "controller/core/schema.h"
 #include "controller/action/action.h"
+#include "controller/action/queue.h"
+#include "controller/core/schema.h"
+#include "controller/executor/executor.h"
+#include "controller/steps/notes.h"
 #include "hooks/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"
@@ -114,7 +117,7 @@ static char *find_rows(const char *sql, const struct action *action)
         found->is_used = true;
     } else if (strstr(sql, "pg_conf_load_time") != NULL) {
         for (unsigned i = 0; i < SETTING_NR; i++) {
-            (void)fprintf(out, "\t%s", action->settings[i].wanted);
+            (void)fprintf(out, "\t%s", action->notes->settings[i].wanted);
         }
     }
     (void)fclose(out);

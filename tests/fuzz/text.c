@@ -8,10 +8,13 @@
 
 #include "base/address.h"
 #include "base/units.h"
+#include "controller/check/check.h"
 #include "controller/config/config.h"
 #include "controller/config/specification.h"
 #include "controller/core/schema.h"
-#include "controller/action/action.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/lineage.h"
+#include "controller/steps/settings.h"
 #include "tests/fuzz/fuzz.h"
 
 static char *copy_text(const uint8_t *bytes, size_t length)
