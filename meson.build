@@ -44,6 +44,7 @@ root = include_directories('.')
 
 subdir('base')
 subdir('cluster')
+subdir('yaml')
 subdir('controller/core')
 subdir('raftlog')
 subdir('health')

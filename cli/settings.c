@@ -9,7 +9,7 @@
 #include "base/file.h"
 #include "base/units.h"
 #include "cli/cli.h"
-#include "controller/config/keys.h"
+#include "yaml/keys.h"
 
 static const char *const outputs[] = {"text", "json", NULL};
 

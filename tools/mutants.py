@@ -195,7 +195,7 @@ def write_table(results):
 
 def check_sources():
     """The table and the code have the same mutants, and each has somebody to find it."""
-    sources = [path for room in ("base", "controller", "raftlog", "health", "hooks", "cli")
+    sources = [path for room in ("base", "controller", "raftlog", "health", "hooks", "cli", "yaml")
                for path in (ROOT / room).rglob("*.[ch]") if path.name != "mutant.h"]
     in_code = {name for path in sources for name in re.findall(r'MUTANT\("([^"]+)"\)', path.read_text())}
     differ = in_code ^ {mutant.name for mutant in MUTANTS}

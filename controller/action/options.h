@@ -4,7 +4,7 @@
 
 #include <uv.h>
 
-#include "controller/config/hook.h"
+#include "cluster/hook_config.h"
 #include "controller/core/core.h"
 
 /* All borrowed for as long as the executor lives. */

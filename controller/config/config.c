@@ -10,7 +10,7 @@
 #include "base/address.h"
 #include "base/file.h"
 #include "controller/config/hosts.h"
-#include "controller/config/keys.h"
+#include "yaml/keys.h"
 
 /* Not "disable" and "allow": no password goes over the network in the clear where the server offers TLS. */
 static const char *const sslmodes[] = {"prefer", "require", "verify-ca", "verify-full", NULL};

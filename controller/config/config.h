@@ -8,9 +8,10 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "controller/config/hook.h"
+#include "cluster/hook_config.h"
 #include "controller/core/core.h"
 #include "raftlog/raftlog.h"
+#include "yaml/keys.h"
 
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
@@ -33,6 +34,9 @@ struct config {
     enum log_level log_level;
     enum log_format log_format;
 };
+
+/* docs/configuration.md has a line for each key. */
+extern const struct key config_keys[];
 
 /* For the start, --check-config and SIGHUP alike. ERR_INVALID with file, line, key and what was expected;
  * ERR_IO. */

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "controller/config/hosts.h"
-#include "controller/config/keys.h"
+#include "yaml/keys.h"
 
 #define SECOND_MS 1000
 #define HOUR_MS   (3600 * SECOND_MS)

@@ -7,6 +7,10 @@
 
 #include "base/error.h"
 #include "cluster/spec.h"
+#include "yaml/keys.h"
+
+/* docs/configuration.md has a line for each key. */
+extern const struct key spec_keys[];
 
 /* @name is what errors call the file. ERR_INVALID with line, key and what was expected. */
 int spec_parse(const char *text, size_t length, const char *name, struct spec *ret_spec, struct error *err);

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/config/document.h"
 #include "controller/config/specification.h"
+#include "yaml/document.h"
 
 #define HEAD       "cluster: main\nnodes:\n  - {name: pg1, host: 10.0.0.11}\n"
 #define NODE(keys) HEAD "  - {name: pg2, " keys "}\n"

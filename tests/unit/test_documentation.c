@@ -10,10 +10,10 @@
 #include "base/file.h"
 #include "controller/api/internal.h"
 #include "controller/config/config.h"
-#include "controller/config/document.h"
-#include "controller/config/keys.h"
 #include "controller/config/specification.h"
 #include "controller/daemon/clusters.h"
+#include "yaml/document.h"
+#include "yaml/keys.h"
 
 enum { ROW_SIZE = 2048 };
 

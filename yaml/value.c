@@ -1,4 +1,4 @@
-#include "controller/config/value.h"
+#include "yaml/value.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/address.h"
 #include "base/file.h"
 #include "base/units.h"
-#include "controller/config/spelling.h"
+#include "yaml/spelling.h"
 
 static bool is_name(const char *text)
 {

@@ -1,8 +1,8 @@
 /* One YAML document as a libyaml tree, plus what libyaml leaves to its user: limits, nulls, merge keys, and
  * error messages that name the usual mistakes. The leader parses specifications on its event loop, so the work
  * for any input is bounded. */
-#ifndef CONFIG_DOCUMENT_H
-#define CONFIG_DOCUMENT_H
+#ifndef YAML_DOCUMENT_H
+#define YAML_DOCUMENT_H
 
 #include <stdbool.h>
 #include <stddef.h>

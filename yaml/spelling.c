@@ -1,4 +1,4 @@
-#include "controller/config/spelling.h"
+#include "yaml/spelling.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "controller/config/keys.h"
+#include "yaml/keys.h"
 
 enum { PATH_TEXT_SIZE = 160 };
 

@@ -1,12 +1,13 @@
 /* A hook as a controller's configuration has it: docs/configuration.md. */
-#ifndef CONFIG_HOOK_H
-#define CONFIG_HOOK_H
+#ifndef CLUSTER_HOOK_CONFIG_H
+#define CLUSTER_HOOK_CONFIG_H
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
-#include "controller/core/record.h"
+#include "cluster/hook_event.h"
+#include "cluster/spec.h"
 
 enum run_on {
     RUN_ON_LEADER,

@@ -1,7 +1,7 @@
 /* Single values as people write them in configuration files: what each kind accepts, and how it is shown
  * again. */
-#ifndef CONFIG_VALUE_H
-#define CONFIG_VALUE_H
+#ifndef YAML_VALUE_H
+#define YAML_VALUE_H
 
 #include <stdbool.h>
 #include <stddef.h>

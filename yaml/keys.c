@@ -1,6 +1,6 @@
 /* document.c turns the text into a tree whose nodes know their lines. The table then asks the tree for its
  * keys one by one, and the tree is searched for keys that the table has not. */
-#include "controller/config/keys.h"
+#include "yaml/keys.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/file.h"
-#include "controller/config/document.h"
-#include "controller/config/spelling.h"
+#include "yaml/document.h"
+#include "yaml/spelling.h"
 
 enum { PATH_TEXT_SIZE = 160 };
 

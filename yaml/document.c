@@ -1,4 +1,4 @@
-#include "controller/config/document.h"
+#include "yaml/document.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,11 +8,11 @@
  * What no table has, is given twice, or is not of its type is refused with the file, the line, the key and
  * what was expected: `pgregent.yaml:12: raft.heartbeat: expected a duration from 10ms to 10s, not "5h"`.
  * A key whose value is null counts as not given. */
-#ifndef CONFIG_KEYS_H
-#define CONFIG_KEYS_H
+#ifndef YAML_KEYS_H
+#define YAML_KEYS_H
 
 #include "base/error.h"
-#include "controller/config/value.h"
+#include "yaml/value.h"
 
 enum key_shape {
     KEY_SINGLE, /* One value of .type. */
@@ -56,10 +56,6 @@ struct key {
     {                                                                                                        \
         .name = NULL                                                                                         \
     }
-
-/* The controller's own file and the cluster specification; docs/configuration.md has a line for each key. */
-extern const struct key config_keys[];
-extern const struct key spec_keys[];
 
 /* Fill @object, which the caller has zeroed, from the text of the file @name. Paths in it count from there.
  * ERR_INVALID with the first thing that is wrong. */

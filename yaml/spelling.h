@@ -1,6 +1,6 @@
 /* Comparing keys and keywords as people type them. */
-#ifndef CONFIG_SPELLING_H
-#define CONFIG_SPELLING_H
+#ifndef YAML_SPELLING_H
+#define YAML_SPELLING_H
 
 #include <stdbool.h>
 #include <stddef.h>
