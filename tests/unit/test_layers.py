@@ -1,0 +1,60 @@
+#!/usr/bin/env python3
+"""Includes between source directories run one way: from a line of LAYERS to an earlier line."""
+import re
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+# Lowest first. Directories on one line do not include each other.
+LAYERS = [
+    "base",
+    "cluster yaml raftlog",
+    "health hooks cli controller/core",
+    "controller/config controller/action controller/format1",
+    "controller/steps",
+    "controller/check",
+    "controller/executor controller/api",
+    "controller/daemon",
+]
+# These use the product, and the product does not use them.
+USERS = ("bench", "jepsen", "tests")
+RANK = {directory: rank for rank, line in enumerate(LAYERS) for directory in line.split()}
+
+
+def find_violations(sources):
+    """`sources` maps paths relative to the root to their text."""
+    for path, text in sorted(sources.items()):
+        directory = path.rpartition("/")[0]
+        if directory not in RANK:
+            yield f"{path}: its directory is not in LAYERS"
+            continue
+        for header in re.findall(r'^\s*#\s*include\s*"([^"]+)"', text, re.MULTILINE):
+            target = header.rpartition("/")[0]
+            if target != directory and RANK.get(target, len(LAYERS)) >= RANK[directory]:
+                yield f"{path} includes {header}"
+
+
+def read_sources():
+    tops = [top for top in ROOT.iterdir() if (top / "meson.build").exists() and top.name not in USERS]
+    return {path.relative_to(ROOT).as_posix(): path.read_text() for top in tops for path in top.rglob("*.[ch]")}
+
+
+class Layers(unittest.TestCase):
+    maxDiff = None
+
+    def test_includes_run_one_way(self):
+        sources = read_sources()
+        self.assertIn("controller/core/core.c", sources)
+        self.assertEqual(list(find_violations(sources)), [])
+
+    def test_each_kind_of_violation_is_found(self):
+        for path, header in [("base/a.c", "cluster/b.h"), ("cli/a.c", "controller/core/b.h"),
+                             ("cli/a.c", "../controller/core/b.h"), ("cli/a.c", "tests/unit/b.h"),
+                             ("new/a.c", "base/b.h")]:
+            with self.subTest(path=path, header=header):
+                self.assertEqual(len(list(find_violations({path: f'#include "{header}"\n'}))), 1)
+
+
+if __name__ == "__main__":
+    unittest.main()
