@@ -1,0 +1,229 @@
+#include "controller/daemon/api_source.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "controller/daemon/gate.h"
+#include "controller/steps/rollout.h"
+
+/* The daemon as the API sees it. The API is closed last: while the daemon stops, most
+ * of what it could ask is gone. */
+
+static unsigned list_clusters(void *data, const struct core **ret_cores, unsigned max)
+{
+    const struct api_parts *parts = data;
+    unsigned n = 0;
+    for (unsigned i = 0; i < parts->clusters->n_cores; i++) {
+        if (parts->clusters->cores[i]->record.version > 0) { /* Others were asked for, but never specified. */
+            if (n < max) {
+                ret_cores[n] = parts->clusters->cores[i];
+            }
+            n++;
+        }
+    }
+    return n;
+}
+
+static const struct core *find_cluster(void *data, const char *name)
+{
+    const struct api_parts *parts = data;
+    const struct core *core = clusters_find(parts->clusters, name);
+    return core != NULL && core->record.version > 0 ? core : NULL;
+}
+
+static void get_raft(void *data, struct raftlog_status *ret_status)
+{
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        (void)memset(ret_status, 0, sizeof *ret_status);
+    } else {
+        raftlog_status(parts->membership->raftlog, ret_status);
+    }
+}
+
+static unsigned list_members(void *data, struct raftlog_member *ret_members, unsigned max)
+{
+    const struct api_parts *parts = data;
+    return parts->membership->is_stopping ? 0 : raftlog_members(parts->membership->raftlog, ret_members, max);
+}
+
+static uint32_t id_of(const struct api_parts *parts, const char *name)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = raftlog_members(parts->membership->raftlog, members, RAFTLOG_MEMBERS_MAX);
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        if (strcmp(members[i].name, name) == 0) {
+            return members[i].id;
+        }
+    }
+    return 0;
+}
+
+static bool has_hook(void *data, const char *cluster, const char *name, enum hook_event event)
+{
+    const struct api_parts *parts = data;
+    const struct config *config = parts->config;
+    size_t length = strcspn(name, "@");
+    if (name[length] == '@' && (parts->membership->is_stopping || id_of(parts, name + length + 1) == 0)) {
+        return false;
+    }
+    for (unsigned i = 0; i < config->n_hooks; i++) {
+        const struct hook_config *hook = &config->hooks[i];
+        bool is_own = name[length] == '@'; /* Each controller's run has a line of its own in the ledger. */
+        if (strlen(hook->name) == length && strncmp(hook->name, name, length) == 0 &&
+            hook_serves(hook, cluster, event) && is_own == (hook->run_on == RUN_ON_EVERY)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A specification whose replication settings are being tried. */
+struct application {
+    struct api_parts *parts;
+    struct request request;
+    api_reply_cb done;
+    void *ctx;
+};
+
+static void on_rolled_out(void *data, int code, const char *text)
+{
+    struct application *it = data;
+    if (code == ERR_OK) {
+        requests_ask(it->parts->requests, &it->request, it->done, it->ctx);
+    } else {
+        it->done(it->ctx, code, text);
+    }
+    free(it);
+}
+
+/* Returns false if this controller does not lead; requests_ask() then says so. */
+static bool roll_out(struct api_parts *parts, const struct request *asked, api_reply_cb done, void *ctx)
+{
+    struct raftlog_status status;
+    get_raft(parts, &status);
+    if (!status.is_leader) {
+        return false;
+    }
+    struct application *it = allocate(sizeof *it);
+    *it = (struct application){.parts = parts, .request = *asked, .done = done, .ctx = ctx};
+    executor_roll_out(parts->executor, find_cluster(parts, asked->cluster), status.term, &asked->spec,
+                      on_rolled_out, it);
+    return true;
+}
+
+static void request(void *data, const struct request *asked, api_reply_cb done, void *ctx)
+{
+    struct api_parts *parts = data;
+    if (asked->kind == REQUEST_APPLY && roll_out(parts, asked, done, ctx)) {
+        return;
+    }
+    if (asked->kind == REQUEST_SWITCHOVER) {
+        const struct gate_options gate = {.membership = parts->membership,
+                                          .clusters = parts->clusters,
+                                          .requests = parts->requests,
+                                          .executor = parts->executor};
+        gate_switchover(&gate, asked, done, ctx);
+        return;
+    }
+    requests_ask(parts->requests, asked, done, ctx);
+}
+
+static void get_readiness(void *data, const struct core *core, struct readiness *ret_readiness)
+{
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        *ret_readiness = (struct readiness){.reason = "this controller is shutting down; ask another one"};
+    } else {
+        monitor_readiness(parts->monitor, core, ret_readiness);
+    }
+}
+
+static void check(void *data, const struct spec *spec, executor_check_cb done, void *ctx)
+{
+    struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        const struct finding failed = {.level = FINDING_ERROR,
+                                       .what = "this controller is shutting down, so nothing was checked",
+                                       .mend = "Run the command again."};
+        done(ctx, &failed, 1);
+        return;
+    }
+    monitor_hurry(parts->monitor, spec->settings.cluster);
+    preflight_start(parts->preflights, spec, done, ctx);
+}
+
+/* --- Changes of the Raft group. */
+
+struct member_change {
+    struct raftlog_change change;
+    api_reply_cb done;
+    void *ctx;
+};
+
+static void end_change(struct member_change *it, int err)
+{
+    it->done(it->ctx, err, err == ERR_OK ? it->change.member.name : it->change.error.message);
+    free(it);
+}
+
+static void on_changed(struct raftlog_change *change, int err)
+{
+    end_change(change->data, err);
+}
+
+static void change_member(void *data, enum api_member_change what, const struct raftlog_member *member,
+                          api_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    struct member_change *it = parts->membership->is_stopping ? NULL : calloc(1, sizeof *it);
+    if (it == NULL) {
+        done(ctx, ERR_UNKNOWN, "this controller is shutting down; run the command again");
+        return;
+    }
+    it->change.data = it;
+    it->done = done;
+    it->ctx = ctx;
+    uint32_t id = id_of(parts, member->name);
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    int rv;
+    if (what != API_MEMBER_ADD && id == 0 && member->name[0] != '\0') {
+        rv = error_set(&it->change.error, ERR_NOT_FOUND,
+                       "there is no controller named %s; run \"pgregent controller list\"", member->name);
+    } else if (what == API_MEMBER_ADD && id == 0 &&
+               raftlog_members(parts->membership->raftlog, members, RAFTLOG_MEMBERS_MAX) >= CONTROLLERS_MAX) {
+        rv = error_set(&it->change.error, ERR_REFUSED, "a group has at most %d controllers; remove one first",
+                       CONTROLLERS_MAX);
+    } else if (what == API_MEMBER_ADD) {
+        rv = raftlog_add(parts->membership->raftlog, &it->change, member, on_changed);
+    } else if (what == API_MEMBER_REMOVE) {
+        rv = raftlog_remove(parts->membership->raftlog, &it->change, id, on_changed);
+    } else {
+        rv = raftlog_transfer(parts->membership->raftlog, &it->change, id, on_changed);
+    }
+    if (rv != ERR_OK) {
+        end_change(it, rv);
+    }
+}
+
+static bool forward(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    return !parts->membership->is_stopping && peers_forward(parts->peers, call, done, ctx);
+}
+
+struct api_source api_source_of(struct api_parts *parts)
+{
+    return (struct api_source){.data = parts,
+                               .clusters = list_clusters,
+                               .cluster = find_cluster,
+                               .raft = get_raft,
+                               .members = list_members,
+                               .has_hook = has_hook,
+                               .readiness = get_readiness,
+                               .request = request,
+                               .check = check,
+                               .member_change = change_member,
+                               .forward = forward};
+}

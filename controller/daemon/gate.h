@@ -1,0 +1,19 @@
+/* Checks the nodes before a switchover, or its dry run, reaches the core. Failovers never pass through here. */
+#ifndef DAEMON_GATE_H
+#define DAEMON_GATE_H
+
+#include "controller/daemon/requests.h"
+#include "controller/executor/executor.h"
+
+struct gate_options {
+    const struct membership *membership;
+    const struct clusters *clusters;
+    struct requests *requests;
+    struct executor *executor;
+};
+
+/* Like requests_ask(). Refuses an unfit candidate; if the request names none, prefers a fit one. */
+void gate_switchover(const struct gate_options *options, const struct request *request,
+                     requests_reply_cb done, void *ctx);
+
+#endif

@@ -1,0 +1,291 @@
+#include "controller/steps/freeze.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mutant.h"
+#include "controller/steps/claim.h"
+#include "controller/steps/configure.h"
+#include "controller/steps/conninfo.h"
+#include "controller/steps/notes.h"
+
+/* A standby that is frozen acknowledges nothing any more, and its position is final (R3, R4).
+ *
+ * Happy path, 15 to 30 ms: stamp, empty primary_conninfo, reload; when a new session shows that they are in
+ * force, two looks that both find no WAL receiver and the startup process at the end of its WAL.
+ *
+ * It is the startup process that ends the receiver. While replay is paused, delayed or held up by a query it
+ * does not read its settings, and the standby goes on acknowledging. The receiver itself does read them: told
+ * to report nothing and to give up after a millisecond of silence it ends within 120 ms. Then replay is set
+ * free.
+ *
+ * A receiver that has come to the end of a timeline waits until replay asks for the next one. If that finds no
+ * primary_conninfo by then, it leaves the receiver alone, and when it is sent to another primary later, asks
+ * this receiver, which goes on over the connection it has (seen in 15.18; WaitForWALToBecomeAvailable() in
+ * xlogrecovery.c, RequestXLogStreaming()). So replay is sent to nobody first: it asks the receiver, and from
+ * then on ends it like any other.
+ *
+ * A standby with a login of its own keeps that in a primary_conninfo that leads nowhere (conninfo.c). It then
+ * starts a receiver now and again, which fails at once; a look that sees one is repeated. */
+
+enum {
+    /* A receiver that was being started when the reload came shows itself within this time. */
+    SAMPLES_APART_MS = 10,
+    /* Startup that works through much WAL reads its settings with each segment, about 100 ms apart. */
+    PATIENCE_MS = 200,
+    /* Replay whose way is free takes its next step within this time, or shows who else is in its way. */
+    CHANCE_MS = 20,
+};
+
+/* What the WAL receiver does: "": there is none. "asked": it waits, though replay has asked it since the settings were
+ * read. That shows in its conninfo, though not in 18.6: there we go by the time within which replay asks again. */
+static const char look_sql[] =
+    "SELECT pg_is_in_recovery(), pg_last_wal_%s_lsn(), wait_event,"
+    " CASE WHEN EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'walreceiver') THEN coalesce("
+    "(SELECT CASE WHEN status <> 'waiting' THEN 'attached' WHEN strpos(conninfo, '" HOST_NOBODY "') > 0"
+    " OR clock_timestamp() > pg_conf_load_time() + '100ms' + current_setting('wal_retrieve_retry_interval')::interval"
+    " THEN 'asked' ELSE 'waiting' END FROM pg_stat_wal_receiver), 'attached') END,"
+    " wait_event IN ('RecoveryPause', 'RecoveryApplyDelay')"
+    " FROM (SELECT) AS one LEFT JOIN pg_stat_activity ON backend_type = 'startup'";
+
+/* The timeline it has received, if only a record of it. What IDENTIFY_SYSTEM tells is replayed: after a start
+ * that is an older one for a while. */
+static const char identify_sql[] = "SELECT system_identifier, pg_is_in_recovery(), (SELECT ('x' || "
+                                   "left(max(name), 8))::bit(32)::int FROM pg_ls_waldir()"
+                                   " WHERE name ~ '^[0-9A-F]{24}$') FROM pg_control_system()";
+
+/* Ends who holds replay up. In the way of a lock are those who have it. In the way of a vacuum are old
+ * snapshots and pins on pages; whose, PostgreSQL does not show, so the oldest go first. Sessions of
+ * superusers are not ours to end. It returns whose end to wait for: as many as fit into a statement. */
+static const char end_oldest_sql[] =
+    "SELECT (array_agg(pid))[:500] FROM (SELECT reader.pid, rank() OVER (ORDER BY CASE "
+    "startup.wait_event_type"
+    " WHEN 'Lock' THEN 0 WHEN 'BufferPin' THEN extract(epoch FROM reader.xact_start)"
+    " ELSE -age(reader.backend_xmin) END)"
+    " FROM pg_stat_activity AS reader JOIN pg_roles ON pg_roles.oid = reader.usesysid"
+    " JOIN pg_stat_activity AS startup ON startup.backend_type = 'startup'"
+    " WHERE reader.backend_type = 'client backend' AND reader.xact_start IS NOT NULL AND NOT rolsuper"
+    " AND reader.pid <> pg_backend_pid() AND CASE startup.wait_event_type WHEN 'Lock' THEN"
+    " EXISTS (SELECT FROM pg_locks AS held JOIN pg_locks AS wanted USING (database, relation)"
+    " WHERE held.pid = reader.pid AND wanted.pid = startup.pid AND NOT wanted.granted)"
+    " WHEN 'BufferPin' THEN true ELSE startup.wait_event LIKE 'RecoveryConflict%' END) AS readers"
+    " WHERE CASE WHEN rank = 1 THEN pg_terminate_backend(pid) END";
+
+/* Two promotions may have made the same timeline number, and nothing in the files tells them apart (R10).
+ * What does is the stamp: who got onto that timeline with us carries the number of its first rule, or a later
+ * one. Who carries none came in some other way. */
+static bool came_by_another_promotion(const struct action *action, uint32_t timeline)
+{
+    const struct record *record = &action->record;
+    return !record_trusts_stamp(record, action->notes->stamp.rule_number, timeline) &&
+           !record_is_forced(record, action->command.node) && !MUTANT("r10-same-number-same-timeline");
+}
+
+static void refuse_other_promotion(struct action *action)
+{
+    action->result.diverged = true;
+    action_fail(action, ERR_REFUSED,
+                "its timeline %" PRIu32 " comes from another promotion than the primary's",
+                action->result.position.timeline);
+}
+
+void run_identify(struct action *action, int step)
+{
+    enum { START, SEEN };
+    enum { IDENTIFIER, IN_RECOVERY, TIMELINE }; /* Columns of identify_sql. */
+    switch (step) {
+    case START: action_ask(action, action->server->session, SEEN, "%s", identify_sql); return;
+    case SEEN:
+        action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, TIMELINE), NULL, 10);
+        action->notes->is_standby = action_true(action, 0, IN_RECOVERY);
+        if (strtoull(action_text(action, 0, IDENTIFIER), NULL, 10) != action->record.system_identifier) {
+            action_fail(action, ERR_REFUSED,
+                        "its system identifier %s is not this cluster's: check its address",
+                        action_text(action, 0, IDENTIFIER));
+        } else if (action->notes->is_standby &&
+                   came_by_another_promotion(action, action->result.position.timeline)) {
+            refuse_other_promotion(action);
+        } else {
+            action_return(action);
+        }
+        return;
+    default: return;
+    }
+}
+
+void want_unfrozen(struct action *action)
+{
+    want_back(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
+    want_back(action, SETTING_RECOVERY_MIN_APPLY_DELAY, "0");
+    want_back(action, SETTING_MAX_STANDBY_STREAMING_DELAY, "0");
+}
+
+void run_unfreeze_archive(struct action *action, int step)
+{
+    enum { START, DONE };
+    switch (step) {
+    case START:
+        want_back(action, SETTING_RESTORE_COMMAND, "");
+        if (action->notes->settings[SETTING_RESTORE_COMMAND].is_wanted) {
+            action_rescue(action, DONE); /* Not allowed: then it was not us who emptied it. */
+            action_call(action, run_write, DONE);
+        } else {
+            action_return(action);
+        }
+        return;
+    case DONE: action_return(action); return;
+    default: return;
+    }
+}
+
+/* Replay goes on, at the cost of as few readers as possible: the others may read on through a failover. */
+static void run_set_free(struct action *action, int step)
+{
+    enum { START, MAKE_WAY, ENDED, LEAVING, WOKEN };
+    struct pg_session *session = action->server->session;
+    const char *pids; /* An array; "": nobody. */
+    switch (step) {
+    case START:
+        action_ask(action, session, MAKE_WAY,
+                   "SELECT pg_wal_replay_resume() WHERE pg_is_wal_replay_paused()");
+        return;
+    case MAKE_WAY: action_ask(action, session, ENDED, "%s", end_oldest_sql); return;
+    case ENDED:
+    case LEAVING:
+        pids = action_text(action, 0, 0);
+        if (pids[0] != '\0') {
+            action_ask(action, session, LEAVING,
+                       "SELECT (SELECT array_agg(pid) FROM pg_stat_activity WHERE pid = ANY ('%s')),"
+                       " pg_sleep(0.002)",
+                       pids);
+        } else if (step == ENDED) {
+            action_return(action);
+        } else {
+            /* Startup sleeps for up to a second before it looks at old snapshots again; a signal wakes it. */
+            action_ask(action, session, WOKEN, "SELECT pg_reload_conf()");
+        }
+        return;
+    case WOKEN: action_wait(action, CHANCE_MS, MAKE_WAY, "queries block its WAL replay"); return;
+    default: return;
+    }
+}
+
+/* How the WAL receiver can be ended, if it waits. Returns false: it is gone, or ends by itself. Or it is spent: replay was
+ * sent to nobody, asked it, and it came to the same end again, for the standby holds more than whoever it is
+ * connected to. */
+static bool wake_receiver(struct action *action, const char *receiver, bool is_idle, int next)
+{
+    bool was_asked = strcmp(receiver, "asked") == 0, waits = was_asked || strcmp(receiver, "waiting") == 0;
+    if (!conninfo_is_parked(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, PARK_ASKING)) {
+        if (!is_idle || !waits || action->notes->is_spent || MUTANT("r3-waiting-is-detached")) {
+            return false;
+        }
+        want_parked(action, PARK_ASKING);
+    } else if (waits && (!was_asked || !is_idle || ++action->count < 2)) {
+        action_wait(action, SAMPLES_APART_MS, next, "its WAL receiver waits for another timeline");
+        return true;
+    } else {
+        action->notes->is_spent = waits;
+        want_detached(action);
+    }
+    action->count = 0;
+    action_call(action, run_configure, next);
+    return true;
+}
+
+void run_freeze(struct action *action, int step)
+{
+    enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
+    struct pg_session *session = action->server->session;
+    enum { IN_RECOVERY, REPLAY_LSN, STARTUP, RECEIVER, IS_PARKED }; /* Columns of look_sql. */
+    uint64_t now = uv_now(action->executor->options.loop);
+    switch (step) {
+    case START: action_call(action, run_claim, CLAIMED); return;
+    case CLAIMED:
+        if (action->command.kind == COMMAND_FREEZE &&
+            record_is_bystander(&action->record, action->command.node)) {
+            action_ask(action, session, DELAY, "SELECT current_setting('recovery_min_apply_delay') <> '0'");
+        } else {
+            action_go(action, IDENTIFY);
+        }
+        return;
+    case DELAY:
+        if (action_true(action, 0, 0)) {
+            action_fail(action, ERR_REFUSED, "it is a delayed standby, and a freeze would end its delay");
+        } else {
+            action_go(action, IDENTIFY);
+        }
+        return;
+    case IDENTIFY: action_call(action, run_identify, DETACH); return;
+    case DETACH:
+        action->since = now;
+        if (action->record.nodes[action->command.node].frozen_epoch == action->command.epoch &&
+            conninfo_is_parked(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, PARK_DETACHED)) {
+            action->count = 1; /* Proven before, and not touched since: one look will do. */
+            action_go(action, LOOK);
+            return;
+        }
+        action->count = 0;
+        want_detached(action);
+        want(action, SETTING_RESTORE_COMMAND, ""); /* Replay would go on from an archive. */
+        /* Should somebody start it as a primary: its old list must not serve again. */
+        want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);
+        /* Others may have to fetch what it holds. Before PostgreSQL 15 a fence keeps them out. */
+        if (action->notes->is_standby) {
+            want_logins(action);
+        }
+        action_call(action, run_configure, LOOK);
+        return;
+    case LOOK:
+        action_ask(action, session, SEEN, look_sql, MUTANT("r4-received-counts") ? "receive" : "replay");
+        return;
+    case SEEN: {
+        const char *receiver = action_text(action, 0, RECEIVER);
+        bool is_attached = strcmp(receiver, "attached") == 0;
+        bool is_parked = action_true(action, 0, IS_PARKED);
+        bool is_idle = strcmp(action_text(action, 0, STARTUP), "RecoveryRetrieveRetryInterval") == 0;
+        if (!action_true(action, 0, IN_RECOVERY)) {
+            action_fail(action, ERR_REFUSED, "it is running as a primary");
+        } else if (wake_receiver(action, receiver, is_idle, LOOK)) {
+            return;
+        } else if ((!is_attached && is_idle) || MUTANT("r3-told-is-frozen")) {
+            action->notes->is_spent = action->notes->is_spent && receiver[0] != '\0';
+            action->result.position.lsn = action_lsn(action, 0, REPLAY_LSN);
+            if (++action->count < 2) {
+                action_wait(action, SAMPLES_APART_MS, LOOK, "its final WAL position is not confirmed yet");
+            } else {
+                action_ask(action, session, IDENTIFIED, "IDENTIFY_SYSTEM");
+            }
+        } else if (is_parked || now - action->since >= PATIENCE_MS) {
+            want(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
+            want(action, SETTING_WAL_RECEIVER_TIMEOUT, "1ms");
+            want(action, SETTING_RECOVERY_MIN_APPLY_DELAY, "0");
+            want(action, SETTING_MAX_STANDBY_STREAMING_DELAY, "0");
+            action->since = now;
+            action->count = 0;
+            action_call(action, run_configure, SET_FREE);
+        } else {
+            action->count = 0;
+            action_wait(action, POLL_MS, LOOK,
+                        is_attached ? "its WAL receiver is still running" : "it is still replaying WAL");
+        }
+        return;
+    }
+    case SET_FREE: action_call(action, run_set_free, LOOK); return;
+    case IDENTIFIED:
+        action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        if (came_by_another_promotion(action, action->result.position.timeline)) {
+            refuse_other_promotion(action); /* It got there while it was being detached. */
+        } else {
+            action_return(action);
+        }
+        return;
+    default: return;
+    }
+}
+
+bool is_as_frozen(const struct action *action)
+{
+    return action->result.position.lsn == action->record.nodes[action->command.node].frozen.lsn;
+}
