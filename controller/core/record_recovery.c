@@ -204,8 +204,9 @@ bool apply_promoted(struct record *record, const struct entry *entry)
     record->recovery.switch_lsn = entry->position.lsn;
     /* A node that was out of recovery already may keep its timeline (R6). */
     if (entry->flag || !record_is_its_own(record, record->recovery.candidate, entry->position.timeline)) {
-        /* It is not the server that was chosen: its promotion began elsewhere. */
-        if (entry->flag || record_knows(record, entry->parent + 1)) {
+        /* Unless it left the last timeline where it was frozen, it is not the server that was chosen. */
+        bool is_next = record_knows(record, entry->parent) && !record_knows(record, entry->parent + 1);
+        if ((entry->flag || !is_next) && !MUTANT("r10-any-parent")) {
             history_truncate(record, 0);
         }
         history_append_promotion(record, entry->parent);

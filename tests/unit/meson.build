@@ -7,7 +7,7 @@ test('address', executable('test_address', 'test_address.c', dependencies: [base
 test('units', executable('test_units', 'test_units.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('log', executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 core_world = static_library('core_world', 'core_world.c', 'entries.c', dependencies: [core_dep, cmocka])
-foreach name : ['record', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
+foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
   'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back']
   test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit')
 endforeach

@@ -46,63 +46,54 @@ static void test_r10_a_promotion_that_nobody_recorded_compares_with_nothing(void
     }
 }
 
-/* pg2 made timeline 2, and was lost. Then pg3 was to be promoted, and nobody saw the end of that: it may have made the same
- * number. pg4 shows timeline 2 now, and may have fetched from pg3, or be a copy of it. */
-static void test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined(void **state)
+/* pg2 made timeline 2 and was lost. Choosing pg3 removes that timeline, and pg3's promotion may make the number again
+ * without being recorded. pg4 may be on either. */
+static void test_r10_a_standby_on_a_removed_timeline_is_quarantined(void **state)
 {
     (void)state;
-    static const struct {
-        bool is_promoted; /* pg3, at all. */
-        uint32_t source_on, last_on,
-            shown_on; /* Timelines: of the last freeze of pg3 and pg4, and now. 0: none since. */
-        enum duty duty;
-    } cases[] = {{true, 1, 1, 2, DUTY_RECLONE}, {false, 1, 1, 2, DUTY_NONE}, {true, 0, 1, 2, DUTY_RECLONE},
-                 {true, 2, 1, 2, DUTY_NONE},    {true, 1, 2, 2, DUTY_NONE},  {true, 1, 0, 2, DUTY_RECLONE}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (int is_chosen = 0; is_chosen <= 1; is_chosen++) {
         struct world *w = new_failover(4, 1);
         freeze_all(1, 0x100);
         promote(PG2, 1, 2, 0x100);
         again();
         freeze(PG3, 1, 0x100);
-        if (cases[i].is_promoted) {
+        if (is_chosen) {
             choose(PG3);
-            COMMIT(.kind = ENTRY_PROMOTING);
-        }
-        again();
-        if (cases[i].source_on != 0) {
-            freeze(PG3, cases[i].source_on, 0x100);
-        }
-        if (cases[i].last_on != 0) {
-            freeze(PG4, cases[i].last_on, 0x100);
-        }
-        again();
-        is_standby(w, PG4, cases[i].shown_on, 0x200);
-        (void)chosen(w);
-        assert_int_equal(w->core.record.nodes[PG4].duty, cases[i].duty);
-    }
-}
-
-/* pg3 was found a standby after its promotion had begun. Then pg2 made timeline 2, and was lost. */
-static void test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one(void **state)
-{
-    (void)state;
-    for (int was_frozen = 0; was_frozen <= 1; was_frozen++) {
-        struct world *w = new_failover(4, 1);
-        freeze_all(1, 0x100);
-        choose(PG3);
-        COMMIT(.kind = ENTRY_PROMOTING);
-        again();
-        freeze_all(1, 0x100);
-        promote(PG2, 1, 2, 0x100);
-        again();
-        if (was_frozen) { /* So it has not followed pg2. */
-            freeze(PG4, 1, 0x100);
         }
         again();
         is_standby(w, PG4, 2, 0x200);
         (void)chosen(w);
-        assert_int_equal(w->core.record.nodes[PG4].duty, was_frozen ? DUTY_RECLONE : DUTY_NONE);
+        assert_int_equal(w->core.record.nodes[PG4].duty, is_chosen ? DUTY_RECLONE : DUTY_NONE);
+        assert_int_equal(w->core.record.nodes[PG4].frozen.timeline, is_chosen ? 0 : 2);
     }
+}
+
+/* pg3 was found a standby after its promotion had begun, and that may still finish. Then pg2 made timeline 2, and was lost.
+ * Nobody fetches from pg3 any more, and who did before has a stamp that a freeze on timeline 2 refuses. */
+static void test_r10_a_late_promotion_gives_no_standby_a_stamp_for_the_recorded_timeline(void **state)
+{
+    (void)state;
+    struct world *w = new_failover(4, 1);
+    const struct record *record = &w->core.record;
+    freeze_all(1, 0x100);
+    choose(PG3);
+    const uint64_t its_stamp = record->rule_number;
+    COMMIT(.kind = ENTRY_PROMOTING);
+    again();
+    freeze_all(1, 0x100);
+    const uint64_t fetched_stamp = record_first_rule(record, record->nodes[PG3].frozen.timeline);
+    again();
+    freeze(PG2, 1, 0x100);
+    freeze(PG4, 1, 0x100);
+    promote(PG2, 1, 2, 0x100);
+    again();
+    assert_false(record_trusts_stamp(record, its_stamp, 2));
+    assert_false(record_trusts_stamp(record, fetched_stamp, 2));
+    is_standby(w, PG3, 2, 0x900);
+    is_standby(w, PG4, 2, 0x200);
+    assert_int_equal(chosen(w), PG4);
+    assert_int_equal(w->ran[COMMAND_FORWARD], 0);
+    assert_int_equal(record->nodes[PG3].frozen.timeline, 0);
 }
 
 /* pg2 made timeline 2, was lost, went on, and was lost again. Only then had pg3 followed it. */
@@ -432,8 +423,8 @@ static void test_r5_a_later_candidate_or_a_server_in_quarantine_vouches_for_nobo
         freeze(PG3, 1, 0x100);
         promote(PG2, 1, 2, 0x200);
         again();
-        freeze(cases[i].witness, 1, 0x100);
-        w->core.record.nodes[cases[i].witness].duty = cases[i].duty;
+        COMMIT(.kind = ENTRY_DUTY, .node = cases[i].witness, .duty = cases[i].duty);
+        is_standby(w, cases[i].witness, 1, 0x100);
         is_standby(w, PG3, 1, 0x100);
         assert_int_equal(chosen(w), cases[i].chosen);
     }
@@ -573,8 +564,8 @@ static void test_r4_a_candidate_that_is_back_before_its_promotion_was_restored(v
     }
 }
 
-/* Nothing is on record of what pg3 held. Timeline 2 may be that of pg2, or one that people began on pg1. */
-static void test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion(void **state)
+/* Timeline 2 may be that of pg2, or one that people began on pg1. */
+static void test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined(void **state)
 {
     (void)state;
     for (int is_promoted = 0; is_promoted <= 1; is_promoted++) {
@@ -587,7 +578,8 @@ static void test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_af
         again();
         is_standby(w, PG3, 2, 0x200);
         (void)chosen(w);
-        assert_int_equal(w->core.record.nodes[PG3].duty, is_promoted ? DUTY_RECLONE : DUTY_NONE);
+        assert_int_equal(w->core.record.nodes[PG3].duty, DUTY_RECLONE);
+        assert_int_equal(w->core.record.nodes[PG3].frozen.timeline, 0);
     }
 }
 
@@ -627,46 +619,6 @@ static void test_r10_what_compared_with_nothing_does_so_until_the_server_is_clon
     }
 }
 
-/* People had put pg1 on timeline 2 before it was lost. pg2 was promoted from there, to a number that nobody recorded. */
-static void test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined(void **state)
-{
-    (void)state;
-    static const struct {
-        uint32_t shown_on;
-        bool is_cloned;
-        enum duty duty;
-    } cases[] = {{2, false, DUTY_NONE}, {3, false, DUTY_RECLONE}, {2, true, DUTY_RECLONE}};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct world *w = new_failover(3, 1);
-        freeze_all(2, 0x100);
-        choose(PG2);
-        COMMIT(.kind = ENTRY_PROMOTING);
-        if (cases[i].is_cloned) {
-            COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_NONE);
-        }
-        again();
-        is_standby(w, PG3, cases[i].shown_on, 0x200);
-        (void)chosen(w);
-        assert_int_equal(w->core.record.nodes[PG3].duty, cases[i].duty);
-        assert_int_equal(w->core.record.nodes[PG3].frozen.timeline, cases[i].duty == DUTY_NONE ? 2 : 0);
-    }
-}
-
-/* Likewise pg2 itself, whose promotion never began. */
-static void test_r10_nor_is_a_candidate_that_has_stayed_there(void **state)
-{
-    (void)state;
-    struct world *w = new_failover(3, 1);
-    freeze_all(2, 0x100);
-    choose(PG2);
-    COMMIT(.kind = ENTRY_PROMOTING);
-    again();
-    is_standby(w, PG2, 2, 0x100);
-    (void)chosen(w);
-    assert_int_equal(w->core.record.nodes[PG2].frozen_epoch, w->core.record.epoch);
-    assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
-}
-
 /* pg2 was promoted from timeline 2, and pg3 after it, from timeline 1: the number 2 is free. A clone of pg2 has come to its end, of which
  * nothing is on record yet, and people had made its source a standby of a server that is on another timeline 2. */
 static void test_r10_who_awaits_a_repair_has_not_stayed_where_it_was(void **state)
@@ -685,17 +637,58 @@ static void test_r10_who_awaits_a_repair_has_not_stayed_where_it_was(void **stat
     assert_int_equal(w->core.record.nodes[PG2].frozen.timeline, 0);
 }
 
-/* An operator has asked for a clone of pg3, whose freeze finds nothing wrong with its timeline. */
-static void test_r10_quarantine_alone_keeps_no_standby_from_being_a_witness(void **state)
+/* pg3 is in quarantine and pg1 is lost. Only an earlier choice can show that pg2 has all that pg3 acknowledged. */
+static void test_r5_a_standby_in_quarantine_vouches_only_by_the_seal(void **state)
+{
+    (void)state;
+    for (int was_chosen = 0; was_chosen <= 1; was_chosen++) {
+        struct world *w = new_failover(3, 1);
+        if (was_chosen) {
+            freeze_all(1, 0x200);
+            choose(PG2);
+            again();
+        }
+        COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
+        is_standby(w, PG2, 1, 0x200);
+        is_standby(w, PG3, 1, 0x200);
+        assert_int_equal(chosen(w), was_chosen ? PG2 : NO_NODE);
+    }
+}
+
+/* pg2 was promoted and lost. Forcing pg3 removed its timeline, and then pg3 was given up before its promotion. */
+static void test_r14_only_force_follows_a_forced_choice_that_removed_a_timeline(void **state)
+{
+    (void)state;
+    struct world *w = new_failover_after_a_promotion(true);
+    force(PG3, 0);
+    freeze(PG3, 1, 0x100);
+    choose(PG3);
+    again();
+    is_standby(w, PG3, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+    force(PG3, 0);
+    assert_int_equal(chosen(w), PG3);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    assert_false(w->core.record.needs_force);
+}
+
+/* pg3 has more than pg2. Forcing pg2 gives that up only when pg2 is being promoted. */
+static void test_r14_a_forced_choice_seals_at_its_promotion(void **state)
 {
     (void)state;
     struct world *w = new_failover(3, 1);
-    COMMIT(.kind = ENTRY_DUTY, .node = PG3, .duty = DUTY_RECLONE);
-    is_standby(w, PG2, 1, 0x200);
-    is_standby(w, PG3, 1, 0x100);
-    assert_int_equal(chosen(w), PG2);
+    freeze(PG3, 1, 0x200);
+    force(PG2, 0);
+    freeze(PG2, 1, 0x100);
+    choose(PG2);
     again();
+    is_standby(w, PG2, 1, 0x100);
+    assert_int_equal(chosen(w), NO_NODE);
+    force(PG2, 0);
     assert_int_equal(chosen(w), PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    assert_true(w->core.record.rules[0].is_sealed);
+    assert_int_equal(w->core.record.rules[0].seal.lsn, 0x100);
 }
 
 static void test_row_350_settles_nobody_on_another_timeline_than_its_promotion_made(void **state)
@@ -730,7 +723,7 @@ int main(void)
         cmocka_unit_test(test_row_320_freezes_no_server_that_is_out_of_recovery),
         cmocka_unit_test(test_row_320_who_came_by_another_promotion_is_cloned_and_not_waited_for),
         cmocka_unit_test(test_r10_a_promotion_that_nobody_recorded_compares_with_nothing),
-        cmocka_unit_test(test_r10_who_may_have_fetched_from_a_late_promotion_is_quarantined),
+        cmocka_unit_test(test_r10_a_standby_on_a_removed_timeline_is_quarantined),
         cmocka_unit_test(test_row_330_gives_a_standby_that_no_rule_needs_a_moment),
         cmocka_unit_test(test_row_330_without_acknowledgements_waits_for_who_holds_too_much_to_lose),
         cmocka_unit_test(test_row_330_accepts_a_loss_only_after_all_standbys_were_tried),
@@ -758,20 +751,20 @@ int main(void)
         cmocka_unit_test(test_r5_who_got_onto_the_first_timeline_of_a_candidate_was_not_left_behind),
         cmocka_unit_test(test_row_305_hands_over_after_a_while_to_who_reaches_all_that_the_leader_does),
         cmocka_unit_test(test_r4_a_candidate_that_is_back_before_its_promotion_was_restored),
-        cmocka_unit_test(test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined_after_a_promotion),
+        cmocka_unit_test(test_r10_who_is_on_a_timeline_that_nobody_recorded_is_quarantined),
         cmocka_unit_test(test_r10_so_is_who_shows_a_number_that_was_free_again),
         cmocka_unit_test(test_r10_what_compared_with_nothing_does_so_until_the_server_is_cloned),
         cmocka_unit_test(test_r5_nor_was_who_got_onto_its_later_timeline_with_a_lower_number),
-        cmocka_unit_test(test_r10_who_has_stayed_on_an_unknown_timeline_is_not_quarantined),
-        cmocka_unit_test(test_r10_quarantine_alone_keeps_no_standby_from_being_a_witness),
+        cmocka_unit_test(test_r5_a_standby_in_quarantine_vouches_only_by_the_seal),
+        cmocka_unit_test(test_r14_only_force_follows_a_forced_choice_that_removed_a_timeline),
+        cmocka_unit_test(test_r14_a_forced_choice_seals_at_its_promotion),
         cmocka_unit_test(test_row_350_settles_nobody_on_another_timeline_than_its_promotion_made),
         cmocka_unit_test(test_row_350_a_failover_does_not_go_back_when_its_candidate_dies),
         cmocka_unit_test(test_r5_nor_is_who_has_failed_to_fetch),
         cmocka_unit_test(test_row_330_waits_for_a_goal_whose_freeze_is_still_under_way),
         cmocka_unit_test(test_r10_a_candidate_that_goes_on_does_not_make_its_number_once_more),
-        cmocka_unit_test(test_r10_so_it_is_where_that_promotion_began_before_the_recorded_one),
+        cmocka_unit_test(test_r10_a_late_promotion_gives_no_standby_a_stamp_for_the_recorded_timeline),
         cmocka_unit_test(test_r5_a_candidate_is_not_left_behind_by_its_own_timeline),
-        cmocka_unit_test(test_r10_nor_is_a_candidate_that_has_stayed_there),
         cmocka_unit_test(test_r10_who_awaits_a_repair_has_not_stayed_where_it_was),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

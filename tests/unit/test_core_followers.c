@@ -243,6 +243,12 @@ static void test_who_is_fenced_by_an_operator_is_neither_pointed_nor_repaired_no
     expect_refusal(w, "may not be promoted");
 }
 
+static void give_stamp(struct world *w, uint32_t node, uint64_t rule_number)
+{
+    stamp_format("group", &w->core.record, node, w->core.record.epoch, rule_number, w->servers[node].stamp,
+                 STAMP_SIZE);
+}
+
 /* pg2 made timeline 2, and pg1 is the primary again, on timeline 3. Somebody has promoted pg3, which never left timeline 1. */
 static void test_row_620_who_has_made_the_number_of_an_earlier_timeline_again_is_cloned(void **state)
 {
@@ -255,6 +261,7 @@ static void test_row_620_who_has_made_the_number_of_an_earlier_timeline_again_is
         pass(w, 5000);
         assert_int_equal(w->core.record.timeline, 3);
         w->servers[stray] = (struct server){.alive = true, .follows = NO_NODE, .position = {2, 0x5000}};
+        give_stamp(w, stray, w->core.record.rule_number);
         pass(w, 3000);
         assert_int_equal(w->repaired, stray == PG2 ? HOOK_REJOIN : HOOK_RECLONE);
     }
@@ -266,13 +273,12 @@ static void test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive(v
     (void)state;
     static const struct {
         uint32_t timeline;
-        bool in_recovery, needs_clone;
+        bool in_recovery, needs_clone, has_old_stamp;
         enum hook_event repair;
-    } cases[] = {{1, true, false, HOOK_REJOIN},
-                 {2, true, false, HOOK_RECLONE},
-                 {1, true, true, HOOK_RECLONE},
-                 {3, false, false, HOOK_REJOIN},
-                 {2, false, false, HOOK_RECLONE}};
+    } cases[] = {{1, true, false, true, HOOK_REJOIN},    {2, true, false, false, HOOK_RECLONE},
+                 {1, true, true, false, HOOK_RECLONE},   {3, false, false, false, HOOK_REJOIN},
+                 {2, false, false, false, HOOK_RECLONE}, {3, false, false, true, HOOK_RECLONE},
+                 {3, true, false, false, HOOK_REJOIN},   {3, true, false, true, HOOK_RECLONE}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world *w = new_world();
         ask(w, REQUEST_SWITCHOVER, "pg2", false);
@@ -284,6 +290,7 @@ static void test_row_620_a_rewind_does_unless_the_numbers_of_timelines_deceive(v
                                           .follows = NO_NODE,
                                           .is_unfit = cases[i].needs_clone,
                                           .diverged = COMMAND_FOLLOW};
+        give_stamp(w, PG3, cases[i].has_old_stamp ? 1 : w->core.record.rule_number);
         pass(w, 5000);
         assert_int_equal(w->repaired, cases[i].repair);
         assert_non_null(strstr(w->told, cases[i].in_recovery ? "it has diverged"

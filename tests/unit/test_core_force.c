@@ -84,13 +84,13 @@ static void test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named
 }
 
 /* pg2 made timeline 2. Each is in quarantine and out of recovery, and is named at a price. */
-static void test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline(void **state)
+static void test_r14_only_a_candidate_on_its_own_timeline_keeps_a_price_in_quarantine(void **state)
 {
     (void)state;
     static const struct {
         uint32_t node, timeline;
         bool is_chosen;
-    } cases[] = {{PG2, 2, true}, {PG1, 1, true}, {PG1, 2, false}, {PG3, 1, false}, {PG3, 2, false}};
+    } cases[] = {{PG2, 2, true}, {PG1, 1, false}, {PG1, 2, false}, {PG3, 1, false}, {PG3, 2, false}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct world *w = new_failover(3, 1);
         freeze(PG2, 1, 0x100);
@@ -226,7 +226,7 @@ int main(void)
         cmocka_unit_test(test_r14_a_candidate_that_was_changed_is_taken_as_it_is_only_by_force),
         cmocka_unit_test(test_r14_force_goes_back_to_nobody_but_whom_it_names),
         cmocka_unit_test(test_r14_nobody_takes_the_place_of_a_former_candidate_that_was_named),
-        cmocka_unit_test(test_r14_a_server_in_quarantine_keeps_a_price_only_on_its_own_timeline),
+        cmocka_unit_test(test_r14_only_a_candidate_on_its_own_timeline_keeps_a_price_in_quarantine),
         cmocka_unit_test(test_r14_the_price_names_lost_candidates_and_who_was_not_heard),
         cmocka_unit_test(test_r14_what_a_forced_candidate_held_is_kept_even_on_an_earlier_timeline),
         cmocka_unit_test(test_r14_who_was_left_behind_is_chosen_where_an_operator_names_it),

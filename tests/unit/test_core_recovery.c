@@ -11,22 +11,6 @@
 #include "base/error.h"
 #include "tests/unit/core_world.h"
 
-/* Two candidates are lost, the second a standby of the first. Then one that had heard of neither is promoted. */
-static void test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number(void **state)
-{
-    (void)state;
-    struct record *record = &new_world()->core.record;
-    record->timelines[record->n_timelines++] =
-        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 100, .epoch = 2};
-    record->timelines[record->n_timelines++] =
-        (struct timeline){.number = 3, .parent = 2, .switch_lsn = 900, .epoch = 3};
-    assert_true(record_contains(record, 3, (struct position){2, 500}));
-    record->timelines[record->n_timelines++] =
-        (struct timeline){.number = 2, .parent = 1, .switch_lsn = 100, .epoch = 4};
-    assert_false(record_contains(record, 3, (struct position){2, 500}));
-    assert_true(record_contains(record, 3, (struct position){1, 100}));
-}
-
 /* Among equal candidates: preference, then the old primary's site, then priority (R5). */
 static void test_r5_who_is_chosen_among_equals(void **state)
 {
@@ -742,7 +726,6 @@ static void test_r10_a_former_primary_that_is_lost_before_its_promotion_is_clone
     ask(w, REQUEST_FAILOVER, "pg1", true);
     pass(w, 10000);
     assert_int_equal(w->core.record.recovery.step, STEP_CHOSEN);
-    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_REJOIN);
     w->servers[PG1].alive = false;
     pass(w, 5000);
     assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_RECLONE);
@@ -808,8 +791,8 @@ static void test_r10_an_old_primary_that_was_promoted_anew_has_left_its_timeline
     pass(w, 10000);
     assert_int_equal(w->core.record.recovery.step, STEP_CLOSED);
     assert_int_equal(w->core.record.primary, PG1);
-    assert_int_equal(w->core.record.n_timelines, 2);
-    assert_int_equal(w->core.record.timelines[1].number, w->servers[PG1].position.timeline);
+    assert_int_equal(w->core.record.n_timelines, 1);
+    assert_int_equal(w->core.record.timelines[0].number, w->servers[PG1].position.timeline);
 }
 
 /* Its names of the new epoch were given to nobody. So whoever was frozen before still counts against its old list. */
@@ -887,7 +870,6 @@ int main(void)
         cmocka_unit_test(test_r14_no_more_is_lost_than_was_stated),
         cmocka_unit_test(test_r14_the_price_does_not_rise_while_the_question_is_open),
         cmocka_unit_test(test_r13_without_acknowledgements_no_more_than_max_lag_is_lost),
-        cmocka_unit_test(test_r10_a_history_does_not_contain_a_later_timeline_of_the_same_number),
         cmocka_unit_test(test_r14_a_loss_is_accepted_when_the_candidate_is_promoted),
         cmocka_unit_test(test_row_330_does_not_wait_for_a_primary_that_died_in_a_switchover),
         cmocka_unit_test(test_row_330_names_no_trouble_of_an_earlier_epoch),

@@ -261,8 +261,7 @@ static void test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_ack
 }
 
 /* pg2 has acknowledged its commits, and has died. Nothing shows whether pg1 had them when it left timeline 1. */
-static void
-test_r6_an_old_primary_on_a_timeline_that_nobody_recorded_goes_on_only_after_a_planned_move(void **state)
+static void test_r6_an_old_primary_on_a_timeline_that_nobody_recorded_is_quarantined(void **state)
 {
     (void)state;
     for (int is_rolled_back = 0; is_rolled_back <= 1; is_rolled_back++) {
@@ -270,7 +269,8 @@ test_r6_an_old_primary_on_a_timeline_that_nobody_recorded_goes_on_only_after_a_p
         freeze(PG2, 1, 0x200);
         COMMIT(.kind = ENTRY_AGAIN, .node = NO_NODE, .flag = is_rolled_back);
         is_serving(w, PG1, 2, 0x300);
-        assert_int_equal(chosen(w), is_rolled_back ? PG1 : NO_NODE);
+        assert_int_equal(chosen(w), NO_NODE);
+        assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_RECLONE);
     }
 }
 
@@ -451,8 +451,7 @@ int main(void)
         cmocka_unit_test(test_r6_the_old_primary_does_not_vouch_as_a_standby_for_what_it_wrote),
         cmocka_unit_test(test_r6_a_candidate_that_somebody_had_changed_does_not_vouch_for_itself),
         cmocka_unit_test(test_r6_a_repaired_primary_does_not_vouch_for_what_its_successor_acknowledged),
-        cmocka_unit_test(
-            test_r6_an_old_primary_on_a_timeline_that_nobody_recorded_goes_on_only_after_a_planned_move),
+        cmocka_unit_test(test_r6_an_old_primary_on_a_timeline_that_nobody_recorded_is_quarantined),
         cmocka_unit_test(test_r6_an_old_primary_that_was_promoted_by_hand_goes_on_only_by_force),
         cmocka_unit_test(test_r4_a_primary_that_has_lost_some_of_its_wal_does_not_go_on),
         cmocka_unit_test(test_r6_a_freeze_from_before_the_last_settled_epoch_is_not_held_against_a_primary),
