@@ -29,6 +29,12 @@
 #define R14_UNREVOKED      19 /* forced: the rules that could not be blocked are forgotten */
 #define R14_AT_PROMOTION   20 /* forced: the old rules are given up as soon as the candidate is chosen */
 #define R15_ADOPT          21 /* plain: adoption takes the list for what commits wait for */
+#define R5_UNSEAL          22 /* plain: a rule keeps its seal when it is widened */
+#define R10_TRUNCATE       23 /* changes: a choice removes no timeline */
+#define R10_STAMP          24 /* changes: any stamp counts on any timeline */
+#define R10_OWN_TIMELINE   25 /* plain: any primary that shows a recorded timeline is known */
+#define R14_SEAL_LATE      26 /* forced: a forced choice seals before its promotion */
+#define R14_NEEDS_FORCE    27 /* forced: an automatic choice may follow a forced one that removed a timeline */
 
 c_decl {
 \#include <stdlib.h>
@@ -54,6 +60,7 @@ c_decl {
 #define HOLDS(x, y) (LENGTH(y) <= LENGTH(x) && TIMELINE(y) <= TIMELINE(x) && \
                      TIMELINE(HEAD(x, LENGTH(y))) <= TIMELINE(y))
 #define AHEAD(x, y) (HOLDS(x, y) && LENGTH(x) > LENGTH(y))
+#define POSITION(x) (TIMELINE(x) * 8 + LENGTH(x)) /* Compares by timeline, then by length (R4). 0: unknown. */
 #define ADD(x, by)  x = x | (by) << 3 * LENGTH(x)
 
 /* The nodes. A standby's name ends in an epoch, and so do the names in a primary's list (R9). */
@@ -70,9 +77,13 @@ mtype step = STEADY;
 byte number = 1, epoch = 1, rule = 1; /* The highest given out; the newest of each kind. */
 byte leads, wanted = 6, marker;       /* Who is, or is to be, primary; its list; its length at the marker. */
 byte in_force[N * N]; /* [p * N + s]: the newest rule by which s acknowledges for p; p itself: nobody has to. */
-byte onto[N];         /* The first timeline that p wrote of those rules' time. */
-byte frozen[N]; short heard[N]; /* In which epoch, and its log then. */
-byte began[7]; short base[7]; /* The rule with which a timeline began, and the log until there. */
+byte seal[N];         /* R5: who has reached this position, less one, holds what p's rules acknowledged. 0: not sealed. */
+byte frozen[N], heard[N]; /* In which epoch, and its position then. */
+byte first = 1, last = 1; /* R10: the one history has these timelines. 0: none. */
+byte began[7];        /* The rule that a stamp needs on a timeline. Beyond the history: that of the last choice. */
+byte owns[N];         /* The timeline of the history that it began, until it is frozen. */
+byte known;           /* The candidate's known position. */
+bit needs_force;      /* R14: a forced choice has removed a timeline, and no forced promotion has followed. */
 byte price;           /* R14: primaries whose rules the choice left unblocked; NOBODY: it only passed over a witness. */
 bit promoted[N], quarantined[N], unrevoked[N];
 
@@ -82,7 +93,7 @@ mtype command = NOTHING;
 byte to, with, of_epoch, of_rule, admitted; /* 1: its session has passed claim and stamp. */
 
 short acked = 1; /* What clients were told is durable. */
-byte i, free, refused; /* Within one step. */
+byte i, free, refused, whole; /* Within one step. */
 
 #define SERVING       (step == STEADY || step == PROMOTED)
 #define FOLLOWS(s)    (upstream[s] == leads && name[s] == epoch)
@@ -90,11 +101,13 @@ byte i, free, refused; /* Within one step. */
 #define HELD(n, r)    (frozen[n] > (WITH(R7_FREEZE_AGAIN) -> r : 0))
 #define RULE(p, s)    in_force[p * N + s]
 #define MAY_ACK(p, s) (RULE(p, s) && !unrevoked[p] && !HELD(s, RULE(p, s)) && !HELD(p, RULE(p, s)))
-#define LATER(t, r)   (base[t] && began[t] > r && HOLDS(wal[me], base[t])) /* R5: who was promoted since held it all. */
-#define VOUCHES(p, s) (RULE(p, s) && TIMELINE(heard[s]) >= onto[p] /* R5: or it has acknowledged nothing there. */ && \
-                       !LATER(2, RULE(p, s)) && !LATER(3, RULE(p, s)) && (p == me || !promoted[me]))
-#define WITNESS(s)    (frozen[s] && (VOUCHES(0, s) || VOUCHES(1, s) || VOUCHES(2, s)))
-#define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
+#define VOUCHES(n, p, s) (HELD(n, RULE(p, s)) && (seal[p] && known + 1 >= seal[p] || heard[n] && known >= heard[n] || \
+                       (primary[me] -> !WITH(R6_HOLDS_ALL_HEARD) : frozen[n] < epoch && !WITH(R5_BEST_HEARD))))
+#define LACKS(p, s)   (RULE(p, s) && (unrevoked[p] -> known + 1 < seal[p] : !MAY_ACK(p, s) && \
+                       !(whole && (p == me || s == me)) && !VOUCHES(s, p, s) && !VOUCHES(p, p, s)))
+#define RECORDED(t)   (first <= (t) && (t) <= last)
+#define IS_OURS(n)    ((!quarantined[n] || !WITH(R10_QUARANTINE)) && \
+                       (place[n] >= began[TIMELINE(wal[n])] || !WITH(R10_STAMP) || !WITH(R10_QUARANTINE)))
 #define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
 
 /* I1 – I3: who obtains an acknowledgement has all earlier ones, and the standby has what it acknowledges. */
@@ -107,7 +120,7 @@ inline acknowledge(p, s, length) {
 
 /* The newest rule joins those in force (R2). */
 inline enforce() {
-    onto[leads] = (onto[leads] -> onto[leads] : TIMELINE(wal[leads]));
+    seal[leads] = (WITH(R5_UNSEAL) -> 0 : seal[leads]);
     for (i : 0 .. N - 1) {
         if :: (wanted & BIT(i)) || i == leads && wanted == 0 && WITH(R13_RECORD_DEGRADE) -> RULE(leads, i) = rule
         :: else fi
@@ -118,8 +131,26 @@ inline enforce() {
 /* It is the only one from now on (R7). Freezes have served. */
 inline settle() {
     for (i : 0 .. N * N - 1) { in_force[i] = (unrevoked[i / N] -> in_force[i] : 0) }
-    for (i : 0 .. N - 1) { frozen[i] = 0; heard[i] = 0; onto[i] = 0; base[i + 2] = 0 }
+    for (i : 0 .. N - 1) { frozen[i] = 0; heard[i] = 0; seal[i] = 0; owns[i] = (i == leads -> owns[i] : 0) }
     enforce()
+}
+
+/* R5: the candidate holds all that was acknowledged so far. */
+inline seal_rules() {
+    for (i : 0 .. N - 1) {
+        if :: (RULE(i, 0) || RULE(i, 1) || RULE(i, 2)) && (seal[i] -> known + 1 < seal[i] : !unrevoked[i]) -> seal[i] = known + 1
+        :: else fi
+    }
+}
+
+/* R10: the timelines after this one leave the history, and whoever is on them is cloned. */
+inline truncate(kept) {
+    for (i : 0 .. N - 1) {
+        quarantined[i] = quarantined[i] || i != me && (kept == 0 || owns[i] > kept || heard[i] / 8 > kept);
+        owns[i] = (owns[i] > kept -> 0 : owns[i]); heard[i] = (heard[i] / 8 > kept -> 0 : heard[i])
+    }
+    for (i : kept + 1 .. 6) { began[i] = rule }
+    last = kept; first = (kept -> first : 0)
 }
 
 inline send(what, node, argument, in_epoch, under) {
@@ -168,51 +199,58 @@ proctype Node(byte me) {
 
     /* A failover begins; or begins again, because the candidate is suspected as well (R7). */
     :: d_step { (step != BEGUN || frozen[me] == epoch) && number < OPTION(numbers) ->
-        number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0 }
+        number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0; known = 0 }
     /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards. */
     :: d_step { !primary[me] && IS_OURS(me) && (step == BEGUN -> stamp[me] < epoch :
                 SERVING && !told[me] && me != leads && !FOLLOWS(me)) ->
         claim(me); told[me] = true; stamp[me] = (step == BEGUN -> epoch : rule) }
     :: d_step { step == BEGUN && told[me] && stamp[me] == epoch && frozen[me] < epoch &&
-                (upstream[me] == NONE || !WITH(R3_PROVE_FREEZE)) -> frozen[me] = epoch; heard[me] = wal[me];
-        if :: part[me] && !WITH(R4_WHOLE_RECORDS) -> ADD(heard[me], WRITER(wal[me])) :: else fi }
+                (upstream[me] == NONE || !WITH(R3_PROVE_FREEZE)) -> frozen[me] = epoch; owns[me] = 0;
+        if :: RECORDED(TIMELINE(wal[me])) -> heard[me] = POSITION(wal[me]) + (part[me] && !WITH(R4_WHOLE_RECORDS))
+        :: else -> heard[me] = 0; quarantined[me] = true fi }
     /* R5: choose a frozen standby; or R6: a primary that is there; or R14: whom an operator wants. */
-    :: d_step { step == BEGUN && number < OPTION(numbers) && LENGTH(wal[me]) < 5 && !quarantined[me] &&
-                (primary[me] || frozen[me] == epoch) ->
+    :: d_step { step == BEGUN && number < OPTION(numbers) && LENGTH(wal[me]) < 5 &&
+                (primary[me] -> promoted[me] || !quarantined[me] : frozen[me] == epoch && !quarantined[me]) ->
+        whole = !primary[me] || owns[me] == TIMELINE(wal[me]) || RECORDED(TIMELINE(wal[me])) && !WITH(R10_OWN_TIMELINE);
+        known = (primary[me] && whole -> TIMELINE(wal[me]) * 8 + 7 : (whole || promoted[me] -> heard[me] : 0));
+        refused = !known || needs_force && WITH(R14_NEEDS_FORCE);
         for (i : 0 .. N * N - 1) {
-            if :: MAY_ACK(i / N, i % N) && (!primary[me] || i / N != me && i % N != me && WITH(R6_OTHERS_BLOCKED)) ->
-                free = free | BIT(i / N) :: else fi
+            if :: MAY_ACK(i / N, i % N) && (!primary[me] || (!whole || i / N != me && i % N != me) && WITH(R6_OTHERS_BLOCKED)) ->
+                free = free | BIT(i / N) :: else fi;
+            refused = refused || LACKS(i / N, i % N)
         }
-        for (i : 0 .. N - 1) {
-            refused = refused || WITNESS(i) && (primary[me] -> !HOLDS(wal[me], heard[i]) && WITH(R6_HOLDS_ALL_HEARD) :
-                !HOLDS(heard[me], heard[i]) && (frozen[i] == epoch || free == 0 && WITH(R5_BEST_HEARD)))
-        }
-        if :: !refused && free == 0 || OPTION(forced) && (!refused || primary[me]) ->
+        if :: !refused && free == 0 || OPTION(forced) ->
             number++; rule = number; leads = me; step = CHOSEN; price = free | refused * NOBODY;
+            known = (price && !whole -> 0 : known); needs_force = needs_force || price && known / 8 < last;
             for (i : 0 .. N - 1) {
                 unrevoked[i] = unrevoked[i] || (free & BIT(i)) && !WITH(R14_AT_PROMOTION);
                 wanted = wanted | (i != me && frozen[i] == epoch && !quarantined[i]) << i
             }
-            wanted = (wanted -> wanted : NOBODY)
+            wanted = (wanted -> wanted : NOBODY);
+            if :: WITH(R10_TRUNCATE) -> truncate(known / 8) :: else fi;
+            if :: !price || !WITH(R14_SEAL_LATE) -> seal_rules() :: else fi
         :: else fi;
-        i = 0; free = 0; refused = false }
+        known = (price -> known : 0); i = 0; free = 0; refused = false; whole = false }
     /* R13: the list is in force before the promotion. R2: on a living primary it changes in the same way. */
     COMMAND(INSTALL, wanted,
         me == leads && step != BEGUN && stamp[me] < rule && (step != CHOSEN || WITH(R13_LIST_FIRST)))
-    /* R10: who else was promoted, or followed such a one, does not come back without being cloned. */
+    /* R10: who else was promoted does not come back without being cloned. */
     :: d_step { me == leads && step == CHOSEN && (stamp[me] == rule || !WITH(R13_LIST_FIRST)) ->
         do :: price && !HAS_ACKED(me) -> acked = HEAD(acked, LENGTH(acked) - 1) :: else -> break od; /* R14 */
         assert(HAS_ACKED(me)); /* I6 */
+        if :: price -> seal_rules(); needs_force = false :: else fi;
         for (i : 0 .. N - 1) {
             unrevoked[i] = i != me && (unrevoked[i] || (price & BIT(i)) && WITH(R14_UNREVOKED));
-            quarantined[i] = quarantined[i] || i != me && (promoted[i] || !primary[me] && !began[TIMELINE(wal[me])] ||
-                frozen[i] && TIMELINE(heard[i]) != TIMELINE(wal[me]) && !HOLDS(wal[me], heard[i]))
+            quarantined[i] = i != me && (quarantined[i] || promoted[i])
         }
-        step = PROMOTING; promoted[me] = true; price = 0; i = 0 }
+        step = PROMOTING; promoted[me] = true; price = 0; known = 0; i = 0 }
     COMMAND(PROMOTE, 0, me == leads && step == PROMOTING && !primary[me]) /* R1: and not before it is recorded. */
     :: d_step { me == leads && step == PROMOTING && primary[me] -> step = PROMOTED; marker = LENGTH(wal[me]); enforce(); /* R9 */
-        if :: WRITER(wal[me]) != began[TIMELINE(wal[me])] -> began[TIMELINE(wal[me])] = rule; /* R10 */
-            base[TIMELINE(wal[me])] = (WRITER(wal[me]) == rule -> heard[me] : 0) :: else fi;
+        if :: owns[me] != TIMELINE(wal[me]) -> /* R10: its timeline is appended. */
+            if :: TIMELINE(wal[me]) != last + 1 && WITH(R10_TRUNCATE) -> truncate(0) :: else fi;
+            last = TIMELINE(wal[me]); first = (first -> first : last); owns[me] = last; i = 0;
+            began[last] = (WITH(R10_TRUNCATE) || !began[last] -> rule : began[last])
+        :: else fi;
         if :: WITH(R7_SETTLE) -> skip :: else -> settle() fi }
     /* R9: a standby that was verified gets its name. */
     COMMAND(FOLLOW, leads, (SERVING || !WITH(R9_NAMES_LATE) && step != BEGUN) && me != leads && !primary[me] &&
@@ -244,7 +282,7 @@ init {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
             late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced"); };
         /* R15: what the first primary waits for is not known until our first rule is proven. */
-        primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)
+        primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; owns[0] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)
     }
     atomic { run Node(0); run Node(1); run Node(2) }
 }

@@ -274,8 +274,9 @@ static bool is_changed_by_hand(const struct world *world)
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct files *disk = &world->servers[i].disk;
         const struct node *node = &world->truth.nodes[i];
-        bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 &&
-                           node->frozen.timeline == 0 && node->duty == DUTY_RECLONE;
+        bool is_unknown = (node->frozen.timeline == 0 && node->duty == DUTY_RECLONE) ||
+                          record_timeline(&world->truth, postgres_timeline(&world->servers[i])) == NULL;
+        bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 && is_unknown;
         is_changed |= !world_is_gone(world, i) &&
                       (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
                        (i == world->truth.primary && disk->standby_file));
