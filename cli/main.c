@@ -206,9 +206,8 @@ static int check_values(const struct cli *cli)
     for (size_t i = 0; i < sizeof durations / sizeof durations[0]; i++) {
         const char *value = cli->options[durations[i]];
         uint64_t duration_ms;
-        if (value != NULL && (!duration_parse(value, &duration_ms) || duration_ms == 0)) {
-            return complain(EXIT_USAGE,
-                            "--%s: expected a duration above zero, such as 500ms, 30s or 5min, not \"%s\"",
+        if (value != NULL && !duration_parse(value, &duration_ms)) {
+            return complain(EXIT_USAGE, "--%s: expected a duration such as 500ms, 30s or 5min, not \"%s\"",
                             long_options[durations[i]].name, value);
         }
     }

@@ -43,7 +43,7 @@ static const char *const expectations[] = {
     [ARGUMENT_LIST] = "names, separated by commas or as an array of strings",
     [ARGUMENT_BOOLEAN] = "true or false",
     [ARGUMENT_INTEGER] = "a number from 0 to 4294967295",
-    [ARGUMENT_DURATION] = "a duration above zero, such as 500ms, 30s or 5min",
+    [ARGUMENT_DURATION] = "a duration such as 500ms, 30s or 5min",
 };
 
 /* The canonical query while it is being built. */
@@ -100,7 +100,7 @@ static json_t *normalize(enum argument_kind kind, const char *value)
         number = length > 0 && strspn(value, "0123456789") == length ? strtoull(value, NULL, 10) : UINT64_MAX;
         return number <= UINT32_MAX ? json_sprintf("%" PRIu64, number) : NULL;
     case ARGUMENT_DURATION: /* The core takes zero for "not given". */
-        return duration_parse(value, &number) && number > 0 ? json_sprintf("%" PRIu64 "ms", number) : NULL;
+        return duration_parse(value, &number) ? json_sprintf("%" PRIu64 "ms", number) : NULL;
     case ARGUMENT_LIST:
         if (length == 0 || *value == ',' || value[length - 1] == ',' || strstr(value, ",,") != NULL) {
             return NULL;
@@ -124,8 +124,8 @@ static int add_value(const struct reader *reader, const struct argument_type *ty
     if (strpbrk(value, "\r\n") != NULL) {
         return error_set(reader->err, ERR_INVALID, "%s must be a single line", type->name);
     }
-    if (type->kind == ARGUMENT_TEXT && *value == '\0') {
-        return error_set(reader->err, ERR_INVALID, "%s is empty", type->name);
+    if (type->kind != ARGUMENT_BOOLEAN && *value == '\0') {
+        return ERR_OK; /* Not given, as in release 0.1.0. */
     }
     json_t *canonical = normalize(type->kind, value);
     if (canonical == NULL) {

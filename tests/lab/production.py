@@ -67,7 +67,8 @@ class Production:
         primary = self._make_primary(hosts[0], settings)
         self.servers = [primary, *(self._make_standby(host, primary) for host in hosts[1:])]
         primary.configure(synchronous_standby_names="ANY 1 (pg2, pg3)")
-        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca) for host in hosts]
+        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca, tcp_keepidle=1, tcp_keepintvl=1)
+                        for host in hosts]
         for host in hosts:
             self.ssh.serve(host)
         self.group = self._make_controllers(hosts)

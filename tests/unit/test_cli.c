@@ -118,7 +118,7 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"switchover main --dry-run --wait", "cannot be combined"},
         {"switchover main --skip-hook a,b", "is not a name"},
         {"failover main --dry-run", "has no option --dry-run"},
-        {"pause main --reason x --for 0s", "above zero"},
+        {"pause main --reason x --for soon", "expected a duration"},
         {"pause main --reason a\nb", "single line"},
         {"pause main --reason " FIFTY FIFTY FIFTY FIFTY FIFTY FIFTY, "300 bytes, and the limit is 255"},
         {"resume " FIFTY, "the limit for a name is 40"},
