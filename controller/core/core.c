@@ -239,6 +239,22 @@ static void note_entry(struct core *core, const struct entry *entry)
     }
 }
 
+/* The entry was applied by the state machine of an older format. This core does not lead, so it has no tasks. */
+static void note_converted(struct core *core, const struct record *record)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (strcmp(core->record.nodes[i].spec.name, record->nodes[i].spec.name) != 0) {
+            forget_node(core, i);
+        }
+    }
+    core->record = *record;
+    count_slots(core);
+    view_senders(core, &core->attached, &core->late);
+    if (record->n_notices > 0 && record->notices[record->n_notices - 1].version == record->version) {
+        news_tell(core, "%s", record->notices[record->n_notices - 1].text);
+    }
+}
+
 /* --- What follows. */
 
 static bool record_hook_results(struct core *core, struct commands *out)
@@ -435,6 +451,7 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
         }
         note_role(core, event);
         break;
+    case EVENT_CONVERTED: note_converted(core, event->record); break;
     case EVENT_MEMBERS: note_members(core, event); break;
     case EVENT_CONFIGURED:
         core->fence_required = event->fence_required;

@@ -100,6 +100,7 @@ struct request {
     X(NONE, "none")                                                                                          \
     X(TICK, "tick")             /* time_ms; at least every TICK_MS */                                        \
     X(APPLIED, "applied")       /* entry: committed, on every controller. */                                 \
+    X(CONVERTED, "converted")   /* record: replaces that of a core which does not lead */                    \
     X(ROLE, "role")             /* leads, term; controller: this one */                                      \
     X(MEMBERS, "members")       /* controllers[], format: the Raft group as it is now */                     \
     X(CONFIGURED, "configured") /* fence_required, hook_time_ms: of this controller's own configuration */   \
@@ -151,6 +152,7 @@ struct event {
     const struct observation *observation;
     const struct result *result;
     const struct request *request;
+    const struct record *record;
 };
 
 enum { TICK_MS = 50 };

@@ -128,16 +128,29 @@ static bool apply_entry(struct record *record, const struct entry *entry)
     return true;
 }
 
-/* It goes on with a new core, as after a snapshot. */
-static void convert_controller(struct world *world, unsigned at, const struct entry *entry)
+static void step_down(struct world *world, unsigned at)
 {
     struct controller *controller = &world->controllers[at];
+    if (controller->proposal != 0) {
+        raft_end_proposal(world, at, ERR_UNKNOWN);
+    }
     controller->proposal = 0;
-    controller->starts++;
     executor_let_go(world, at, true);
+    controller_step(world, at, &(struct event){.kind = EVENT_ROLE, .leads = false, .term = world->raft.term});
+}
+
+/* A core does not lead while the record is converted. */
+static void convert_controller(struct world *world, unsigned at, const struct entry *entry)
+{
+    static struct record record;
+    const struct core *core = &world->controllers[at].core;
+    if (core->leads) {
+        step_down(world, at);
+    }
+    record = core->record;
+    (void)apply_entry(&record, entry);
     executor_keep_records(world, at);
-    (void)apply_entry(&controller->core.record, entry);
-    controller_restore(world, at, &controller->core.record);
+    controller_step(world, at, &(struct event){.kind = EVENT_CONVERTED, .record = &record});
 }
 
 static void commit_next(struct world *world)
@@ -328,12 +341,7 @@ bool raft_tell(struct world *world, unsigned at)
         return false;
     }
     if (controller->core.leads && (!leads || controller->core.term != raft->term)) {
-        if (controller->proposal != 0) {
-            raft_end_proposal(world, at, ERR_UNKNOWN);
-        }
-        controller->proposal = 0;
-        executor_let_go(world, at, true);
-        controller_step(world, at, &(struct event){.kind = EVENT_ROLE, .leads = false, .term = raft->term});
+        step_down(world, at);
         return true;
     }
     if (leads && !controller->core.leads && controller->applied == raft->committed) {
