@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Has the simulator go through schedules that nobody has seen yet, and keeps the books in tests/sim/campaign.json:
-which seeds each version of the core and the simulator has been through, and which marks (tests/sim/world.h) the last one reached.
+which seeds the current version of the core and the simulator has been through, and which marks (tests/sim/world.h) it reached.
 
 Ends with 1 where an invariant was broken, and with 3, unknown, where a mark was never reached.
 """
@@ -118,10 +118,9 @@ def save(ledger):
 
 def campaign(schedules, minutes):
     ledger = json.loads(LEDGER.read_text()) if LEDGER.exists() else []
-    first = max((entry["seeds"][1] + 1 for entry in ledger), default=1)
+    first = ledger[-1]["seeds"][1] + 1 if ledger else 1
     if not ledger or ledger[-1]["version"] != version():
-        ledger = [{key: entry[key] for key in ("version", "seeds", "events")} for entry in ledger]
-        ledger.append({"version": version(), "seeds": [first, first - 1], "events": 0, "marks": {}})
+        ledger = [{"version": version(), "seeds": [first, first - 1], "events": 0, "marks": {}}]
     entry, end, done = ledger[-1], time.monotonic() + 60 * minutes, 0
     for search in searches(first, lambda seed: seed - entry["seeds"][0] < schedules if schedules else time.monotonic() < end):
         if search.returncode:

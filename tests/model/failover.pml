@@ -29,12 +29,8 @@
 #define R14_UNREVOKED      19 /* forced: the rules that could not be blocked are forgotten */
 #define R14_AT_PROMOTION   20 /* forced: the old rules are given up as soon as the candidate is chosen */
 #define R15_ADOPT          21 /* plain: adoption takes the list for what commits wait for */
-#define R5_UNSEAL          22 /* plain: a rule keeps its seal when it is widened */
-#define R10_TRUNCATE       23 /* changes: a choice removes no timeline */
-#define R10_STAMP          24 /* changes: any stamp counts on any timeline */
-#define R10_OWN_TIMELINE   25 /* plain: any primary that shows a recorded timeline is known */
-#define R14_SEAL_LATE      26 /* forced: a forced choice seals before its promotion */
-#define R14_NEEDS_FORCE    27 /* forced: an automatic choice may follow a forced one that removed a timeline */
+#define R10_TRUNCATE       22 /* changes: a choice removes no timeline */
+#define R14_SEAL_LATE      23 /* forced: a forced choice seals before its promotion */
 
 c_decl {
 \#include <stdlib.h>
@@ -106,8 +102,7 @@ byte i, free, refused, whole; /* Within one step. */
 #define LACKS(p, s)   (RULE(p, s) && (unrevoked[p] -> known + 1 < seal[p] : !MAY_ACK(p, s) && \
                        !(whole && (p == me || s == me)) && !VOUCHES(s, p, s) && !VOUCHES(p, p, s)))
 #define RECORDED(t)   (first <= (t) && (t) <= last)
-#define IS_OURS(n)    ((!quarantined[n] || !WITH(R10_QUARANTINE)) && \
-                       (place[n] >= began[TIMELINE(wal[n])] || !WITH(R10_STAMP) || !WITH(R10_QUARANTINE)))
+#define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
 #define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
 
 /* I1 – I3: who obtains an acknowledgement has all earlier ones, and the standby has what it acknowledges. */
@@ -120,7 +115,7 @@ inline acknowledge(p, s, length) {
 
 /* The newest rule joins those in force (R2). */
 inline enforce() {
-    seal[leads] = (WITH(R5_UNSEAL) -> 0 : seal[leads]);
+    seal[leads] = 0;
     for (i : 0 .. N - 1) {
         if :: (wanted & BIT(i)) || i == leads && wanted == 0 && WITH(R13_RECORD_DEGRADE) -> RULE(leads, i) = rule
         :: else fi
@@ -211,9 +206,9 @@ proctype Node(byte me) {
     /* R5: choose a frozen standby; or R6: a primary that is there; or R14: whom an operator wants. */
     :: d_step { step == BEGUN && number < OPTION(numbers) && LENGTH(wal[me]) < 5 &&
                 (primary[me] -> promoted[me] || !quarantined[me] : frozen[me] == epoch && !quarantined[me]) ->
-        whole = !primary[me] || owns[me] == TIMELINE(wal[me]) || RECORDED(TIMELINE(wal[me])) && !WITH(R10_OWN_TIMELINE);
+        whole = !primary[me] || owns[me] == TIMELINE(wal[me]);
         known = (primary[me] && whole -> TIMELINE(wal[me]) * 8 + 7 : (whole || promoted[me] -> heard[me] : 0));
-        refused = !known || needs_force && WITH(R14_NEEDS_FORCE);
+        refused = !known || needs_force;
         for (i : 0 .. N * N - 1) {
             if :: MAY_ACK(i / N, i % N) && (!primary[me] || (!whole || i / N != me && i % N != me) && WITH(R6_OTHERS_BLOCKED)) ->
                 free = free | BIT(i / N) :: else fi;

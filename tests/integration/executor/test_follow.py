@@ -365,8 +365,8 @@ def test_r10_no_rewind_takes_the_place_of_a_stamp_that_counts_nowhere(servers):
     with Leader(servers, hooks=[hook]) as leader:
         leader.record["rules"] = [rule(PG2, [PG1])]
         leader.record["nodes"][PG3]["spec"].update(data_dir=str(pg3.data), bin_dir=str(postgres.programs()))
-        for of_all, of_pg3 in (3, 0), (0, 2):
-            leader.record["least_rule_number"], leader.record["nodes"][PG3]["void_rule_number"] = of_all, of_pg3
+        for timelines in [], [{"number": 2, "rule_number": 3}]:  # Its timeline is beyond the history, or in it.
+            leader.record.update(timelines=timelines, chosen_rule_number=3)
             wait_for(lambda: pg3.value("SELECT pg_is_in_recovery()"), "it is up")  # The hook does not wait for that.
             assert leader.run("follow", PG3, epoch=2, rule_number=3, upstream=PG2)["result"]["diverged"]
             answer = leader.run("rejoin", PG3, epoch=2, rule_number=3, upstream=PG2, hook="rejoin")

@@ -329,7 +329,7 @@ def test_rejoin_tells_the_hook_where_the_node_belongs(hooked):
     hooked.do("rejoin", PG3, epoch=4, upstream=PG1, hook="rejoin")
     told = environment(hooked, "rejoin")
     assert told["PGREGENT_STAMP"] == "group/main/pg3/e4/r4"
-    assert told["PGREGENT_TIMELINE_RULES"] == "2=3 3=4"
+    assert told["PGREGENT_TIMELINE_RULES"] == "1=3 3=4"
     assert "host='10.0.1.1'" in told["PGREGENT_PRIMARY_CONNINFO"]
     assert "application_name='pg3_rejoining'" in told["PGREGENT_PRIMARY_CONNINFO"]
 
