@@ -221,7 +221,8 @@ static int check_values(const struct cli *cli)
         }
     }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (cli->options[names[i]] != NULL && check_name(cli->options[names[i]]) != EXIT_DONE) {
+        const char *name = cli->options[names[i]];
+        if (name != NULL && *name != '\0' && check_name(name) != EXIT_DONE) {
             return EXIT_REFUSED; /* As for any name that the controllers do not know. */
         }
     }
