@@ -6,9 +6,12 @@
 
 Set PGREGENT_PG to a major version to use another than the newest one installed; `./dev postgres VERSION` brings it.
 """
+import base64
 import concurrent.futures
 import contextlib
 import functools
+import hashlib
+import hmac
 import os
 import pathlib
 import shutil
@@ -90,6 +93,17 @@ def program(name):
 
 def password(role):
     return f"the-{role}-password"
+
+
+def verifier(role):
+    """What PostgreSQL stores of the password. Under AddressSanitizer, libpq's usual 4096 SCRAM iterations allocate so much
+    that logins are most of a controller's work, so that build gets fewer."""
+    iterations = 16 if "asan" in os.environ.get("PGREGENT_BUILD", "build/asan") else 4096
+    salt = os.urandom(16)
+    salted = hashlib.pbkdf2_hmac("sha256", password(role).encode(), salt, iterations)
+    stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
+    parts = (base64.b64encode(part).decode() for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256")))
+    return "SCRAM-SHA-256${}:{}${}:{}".format(iterations, *parts)
 
 
 class Postgres:
@@ -309,7 +323,7 @@ def template(_which=""):
     alone = {"options": "-c synchronous_commit=local"}
     for role in ROLES:
         replication = "REPLICATION" if role in ("pgregent", "replicator") else ""
-        server.sql(f"CREATE ROLE {role} LOGIN {replication} PASSWORD '{password(role)}'", **alone)
+        server.sql(f"CREATE ROLE {role} LOGIN {replication} PASSWORD '{verifier(role)}'", **alone)
     server.sql(GRANTS if int(version()) >= 15 else "ALTER ROLE pgregent SUPERUSER", **alone)
     server.sql("ALTER ROLE pgregent SET session_preload_libraries = 'plpgsql'", **alone)
     server.sql(REWINDER_GRANTS, **alone)
