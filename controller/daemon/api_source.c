@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "controller/daemon/formats.h"
 #include "controller/daemon/gate.h"
 #include "controller/steps/rollout.h"
 
@@ -39,6 +40,7 @@ static void get_raft(void *data, struct raftlog_status *ret_status)
         (void)memset(ret_status, 0, sizeof *ret_status);
     } else {
         raftlog_status(parts->membership->raftlog, ret_status);
+        ret_status->is_leader &= parts->clusters->format >= FORMAT_OF_CORE;
     }
 }
 

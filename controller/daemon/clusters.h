@@ -13,6 +13,8 @@
 /* Of one group of controllers. Each takes its part of one loop, and of every snapshot of the log. */
 enum { CLUSTERS_MAX = 32 };
 
+struct format1;
+
 struct clusters {
     /* Set by the owner, who leaves the rest zero. */
     const struct membership *membership;
@@ -39,17 +41,24 @@ struct core *clusters_find(const struct clusters *clusters, const char *name);
 /* Let a core know of something, and do what it commands. */
 void clusters_feed(struct clusters *clusters, struct core *core, const struct event *event);
 
-/* For struct raftlog_callbacks; @data is the struct clusters. */
-void clusters_apply(void *data, uint64_t index, const void *bytes, size_t length);
-void *clusters_snapshot(void *data, size_t *ret_length);
-void clusters_restore(void *data, uint64_t index, const void *bytes, size_t length);
-
 /* How many the log knows, but for those that were let go. */
 unsigned clusters_count(const struct clusters *clusters);
 
 /* One that the log does not know yet. */
 struct core *clusters_add(struct clusters *clusters, const char *name);
+
+/* The two halves of clusters_add(). In between, the caller gives @core the record it begins with. */
+struct core *clusters_new_core(const char *name);
+void clusters_take_in(struct clusters *clusters, struct core *core);
+
+void clusters_drop(struct clusters *clusters, struct core *core);
 void clusters_drop_all(struct clusters *clusters);
+
+/* The cluster's replicated state while the group is at format 1. The core's record is then only a view of it. */
+struct format1 *clusters_format1(struct core *core);
+
+/* Probe the nodes that the record has now. */
+void clusters_watch_nodes(struct clusters *clusters, const struct core *core);
 
 /* All of them, of what has changed. */
 void clusters_tell_configuration(struct clusters *clusters);

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "controller/daemon/everywhere.h"
 #include "controller/daemon/formats.h"
+#include "controller/daemon/machine.h"
 
 enum {
     QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
@@ -79,46 +80,19 @@ static void on_command_done(void *data, const char *cluster, uint64_t id, int co
 static void on_apply(void *data, uint64_t index, const void *bytes, size_t length)
 {
     struct daemon *daemon = data;
-    clusters_apply(&daemon->clusters, index, bytes, length);
+    machine_apply(&daemon->clusters, index, bytes, length);
 }
 
 static void *on_snapshot(void *data, size_t *ret_length)
 {
     struct daemon *daemon = data;
-    return clusters_snapshot(&daemon->clusters, ret_length);
+    return machine_snapshot(&daemon->clusters, ret_length);
 }
 
 static void on_restore(void *data, uint64_t index, const void *bytes, size_t length)
 {
     struct daemon *daemon = data;
-    clusters_restore(&daemon->clusters, index, bytes, length);
-}
-
-static void on_raised(struct raftlog_submit *raise, int err)
-{
-    (void)err; /* The next tick tries again. */
-    raise->data = NULL;
-}
-
-/* Move the group to the highest format that all members support. */
-static void raise_format(struct daemon *daemon)
-{
-    if (!daemon->membership.is_leader || daemon->clusters.format == FORMAT_NEWEST ||
-        daemon->raise.data != NULL) {
-        return;
-    }
-    struct raftlog_status status;
-    raftlog_status(daemon->membership.raftlog, &status);
-    uint32_t format = formats_agreed(&status);
-    if (format > status.group_format) {
-        char *text = formats_entry(format);
-        daemon->raise.data = daemon;
-        if (raftlog_submit(daemon->membership.raftlog, &daemon->raise, text, strlen(text), on_raised) !=
-            ERR_OK) {
-            daemon->raise.data = NULL;
-        }
-        free(text);
-    }
+    machine_restore(&daemon->clusters, index, bytes, length);
 }
 
 static const char *member_name(const struct daemon *daemon, uint32_t id, struct raftlog_member *members)
@@ -145,12 +119,9 @@ static void log_role(const struct daemon *daemon, bool is_leader, uint64_t term,
              is_other ? member_name(daemon, leader_id, members) : "");
 }
 
-static void on_role(void *data, bool is_leader, uint64_t term, uint32_t leader_id)
+static void take_role(struct daemon *daemon, bool is_elected, uint64_t term, uint32_t leader_id)
 {
-    struct daemon *daemon = data;
-    if (daemon->everywhere == NULL) {
-        return; /* A group of one has its leader before everything is open: daemon_start() tells of it. */
-    }
+    bool is_leader = is_elected && daemon->clusters.format >= FORMAT_OF_CORE;
     log_role(daemon, is_leader, term, leader_id);
     bool was_leader = daemon->membership.is_leader;
     bool is_new = is_leader != was_leader || (is_leader && term != daemon->membership.term);
@@ -164,6 +135,96 @@ static void on_role(void *data, bool is_leader, uint64_t term, uint32_t leader_i
     if (is_new) {
         clusters_tell_role(&daemon->clusters);
     }
+}
+
+static void on_raised(struct raftlog_submit *raise, int err)
+{
+    struct daemon *daemon = raise->data;
+    raise->data = NULL;
+    if (err == ERR_OK && !daemon->membership.is_stopping) { /* Else the next tick tries again. */
+        struct raftlog_status status;
+        raftlog_status(daemon->membership.raftlog, &status);
+        take_role(daemon, status.is_leader, status.term, status.leader_id);
+    }
+}
+
+static void raise_format(struct daemon *daemon, const struct raftlog_status *status, uint32_t format)
+{
+    for (unsigned i = 0; i < status->n_peers; i++) {
+        const struct raftlog_peer_status *peer = &status->peers[i];
+        if (peer->release.format < format && (peer->release.format != 0 || daemon->clusters.n_cores > 0)) {
+            log_warning(
+                "format.left_behind",
+                "controller=%s msg=\"raising the format without controller %s, which cannot lead; it can rejoin once it runs pgregent %s or later\"",
+                peer->member.name, peer->member.name, PGREGENT_VERSION);
+        }
+    }
+    char *text = formats_entry(format);
+    daemon->raise.data = daemon;
+    if (raftlog_submit(daemon->membership.raftlog, &daemon->raise, text, strlen(text), on_raised) != ERR_OK) {
+        daemon->raise.data = NULL;
+    }
+    free(text);
+}
+
+static void on_yielded(struct raftlog_change *yield, int err)
+{
+    (void)err; /* If this controller is still elected, the next tick goes on. */
+    yield->data = NULL;
+}
+
+static void yield_to(struct daemon *daemon, uint32_t id)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    log_info(
+        "raft.transfer",
+        "to=%u msg=\"handing leadership to controller %s: the old release leads until the upgrade is complete\"",
+        id, member_name(daemon, id, members));
+    daemon->yield.data = daemon;
+    if (raftlog_transfer(daemon->membership.raftlog, &daemon->yield, id, on_yielded) != ERR_OK) {
+        daemon->yield.data = NULL;
+    }
+}
+
+/* Move the group to this release's format, or leave it to a controller that can lead in the present one. */
+static void advance_upgrade(struct daemon *daemon)
+{
+    const struct clusters *clusters = &daemon->clusters;
+    if (clusters->format == FORMAT_NEWEST || daemon->membership.is_stopping || daemon->raise.data != NULL ||
+        daemon->yield.data != NULL) {
+        return;
+    }
+    struct raftlog_status status;
+    raftlog_status(daemon->membership.raftlog, &status);
+    if (!status.is_leader) {
+        return;
+    }
+    struct upgrade_input input = {.raft = &status,
+                                  .now_ms = clock_now_ms(),
+                                  .election_timeout_ms = daemon->config.election_timeout_ms,
+                                  .has_clusters = clusters->n_cores > 0};
+    for (unsigned i = 0; i < clusters->n_cores; i++) {
+        input.is_recovering |= record_is_recovering(&clusters->cores[i]->record);
+    }
+    struct upgrade_step step = upgrade_decide(&daemon->upgrade, &input);
+    if (step.format != 0) {
+        raise_format(daemon, &status, step.format);
+    } else if (step.heir_id != 0) {
+        yield_to(daemon, step.heir_id);
+    }
+}
+
+static void on_role(void *data, bool is_elected, uint64_t term, uint32_t leader_id)
+{
+    struct daemon *daemon = data;
+    if (daemon->everywhere == NULL) {
+        return; /* A group of one has its leader before everything is open: daemon_start() tells of it. */
+    }
+    if (leader_id != 0 && leader_id != daemon->membership.self_id) {
+        upgrade_note_leader(&daemon->upgrade, leader_id);
+    }
+    take_role(daemon, is_elected, term, leader_id);
+    advance_upgrade(daemon);
 }
 
 static void on_members(void *data)
@@ -287,7 +348,7 @@ static void on_tick(uv_timer_t *timer)
         executor_attend(daemon->executor, daemon->clusters.cores[i]);
     }
     peers_tell_clock(daemon->peers);
-    raise_format(daemon);
+    advance_upgrade(daemon);
     watch_quorum(daemon);
     transfer(daemon);
     monitor_tick(daemon->monitor);

@@ -9,7 +9,7 @@
  * Only daemon.c and main.c know struct daemon. Every other part is given the parts below it that it needs, and
  * reports upwards through callbacks:
  *
- *     api_source > gate > requests, proposals, everywhere, preflight, monitor > clusters, peers > membership */
+ *     api_source > gate > machine, requests, proposals, everywhere, preflight, monitor > clusters, peers */
 #ifndef DAEMON_DAEMON_H
 #define DAEMON_DAEMON_H
 
@@ -17,6 +17,7 @@
 #include "controller/daemon/clusters.h"
 #include "controller/daemon/proposals.h"
 #include "controller/daemon/story.h"
+#include "controller/daemon/upgrade.h"
 #include "health/health.h"
 
 /* The exit status for a problem that a restart cannot fix. */
@@ -47,6 +48,8 @@ struct daemon {
     uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */
     struct raftlog_change transfer;
     int exit_code;
+    struct upgrade upgrade;
+    struct raftlog_change yield; /* To an old controller; its data is set while that is under way. */
     struct raftlog_submit raise; /* The format entry; its data is set while it is being committed. */
     struct error open_error;     /* Why the Raft log stopped before the daemon had started. */
 };

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
+
 #define ENTRY_KIND "format"
 
 uint32_t formats_agreed(const struct raftlog_status *status)
@@ -62,6 +64,14 @@ int formats_decode(const struct schema *schema, const json_t *json, void *ret_ob
         return error_set(err, ERR_REFUSED, "this release does not know \"%s\"", unknown);
     }
     return fields_decode(schema, json, ret_object, err);
+}
+
+int formats_check(const struct schema *schema, const json_t *json, struct error *err)
+{
+    void *object = allocate(schema->size);
+    int rv = formats_decode(schema, json, object, err);
+    free(object);
+    return rv;
 }
 
 void formats_explain(const struct raftlog_status *status, const char *name, uint32_t needed,

@@ -34,6 +34,7 @@ static const struct part {
      offsetof(struct journal_event, observation)},
     {"result", &result_schema, offsetof(struct event, result), offsetof(struct journal_event, result)},
     {"request", &request_schema, offsetof(struct event, request), offsetof(struct journal_event, request)},
+    {"record", &record_schema, offsetof(struct event, record), offsetof(struct journal_event, record)},
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
 

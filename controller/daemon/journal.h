@@ -36,6 +36,7 @@ struct journal_event {
     struct observation observation;
     struct result result;
     struct request request;
+    struct record record;
 };
 
 /* As they stand there: a new reference; NULL: out of memory. */

@@ -11,7 +11,7 @@ struct membership {
     struct raftlog *raftlog;
     uint32_t self_id, leader_id; /* In the Raft group. */
     uint64_t term;
-    bool is_leader;
+    bool is_leader;   /* Elected, and the group is at a format that the core can write. */
     bool is_stopping; /* From then on no part may start work: the executor and the log are being closed. */
 };
 

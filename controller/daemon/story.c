@@ -511,8 +511,9 @@ void story_begin(struct story *story, const struct core *core)
 void story_step(struct story *story, const struct core *core, const struct event *event,
                 const struct commands *commands, int64_t wall_ms)
 {
-    if (event->kind == EVENT_APPLIED && core->record.version != story->version) {
-        if (core->leads || wall_ms - event->entry->time_ms < FRESH_MS) {
+    if ((event->kind == EVENT_APPLIED || event->kind == EVENT_CONVERTED) &&
+        core->record.version != story->version) {
+        if (event->entry != NULL && (core->leads || wall_ms - event->entry->time_ms < FRESH_MS)) {
             tell_entry(story, core, event->entry);
         }
         remember(story, &core->record);

@@ -21,6 +21,7 @@ void fuzz_group(const uint8_t *bytes, size_t length);   /* The members of the Ra
 void fuzz_json(const uint8_t *bytes, size_t length); /* The core's structs: log, peers, journal. */
 void fuzz_apply(const uint8_t *bytes,
                 size_t length); /* Entries of the record, one a line, on an empty one. */
+void fuzz_format1(const uint8_t *bytes, size_t length); /* Entries of release 0.1.0, a line each. */
 void fuzz_config(const uint8_t *bytes, size_t length); /* pgregent.yaml */
 void fuzz_spec(const uint8_t *bytes, size_t length);   /* A cluster's specification. */
 void fuzz_words(const uint8_t *bytes,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "controller/core/schema.h"
+#include "controller/format1/format1.h"
 #include "tests/fuzz/fuzz.h"
 
 /* With libFuzzer one target, named by PGREGENT_FUZZ, gets what that makes up. Without it: fuzz_corpus
@@ -22,6 +23,7 @@ static const struct target {
     {"group", fuzz_group, NULL},
     {"json", fuzz_json, &fuzz_json_schema},
     {"apply", fuzz_apply, &entry_schema},
+    {"format1", fuzz_format1, &format1_entry_schema},
     {"config", fuzz_config, NULL},
     {"spec", fuzz_spec, NULL},
     {"words", fuzz_words, NULL},

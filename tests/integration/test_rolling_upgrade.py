@@ -1,5 +1,6 @@
 """A group of release 0.1.0 is upgraded one controller at a time, while clients write."""
 import pathlib
+import re
 import struct
 import subprocess
 
@@ -31,6 +32,7 @@ def restart(member, program):
     starts = member.log.count(" daemon.started ")
     member.stop()
     member.program = program
+    member.journal = member.host.directory / "journal" if program == CURRENT else None
     member.start()
     wait_for(lambda: member.log.count(" daemon.started ") > starts, f"{member.name} has started")
 
@@ -58,15 +60,43 @@ def apply_new_key(group, servers):
     return group.run("apply", "-f", path)
 
 
-def test_rolling_upgrade_under_writes(lab, released):
+def start_released(lab, released, hooks=()):
+    """Three servers, a client that writes, and three controllers of release 0.1.0."""
     servers = postgres.cluster(lab)
-    group = Controllers(lab, hooks=node_hooks(lab), keeps_journal=False)
-    c1, c2, c3 = group
+    group = Controllers(lab, hooks=[*node_hooks(lab), *hooks], keeps_journal=False)
     for member in group:
         member.program = released
     group.start()
     group.apply(*servers, **SETTINGS)
     writer = Writer(lab.host("client", "10.0.3.1"), *(server.dsn("writer") for server in servers), interval=0.02)
+    return servers, group, writer
+
+
+def judge(group, servers, writer):
+    """The cluster is whole, no commit is lost, and the journals of the upgraded controllers replay."""
+    wait_for(group.is_whole, "all servers stream", timeout=120, every=0.1)
+    writer.wait_write()
+    primary = group.status()["primary"]
+    verdict = check(writer.stop(), next(server for server in servers if server.name == primary))
+    assert verdict.sound, verdict
+    group.stop()
+    assert not any(" record.incomplete " in member.log or " entry.withheld " in member.log for member in group)
+
+
+def balancer_accepts(group, member, server):
+    url = f"https://{member.config['api']['listen']}/v1/clusters/{CLUSTER}/nodes/{server}/primary"
+    return group.operator.run(["curl", "--silent", "--fail", "--cacert", group.tls / "ca.crt", url]).returncode == 0
+
+
+def test_rolling_upgrade_under_writes(lab, released):
+    switches = lab.directory / "switches"
+    hook = lab.directory / "note-switch"
+    hook.write_text('#!/bin/sh\n[ "$PGREGENT_EVENT" = switch ] || exit 0\n'
+                    f'echo "$PGREGENT_CONTROLLER $PGREGENT_PRIMARY_NAME" >>{switches}\n')
+    hook.chmod(0o755)
+    servers, group, writer = start_released(
+        lab, released, [{"name": "local", "command": str(hook), "events": ["switch"], "run_on": "every"}])
+    c1, c2, c3 = group
 
     # An old leader with a new follower. Downgrading is still possible.
     for program in CURRENT, released, CURRENT:
@@ -78,22 +108,29 @@ def test_rolling_upgrade_under_writes(lab, released):
     assert group.ask("history", CLUSTER) == []
     fail_over(group, servers, writer)
 
-    # A new leader with an old follower.
-    restart(c2, CURRENT)
-    hand_over(group, c1)
-    fail_over(group, servers, writer)
-    refused = apply_new_key(group, servers)
-    assert refused.returncode != 0 and "c3 runs 0.1.0" in refused.stdout + refused.stderr
-    listed = group.ask("controller", "list")
-    assert (listed["format"], listed["controllers"][2]["version"]) == (1, "0.1.0")
-    hand_over(group, c3)
-    assert len(group.ask("history", CLUSTER)) == 2
+    # The new follower has run its hook, logged the failover, and directs its balancer.
+    primary = group.status()["primary"]
+    assert f"c1 {primary}" in switches.read_text().splitlines() and " failover.started " in c1.log
+    wait_for(lambda: [server.name for server in servers if balancer_accepts(group, c1, server.name)] == [primary],
+             "c1 knows the primary")
 
-    # The format waits for a member that is down.
-    c3.stop()
-    wait_for(lambda: (done := apply_new_key(group, servers)).returncode != 0 and
-             "c3 is unreachable" in done.stdout + done.stderr, "the new key is refused")
+    # The last old controller gets leadership back, although the majority is upgraded.
+    restart(c2, CURRENT)
+    hand_over(group, c3)
+    yields = c1.log.count(" raft.transfer ")
+    wait_for(lambda: group.run("controller", "transfer", "c1").returncode == 0, "c1 is elected", every=0.1)
+    wait_for(lambda: c1.log.count(" raft.transfer ") > yields and group.leader() is c3, "c3 leads again", every=0.1)
+    fail_over(group, servers, writer)
+    assert apply_new_key(group, servers).returncode != 0
     assert not any(" format.raised " in member.log for member in group)
+
+    # Release 0.1.0 reads the snapshots that the new one wrote meanwhile.
+    restart(c1, released)
+    hand_over(group, c1)
+    assert len(group.ask("history", CLUSTER)) == 2
+    restart(c1, CURRENT)
+    hand_over(group, c3)
+
     restart(c3, CURRENT)
     wait_for(lambda: all(" format.raised format=2 " in member.log for member in group), "the format is raised")
 
@@ -110,13 +147,94 @@ def test_rolling_upgrade_under_writes(lab, released):
     hand_over(group, c3)
 
     wait_for(group.is_whole, "all servers stream", timeout=120, every=0.1)
+    fail_over(group, servers, writer)
+    assert len(group.ask("history", CLUSTER)) == 3
+    judge(group, servers, writer)
+
+
+def upgrade_followers(group, failpoint=None):
+    """Leave c3 as the last old controller, and as the leader."""
+    c1, c2, c3 = group
+    c3.stop()
+    c3.start(failpoint=failpoint)
+    hand_over(group, c3)
+    for member in c1, c2:
+        restart(member, CURRENT)
+        hand_over(group, c3)
+    wait_for(group.is_whole, "the cluster can fail over", every=0.1)
+    return c1, c2, c3
+
+
+def wait_successor(group, old, writer):
+    wait_for(lambda: group.status()["primary"] != old.name, f"a successor of {old.name}", every=0.1)
     writer.wait_write()
-    primary = group.status()["primary"]
-    verdict = check(writer.stop(), next(server for server in servers if server.name == primary))
-    assert verdict.sound, verdict
+    wait_for(group.is_whole, f"{old.name} has rejoined", timeout=120, every=0.1)
+    assert group.ask("controller", "list")["format"] == 2
+
+
+def test_last_old_controller_dies_with_the_primary(lab, released):
+    servers, group, writer = start_released(lab, released)
+    c1, c2, c3 = upgrade_followers(group)
+    c3.kill()
+    servers[0].kill()
+    wait_successor(group, servers[0], writer)
+    assert " format.left_behind controller=c3 " in c1.log + c2.log
+
+    # It comes back with the old release and the old primary in its state, and is kept out.
+    heard = len(c3.log)
+    c3.start()
+    wait_for(lambda: "upgrade that controller" in c3.log[heard:], "c3 is refused")
+    fail_over(group, servers, writer)
+    assert " entry.applied " not in c3.log[heard:] and " leads=yes " not in c3.log[heard:]
+
+    restart(c3, CURRENT)
+    hand_over(group, c3)
     assert len(group.ask("history", CLUSTER)) == 2
+    judge(group, servers, writer)
+
+
+@pytest.mark.parametrize("entry", ["chosen", "promoted"])
+def test_conversion_in_the_middle_of_a_failover(lab, released, entry):
+    servers, group, writer = start_released(lab, released)
+    c1, c2, c3 = upgrade_followers(group, failpoint=f"applied.{entry}:crash")
+    servers[0].kill()
+    wait_for(lambda: c3.process.poll() is not None, f"c3 dies after the {entry} entry")
+    wait_successor(group, servers[0], writer)
+    for member in c1, c2:
+        before, after = member.log.split(" format.raised ")
+        assert re.search(f" entry.applied .* kind={entry} ", before) and " kind=closed " in after
+    assert [recovery["epoch"] for recovery in group.ask("history", CLUSTER)] == [2]
+    judge(group, servers, writer)
+
+
+def test_old_leader_that_cannot_reach_the_standbys_is_left_behind(lab, released):
+    servers, group, writer = start_released(lab, released)
+    c1, c2, c3 = upgrade_followers(group)
+    for standby in servers[1:]:
+        lab.cut(c3.host, standby.host)
+    servers[0].kill()
+    wait_successor(group, servers[0], writer)
+
+    # It was connected when the format was raised, and has stopped at that entry.
+    assert c3.process.wait(30) != 0 and " entry.unreadable " in c3.log
+    c3.process, c3.program = None, CURRENT
+    c3.start()
+    wait_for(lambda: " format.raised " in c3.log, "c3 has caught up")
+    judge(group, servers, writer)
+
+
+def test_new_group_starts_with_a_majority(lab):
+    group = Controllers(lab)
+    c1, c2, c3 = group
+    for member in c1, c2:
+        member.bootstrap()
+        member.start()
+    wait_for(lambda: c1.term or c2.term, "one of the two leads")
+    assert group.ask("controller", "list")["format"] == 2
+    c3.bootstrap()
+    c3.start()
+    wait_for(lambda: " format.raised " in c3.log, "c3 has caught up")
     group.stop()
-    assert not any(" record.incomplete " in member.log or " entry.withheld " in member.log for member in group)
 
 
 def test_old_release_cannot_join_a_group_that_has_moved_on(lab, released):

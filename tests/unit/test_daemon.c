@@ -2,7 +2,8 @@
 #include "controller/daemon/daemon.h"
 
 #include "base/log.h"
-#include "controller/daemon/clusters.h"
+#include "controller/daemon/formats.h"
+#include "controller/daemon/machine.h"
 #include "controller/core/schema.h"
 
 #include <setjmp.h>
@@ -44,6 +45,7 @@ static struct daemon *new_daemon(uv_loop_t *loop)
     struct daemon *daemon = calloc(1, sizeof *daemon);
     assert_non_null(daemon);
     daemon_init(daemon, loop);
+    daemon->clusters.format = FORMAT_NEWEST;
     return daemon;
 }
 
@@ -101,12 +103,12 @@ static void test_cluster_that_was_let_go_goes_on_with_its_next_epoch(void **stat
     entry->kind = ENTRY_FORGET;
     (void)snprintf(entry->cluster, sizeof entry->cluster, "main");
     char *text = fields_to_text(&entry_schema, entry);
-    clusters_apply(&daemon->clusters, 1, text, strlen(text));
+    machine_apply(&daemon->clusters, 1, text, strlen(text));
     free(text);
 
     size_t length;
-    void *snapshot = clusters_snapshot(&daemon->clusters, &length);
-    clusters_restore(&daemon->clusters, 2, snapshot, length);
+    void *snapshot = machine_snapshot(&daemon->clusters, &length);
+    machine_restore(&daemon->clusters, 2, snapshot, length);
     free(snapshot);
     assert_int_equal(daemon->clusters.n_cores, 1);
     assert_int_equal(daemon->clusters.cores[0]->record.version, 0); /* Nobody is shown it. */
@@ -138,7 +140,7 @@ static void test_controller_that_stops_takes_entries_in_and_acts_on_nothing(void
     char *text = fields_to_text(&entry_schema, entry);
     proposed = 0;
     daemon->membership.is_stopping = true;
-    clusters_apply(&daemon->clusters, 1, text, strlen(text));
+    machine_apply(&daemon->clusters, 1, text, strlen(text));
     free(text);
     assert_int_equal(core->record.version, 1);
     assert_int_equal(proposed, 0);
@@ -159,7 +161,7 @@ static void test_record_that_lacks_entries_does_not_pass_in_silence(void **state
     (void)snprintf(entry->cluster, sizeof entry->cluster, "main");
     for (entry->version = 4; entry->version <= 6; entry->version += 2) {
         char *text = fields_to_text(&entry_schema, entry);
-        clusters_apply(&daemon->clusters, 1, text, strlen(text));
+        machine_apply(&daemon->clusters, 1, text, strlen(text));
         free(text);
         assert_int_equal(core->record.version, 5);
         assert_string_equal(complaint, entry->version == 4 ? "" : "record.incomplete");

@@ -10,5 +10,6 @@ endforeach
 test('formats', executable('test_formats', 'test_formats.c', release_data_dir, dependencies: golden,
   c_args: release_data_dir_flag, link_args: formats_link), suite: 'unit')
 test('format_schema', executable('test_format_schema', 'test_format_schema.c', dependencies: golden), suite: 'unit')
+test('upgrade', executable('test_upgrade', 'test_upgrade.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
 test('story', executable('test_story', 'test_story.c', link_with: core_world, dependencies: golden,
   link_args: '-Wl,--wrap=core_step'), suite: 'unit')

@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "controller/core/schema.h"
 #include "controller/daemon/formats.h"
+#include "controller/format1/format1.h"
 #include "tests/unit/daemon/golden.h"
 
 enum { SCHEMAS_MAX = 64 };
@@ -64,7 +64,7 @@ static void describe_field(FILE *out, const struct field *field, unsigned format
 /* Everything that entries and snapshots of @format can contain, a line for each member. The caller frees it. */
 static char *describe_format(unsigned format)
 {
-    struct schemas schemas = {.n = 2, .list = {&entry_schema, &record_schema}};
+    struct schemas schemas = {.n = 2, .list = {&format1_entry_schema, &format1_record_schema}};
     char *text = NULL;
     size_t length = 0;
     FILE *out = open_memstream(&text, &length);

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/memory.h"
-#include "controller/daemon/clusters.h"
+#include "controller/daemon/machine.h"
 #include "controller/core/schema.h"
 #include "controller/daemon/daemon.h"
 #include "controller/daemon/formats.h"
@@ -18,7 +18,7 @@
 static struct {
     struct raftlog_status status;
     struct error halted;
-    unsigned submitted;
+    unsigned submitted, kept;
 } raft;
 
 /* NOLINTBEGIN: the linker's names for --wrap. */
@@ -52,6 +52,7 @@ void __wrap_raftlog_halt(struct raftlog *raftlog, const struct error *why)
 void __wrap_raftlog_keep(struct raftlog *raftlog)
 {
     (void)raftlog;
+    raft.kept++;
 }
 
 void __wrap_raftlog_set_format(struct raftlog *raftlog, uint32_t format)
@@ -106,7 +107,7 @@ static int stop(void **state)
 
 static void apply(struct daemon *daemon, const char *text)
 {
-    clusters_apply(&daemon->clusters, 1, text, strlen(text));
+    machine_apply(&daemon->clusters, 1, text, strlen(text));
 }
 
 static void raise_to(struct daemon *daemon, uint32_t format)
@@ -120,7 +121,7 @@ static void raise_to(struct daemon *daemon, uint32_t format)
 static json_t *take_snapshot(struct daemon *daemon)
 {
     size_t length = 0;
-    char *text = clusters_snapshot(&daemon->clusters, &length);
+    char *text = machine_snapshot(&daemon->clusters, &length);
     json_t *json = json_loadb(text, length, 0, NULL);
     free(text);
     return json;
@@ -147,11 +148,12 @@ static void test_format_reaches_the_cores_and_survives_a_snapshot(void **state)
     raise_to(daemon, 2);
     raise_to(daemon, 1);
     assert_int_equal(core->format, 2);
+    assert_int_equal(raft.kept, 1);
 
     size_t length = 0;
-    void *snapshot = clusters_snapshot(&daemon->clusters, &length);
+    void *snapshot = machine_snapshot(&daemon->clusters, &length);
     daemon->clusters.format = raft.status.group_format = 1;
-    clusters_restore(&daemon->clusters, 2, snapshot, length);
+    machine_restore(&daemon->clusters, 2, snapshot, length);
     free(snapshot);
     assert_int_equal(raft.status.group_format, 2);
     assert_int_equal(daemon->clusters.n_cores, 0);
@@ -161,11 +163,15 @@ static void test_format_reaches_the_cores_and_survives_a_snapshot(void **state)
 static void test_snapshot_has_nothing_beyond_the_format_of_the_group(void **state)
 {
     struct daemon *daemon = *state;
-    struct record *record = &clusters_add(&daemon->clusters, "main")->record;
-    record->version = 1;
-    record->pause_time_ms = 5;
+    apply(daemon, "{\"kind\":\"spec\",\"cluster\":\"main\"}");
     for (uint32_t format = 1; format <= 2; format++) {
+        char pause[128];
         raise_to(daemon, format);
+        (void)snprintf(pause, sizeof pause,
+                       "{\"kind\":\"pause\",\"cluster\":\"main\",\"version\":%u,\"time_ms\":5}",
+                       (unsigned)daemon->clusters.cores[0]->record.version);
+        apply(daemon, pause);
+        assert_true(daemon->clusters.cores[0]->record.paused);
         json_t *json = take_snapshot(daemon);
         assert_int_equal(json_object_size(json), format);
         assert_int_equal(json_object_get(json_object_get(json, "main"), "pause_time_ms") != NULL,
@@ -240,6 +246,7 @@ static void test_what_a_later_release_wrote_stops_the_controller(void **state)
         {"{\"kind\":\"hooks\",\"cluster\":\"main\",\"hooks\":[{\"event\":\"dawn\"}]}", "dawn"},
         {"{\"kind\":\"format\",\"format\":99}", "format 99"},
         {"{\"kind\":\"format\",\"format\":2,\"colour\":1}", "format entry"},
+        {"{\"kind\":\"begin\",\"cluster\":\"main\",\"recovery\":{\"skip_hooks\":\"a\"}}", "skip_hooks"},
         {"binary", "expected an object"},
     };
     static const char *const snapshots[][2] = {
@@ -254,7 +261,7 @@ static void test_what_a_later_release_wrote_stops_the_controller(void **state)
         expect_halt(daemon, entries[i][1]);
     }
     for (size_t i = 0; i < sizeof snapshots / sizeof snapshots[0]; i++) {
-        clusters_restore(&daemon->clusters, 1, snapshots[i][0], strlen(snapshots[i][0]));
+        machine_restore(&daemon->clusters, 1, snapshots[i][0], strlen(snapshots[i][0]));
         expect_halt(daemon, snapshots[i][1]);
     }
 }
@@ -276,7 +283,7 @@ static void apply_range(struct daemon *daemon, const struct history *history, ui
         const struct history_entry *entry = history_get(history, index);
         assert_non_null(entry);
         if (entry->type == HISTORY_COMMAND) {
-            clusters_apply(&daemon->clusters, index, entry->bytes, entry->length);
+            machine_apply(&daemon->clusters, index, entry->bytes, entry->length);
         }
     }
     assert_false(daemon->clusters.is_outdated);
@@ -288,7 +295,7 @@ static void test_released_directory_opens_whole(void **state)
     struct history history = {0};
     open_released(&history);
     const struct snapshot *snapshot = &history.snapshot;
-    clusters_restore(&daemon->clusters, snapshot->index, snapshot->state, snapshot->state_length);
+    machine_restore(&daemon->clusters, snapshot->index, snapshot->state, snapshot->state_length);
     json_t *stored = json_loadb((const char *)snapshot->state, snapshot->state_length, 0, NULL);
     json_t *kept = take_snapshot(daemon);
     assert_true(json_equal(stored, kept));
@@ -309,17 +316,6 @@ static void test_released_directory_opens_whole(void **state)
     history_release(&history);
 }
 
-/* Sentences for people may be reworded between releases. */
-static void drop_wording(json_t *snapshot)
-{
-    json_t *record = json_object_get(snapshot, "main");
-    const json_t *nodes = json_object_get(record, "nodes");
-    assert_int_equal(json_object_del(record, "notices"), 0);
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        (void)json_object_del(json_array_get(nodes, i), "duty_why");
-    }
-}
-
 /* Otherwise the members of a mixed group would drift apart. */
 static void test_released_entries_give_the_state_that_they_gave_then(void **state)
 {
@@ -329,12 +325,114 @@ static void test_released_entries_give_the_state_that_they_gave_then(void **stat
     apply_range(daemon, &history, 1, history.snapshot.index);
     json_t *then = json_loadb((const char *)history.snapshot.state, history.snapshot.state_length, 0, NULL);
     json_t *now = take_snapshot(daemon);
-    drop_wording(then);
-    drop_wording(now);
     assert_true(json_equal(then, now));
     json_decref(then);
     json_decref(now);
     history_release(&history);
+}
+
+static void start_over(struct daemon *daemon, const json_t *snapshot)
+{
+    char *text = snapshot == NULL ? strdup("{}") : json_dumps(snapshot, JSON_COMPACT);
+    daemon->clusters.format = raft.status.group_format = 1;
+    machine_restore(&daemon->clusters, 1, text, strlen(text));
+    assert_false(daemon->clusters.is_outdated);
+    free(text);
+}
+
+/* Raises the format, and checks what the conversion has to keep of the view. */
+static void convert(struct daemon *daemon)
+{
+    const struct record *record = &clusters_find(&daemon->clusters, "main")->record;
+    struct record *view = allocate_copy(record, sizeof *record);
+    raise_to(daemon, 2);
+    assert_int_equal(record->version, view->version + 1);
+    assert_int_equal(record->epoch, view->epoch);
+    assert_int_equal(record->primary, view->primary);
+    assert_int_equal(record->rule_number, view->rule_number);
+    assert_int_equal(record->n_rules, view->n_rules);
+    assert_int_equal(record->recovery.step, view->recovery.step);
+    assert_int_equal(record->recovery.candidate, view->recovery.candidate);
+    assert_int_equal(record->n_history, view->n_history);
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        assert_int_equal(record->nodes[i].duty, view->nodes[i].duty); /* No candidate was lost. */
+    }
+    if (record->adopted) {
+        assert_int_equal(record->n_timelines, record->recovery.step == STEP_PROMOTED ? 2 : 1);
+        assert_int_equal(record->timelines[0].number, view->timeline);
+    }
+    free(view);
+}
+
+/* One controller has applied every entry, one starts from a snapshot of format 1, and one from the converted one. */
+static void test_conversion_gives_all_controllers_the_same_state_at_any_index(void **state)
+{
+    struct daemon *daemon = *state;
+    struct history history = {0};
+    unsigned steps = 0;
+    open_released(&history);
+    for (uint64_t last = 1; last <= history_last(&history); last++) {
+        start_over(daemon, NULL);
+        apply_range(daemon, &history, 1, last);
+        if (daemon->clusters.n_cores == 0) {
+            continue;
+        }
+        steps |= 1U << daemon->clusters.cores[0]->record.recovery.step;
+        json_t *before = take_snapshot(daemon);
+        convert(daemon);
+        json_t *from_entries = take_snapshot(daemon);
+        start_over(daemon, before);
+        convert(daemon);
+        json_t *from_snapshot = take_snapshot(daemon);
+        start_over(daemon, from_entries);
+        raise_to(daemon, 2); /* Two leaders in a row may each have proposed it. */
+        json_t *restarted = take_snapshot(daemon);
+        assert_true(json_equal(from_entries, from_snapshot));
+        assert_true(json_equal(from_entries, restarted));
+        json_decref(before);
+        json_decref(from_entries);
+        json_decref(from_snapshot);
+        json_decref(restarted);
+    }
+    assert_int_equal(steps, (1U << STEP_NR) - 1);
+    history_release(&history);
+}
+
+static void test_forgotten_cluster_keeps_its_numbers_through_the_conversion(void **state)
+{
+    struct daemon *daemon = *state;
+    json_t *snapshot = json_pack("{s:{s:i, s:i, s:i}}", "main", "version", 5, "epoch", 7, "rule_number", 9);
+    start_over(daemon, snapshot);
+    apply(daemon, "{\"kind\":\"forget\",\"cluster\":\"main\",\"version\":5}");
+    for (uint32_t format = 1; format <= 2; format++) {
+        raise_to(daemon, format);
+        json_t *kept = take_snapshot(daemon);
+        start_over(daemon, kept);
+        const struct record *record = &clusters_find(&daemon->clusters, "main")->record;
+        assert_int_equal(record->version, 0);
+        assert_int_equal(record->epoch, 7);
+        assert_int_equal(record->rule_number, 9);
+        json_decref(kept);
+    }
+    json_decref(snapshot);
+}
+
+/* The forced candidate of this failover has a stamp that counts nowhere, so the settled timeline cannot be trusted. */
+static void test_void_stamp_reaches_the_conversion(void **state)
+{
+    struct daemon *daemon = *state;
+    for (int void_rule = 0; void_rule <= 6; void_rule += 6) {
+        json_t *snapshot =
+            json_pack("{s:{s:i, s:b, s:i, s:i, s:[{s:i}], s:{s:s, s:i}}}", "main", "version", 5, "adopted",
+                      true, "timeline", 2, "committed_rule_number", 4, "nodes", "void_rule_number", void_rule,
+                      "recovery", "step", "begun", "rule_number", 6);
+        start_over(daemon, snapshot);
+        raise_to(daemon, 2);
+        const struct record *record = &clusters_find(&daemon->clusters, "main")->record;
+        assert_int_equal(record->n_timelines, void_rule == 0);
+        assert_true(void_rule != 0 || record->timelines[0].rule_number == 4);
+        json_decref(snapshot);
+    }
 }
 
 static void test_linked_libraft_is_suitable(void **state)
@@ -356,6 +454,9 @@ int main(void)
         TEST(test_what_a_later_release_wrote_stops_the_controller),
         TEST(test_released_directory_opens_whole),
         TEST(test_released_entries_give_the_state_that_they_gave_then),
+        TEST(test_conversion_gives_all_controllers_the_same_state_at_any_index),
+        TEST(test_forgotten_cluster_keeps_its_numbers_through_the_conversion),
+        TEST(test_void_stamp_reaches_the_conversion),
         cmocka_unit_test(test_linked_libraft_is_suitable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
