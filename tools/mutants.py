@@ -32,6 +32,7 @@ class Mutant:
     what: str  # What the code does then.
     model: str = ""  # The same change in tests/model/failover.pml.
     simulator: bool = False  # It is in the core, where the simulator has to find it.
+    kept: bool = False  # Random schedules take too long for that: one in tests/sim/schedules has to.
     # A command, given at the root of the tree, that fails with the mutant and passes without. Programs are those of
     # build/mutants: "build/mutants/tests/sim/raft_group 1 50", "python3 -m pytest tests/integration -k r11".
     run: str = ""
@@ -53,11 +54,11 @@ MUTANTS = [
     Mutant("r5-greatest-number", "the standby with the greatest position is the best, whatever its timeline",
            simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r5-no-seal", "a choice seals no rule",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r5-seal-survives", "a rule keeps its seal when it is widened",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r5-unknown-vouches", "a standby with an unknown position vouches for anybody",
-           simulator=True, run="build/mutants/tests/unit/test_core_choice"),
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_core_choice"),
     Mutant("r6-whoever-is-back", "a primary that is back goes on, whatever the others hold",
            model="R6_HOLDS_ALL_HEARD", simulator=True),
     Mutant("r7-no-marker", "a rule replaces the others before its standbys hold what is written",
@@ -69,31 +70,31 @@ MUTANTS = [
     Mutant("r10-candidate-unchecked", "who was promoted is the candidate, whatever became of it since its freeze",
            simulator=True, run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r10-not-truncated", "a choice removes no timeline",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           model="R10_TRUNCATE", simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-freezes-kept", "a freeze on a removed timeline stays known",
            simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-floors-kept", "a standby must still hold what it had of a removed timeline",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-any-number", "a freeze outside the history is known",
-           simulator=True, run="build/mutants/tests/unit/test_core_choice"),
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_core_choice"),
     Mutant("r10-quarantined-known", "the position of a quarantined standby is known",
            simulator=True, run="build/mutants/tests/unit/test_core_choice"),
     Mutant("r10-any-stamp", "any stamp counts on any timeline",
            simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-any-stamp-beyond", "any stamp counts beyond the history",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-any-server", "any primary that shows a recorded timeline is known",
            simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-own-after-freeze", "a primary keeps its timeline although it was a standby since",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-any-parent", "a promotion that began elsewhere is appended to the history",
-           simulator=True, run="build/mutants/tests/unit/test_record_timelines"),
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_record_timelines"),
     Mutant("r10-refused-stamp-rewound", "a node with a refused stamp is left to the `rejoin` hook",
-           simulator=True, run="build/mutants/tests/unit/test_core_followers"),
+           run="build/mutants/tests/unit/test_core_followers"),
     Mutant("r10-conversion-keeps-freezes", "a conversion keeps freezes on unsettled timelines",
            simulator=True, run="build/mutants/tests/unit/test_record_convert"),
     Mutant("r10-conversion-keeps-settled", "a conversion always keeps the settled timeline",
-           simulator=True, run="build/mutants/tests/unit/test_record_convert"),
+           run="build/mutants/tests/unit/test_record_convert"),
     Mutant("r11-mended-while-listed", "a standby is cloned while commits may wait for it", simulator=True,
            run="build/mutants/tests/unit/test_core_followers"),
     Mutant("r12-one-says-so", "the primary is down when one controller says so", simulator=True),
@@ -109,9 +110,9 @@ MUTANTS = [
     Mutant("r14-price-exceeded", "a forced failover takes whom it can get, whatever loss was stated", simulator=True,
            run="build/mutants/tests/unit/test_core_recovery"),
     Mutant("r14-sealed-at-choice", "a forced choice seals before its promotion",
-           simulator=True, run="build/mutants/tests/unit/test_core_choice"),
+           model="R14_SEAL_LATE", simulator=True, run="build/mutants/tests/unit/test_core_choice"),
     Mutant("r14-truncation-forgotten", "an automatic choice may follow a forced one that removed a timeline",
-           simulator=True, run="build/mutants/tests/unit/test_core_choice"),
+           run="build/mutants/tests/unit/test_core_choice"),
     Mutant("r15-list-trusted", "an adopted primary is taken to wait for standbys already", model="R15_ADOPT", simulator=True),
     # Outside the core, where the simulator does not look.
     Mutant("r1-acknowledged-unsynced", "an entry counts before it is on disk",
@@ -183,6 +184,14 @@ def find_by_model(mutant, checker):
     return cost if errors else None
 
 
+def find_by_schedule(mutant):
+    with tempfile.TemporaryDirectory() as directory:
+        said = subprocess.run([BUILD / "tests/sim/sim", "--replay", ROOT / "tests/sim/schedules"], cwd=directory, text=True,
+                              env={**os.environ, "PGREGENT_MUTANT": mutant.name}, stdout=subprocess.PIPE, check=False).stdout
+    found = re.search(r"([\w-]+)\.schedule: (?!ok$)(\w+)", said, re.MULTILINE)
+    return f"{found[2]} in `{found[1]}`" if found else None
+
+
 def find_by_simulator(mutant):
     """Schedule after schedule, from seed 1 on. A schedule's number is its seed."""
     begin = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
@@ -246,13 +255,18 @@ def main():
     parser.add_argument("--finder", choices=FINDERS, action="append",
                         help="ask only this one, and keep what the table says of the others; the runs take longest")
     parser.add_argument("--check", action="store_true",
-                        help="only the simulator, and the table stays as it is")
+                        help="only the simulator, or else a unit test of the core, and the table stays as it is")
     arguments = parser.parse_args()
     check_sources()
-    build(*(["tests/sim/sim"] if arguments.check else []))
     results, failed = read_table(), []
     chosen = [mutant for mutant in MUTANTS if not arguments.names or mutant.name in arguments.names]
-    finders = ["simulator"] if arguments.check else arguments.finder or FINDERS
+    finders, targets = arguments.finder or FINDERS, []
+    if arguments.check:
+        chosen = [dataclasses.replace(mutant, run="") if mutant.simulator else mutant for mutant in chosen
+                  if mutant.simulator or re.search("/test_(core|record)", mutant.run)]
+        finders = ["simulator", "run"]
+        targets = ["tests/sim/sim", *{mutant.run.removeprefix("build/mutants/") for mutant in chosen if mutant.run}]
+    build(*targets)
 
     def tell(mutant, finder, found):
         print(f"{'ok' if found else 'not ok'} - {mutant.name}, {finder}: {found or 'not found'}", flush=True)
@@ -269,7 +283,7 @@ def main():
                 tell(mutant, "model", find_by_model(mutant, checker))
     if "simulator" in finders:
         for mutant in filter(lambda mutant: mutant.simulator, chosen):
-            tell(mutant, "simulator", find_by_simulator(mutant))
+            tell(mutant, "simulator", find_by_schedule(mutant) if mutant.kept else find_by_simulator(mutant))
     if "run" in finders:
         commands = {mutant.run: [] for mutant in chosen if mutant.run}
         for mutant in filter(lambda mutant: mutant.run, chosen):
