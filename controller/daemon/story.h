@@ -27,11 +27,11 @@ struct story {
     bool was_asynchronous; /* The last settled primary may have acknowledged commits on its own. */
     bool is_degraded;      /* A warning said that commits wait for too few standbys. */
 
-    enum hook_event repairs[NODES_MAX]; /* The rewind or clone that was logged as started. */
+    enum hook_event repairs[NODES_MAX];  /* The rewind or clone that was logged as started. */
     uint64_t repair_since_ms[NODES_MAX]; /* When its newest attempt started. */
-    nodeset down;         /* Nodes that were logged as down, or as replaced. */
-    uint32_t waiting_row; /* Of the core's reason for waiting; 0: none. */
-    bool is_blocked;      /* That reason keeps the cluster without a primary. */
+    nodeset down;                        /* Nodes that were logged as down, or as replaced. */
+    uint32_t waiting_row;                /* Of the core's reason for waiting; 0: none. */
+    bool is_blocked;                     /* That reason keeps the cluster without a primary. */
     uint64_t waiting_due_ms;
     struct story_task tasks[COMMAND_KIND_NR][NODES_MAX + 1];
     struct story_task hooks[HOOK_EVENT_NR];

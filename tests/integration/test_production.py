@@ -1,4 +1,4 @@
-"""The main job on the production profile, under pgbench: adoption, loss of the primary's host, rejoin, switchover back."""
+"""The main job on the production profile, under pgbench: adoption, loss of a host, rejoin and switchover back."""
 import contextlib
 import os
 import threading
