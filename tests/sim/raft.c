@@ -1,6 +1,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "controller/core/convert.h"
 #include "tests/sim/world.h"
 
 /* The network, and Raft as its users see it: one log, whose end may be lost with its leader. In a world with `engines` the code
@@ -76,7 +77,7 @@ static bool concerns(const struct record *record, const struct entry *entry)
     return record->settings.cluster[0] != '\0' || entry->kind == ENTRY_SPEC;
 }
 
-/* As keep_numbers() in controller/daemon/clusters.c. */
+/* As keep_numbers() in controller/daemon/machine.c. */
 static void let_go(struct record *record)
 {
     uint32_t epoch = record->epoch;
@@ -84,6 +85,72 @@ static void let_go(struct record *record)
     record_init(record);
     record->epoch = epoch;
     record->rule_number = rule_number;
+}
+
+/* The last controller is upgraded, at any moment, and the record is converted. The rules of format 1 are not simulated:
+ * this shows that what a conversion keeps is enough for safety. An entry of no kind stands for the daemon's. */
+bool raft_convert(struct world *world)
+{
+    struct raft *raft = &world->raft;
+    if (world->was_converted || !world->truth.adopted || raft->leader == NOBODY ||
+        raft->n > raft->committed || raft->n_proposed == LOG_MAX) {
+        return false;
+    }
+    struct log_entry *next = &raft->proposed[raft->n_proposed++];
+    *next = (struct log_entry){.proposer = raft->leader,
+                               .entry = {.kind = ENTRY_NONE,
+                                         .version = world->truth.version,
+                                         .node = NO_NODE,
+                                         .rule.number = world->settled_rule_number}};
+    raft->log[raft->n++] = next;
+    world->was_converted = true;
+    return true;
+}
+
+static bool is_conversion(const struct record *record, const struct entry *entry)
+{
+    return entry->kind == ENTRY_NONE && entry->version == record->version && record->adopted;
+}
+
+static bool apply_entry(struct record *record, const struct entry *entry)
+{
+    if (!is_conversion(record, entry)) {
+        return concerns(record, entry) && record_apply(record, entry);
+    }
+    /* Format 1 has no seals, and raises the rule that stamps need where a choice now removes the settled timeline. */
+    uint64_t trusted = record->timeline == 0 ? record->chosen_rule_number : entry->rule.number;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        record->rules[i].is_sealed = false;
+    }
+    record->chosen_at = (struct position){0, 0};
+    record->needs_force = false;
+    record_convert(record, entry->rule.number, trusted);
+    return true;
+}
+
+static void step_down(struct world *world, unsigned at)
+{
+    struct controller *controller = &world->controllers[at];
+    if (controller->proposal != 0) {
+        raft_end_proposal(world, at, ERR_UNKNOWN);
+    }
+    controller->proposal = 0;
+    executor_let_go(world, at, true);
+    controller_step(world, at, &(struct event){.kind = EVENT_ROLE, .leads = false, .term = world->raft.term});
+}
+
+/* A core does not lead while the record is converted. */
+static void convert_controller(struct world *world, unsigned at, const struct entry *entry)
+{
+    static struct record record;
+    const struct core *core = &world->controllers[at].core;
+    if (core->leads) {
+        step_down(world, at);
+    }
+    record = core->record;
+    (void)apply_entry(&record, entry);
+    executor_keep_records(world, at);
+    controller_step(world, at, &(struct event){.kind = EVENT_CONVERTED, .record = &record});
 }
 
 static void commit_next(struct world *world)
@@ -96,7 +163,11 @@ static void commit_next(struct world *world)
         }
     }
     uint64_t version = world->truth.version;
-    bool took_effect = concerns(&world->truth, entry) && record_apply(&world->truth, entry);
+    bool took_effect = apply_entry(&world->truth, entry);
+    if (took_effect && entry->kind == ENTRY_NONE) {
+        world->was_converted_unsettled =
+            record_is_unsettled(&world->truth) && world->truth.recovery.rule_number != 0;
+    }
     if (took_effect && entry->version != version) {
         check_failed(world, "R1: what was decided on version %llu of the record takes effect on %llu",
                      (unsigned long long)entry->version, (unsigned long long)version);
@@ -158,7 +229,9 @@ void raft_apply_next(struct world *world, unsigned at)
 {
     struct controller *controller = &world->controllers[at];
     const struct log_entry *next = world->raft.log[controller->applied++];
-    if (concerns(&controller->core.record, &next->entry)) {
+    if (is_conversion(&controller->core.record, &next->entry)) {
+        convert_controller(world, at, &next->entry);
+    } else if (concerns(&controller->core.record, &next->entry)) {
         controller_step(
             world, at, &(struct event){.kind = EVENT_APPLIED, .id = next->command_id, .entry = &next->entry});
     }
@@ -184,7 +257,7 @@ void raft_restore(struct world *world, unsigned at, unsigned applied)
     record_init(&record);
     for (unsigned i = 0; i < applied; i++) {
         const struct entry *entry = &world->raft.log[i]->entry;
-        if (concerns(&record, entry) && record_apply(&record, entry) && record.forgotten) {
+        if (apply_entry(&record, entry) && record.forgotten) {
             let_go(&record);
         }
     }
@@ -268,12 +341,7 @@ bool raft_tell(struct world *world, unsigned at)
         return false;
     }
     if (controller->core.leads && (!leads || controller->core.term != raft->term)) {
-        if (controller->proposal != 0) {
-            raft_end_proposal(world, at, ERR_UNKNOWN);
-        }
-        controller->proposal = 0;
-        executor_let_go(world, at, true);
-        controller_step(world, at, &(struct event){.kind = EVENT_ROLE, .leads = false, .term = raft->term});
+        step_down(world, at);
         return true;
     }
     if (leads && !controller->core.leads && controller->applied == raft->committed) {
