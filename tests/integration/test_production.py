@@ -72,6 +72,7 @@ def test_cluster_survives_its_primarys_host_and_returns_to_it(lab):
     loaded = client.run([postgres.program("pgbench"), "--initialize", "--init-steps=dtGvp", f"--scale={SCALE}",
                          pg1.dsn()], timeout=600)
     assert loaded.returncode == 0, loaded.stderr
+    pg1.sql("CHECKPOINT")  # Otherwise the rewind copies and replays the whole load.
     wait_replay(pg1, servers)
     directories = [server.data.stat().st_ino for server in servers]
     files, logs = own_files(pg1), set((pg1.data / "log").iterdir())

@@ -62,9 +62,11 @@ static void run_program(struct world *world, const char *who, const char *variab
     static char text[1024], program[] = PGREGENT_PROGRAM;
     static char endpoints[80], ca[80], cert[80], key[80], home[80];
     char *argv[24] = {program};
+    /* NOLINTBEGIN(performance-no-int-to-ptr): libuv takes strings that it only reads without const. */
     char *environment[] = {endpoints, ca, cert, key, home, (char *)(uintptr_t)variable, NULL};
     uv_write_t write;
     uv_buf_t buffer = uv_buf_init((char *)(uintptr_t)input, (unsigned)strlen(input));
+    /* NOLINTEND(performance-no-int-to-ptr) */
     (void)snprintf(text, sizeof text, "%s", arguments);
     unsigned n = 1;
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) {
