@@ -119,9 +119,8 @@ struct upgrade_step upgrade_decide(struct upgrade *upgrade, const struct upgrade
     bool can_raise = is_majority_upgraded(input);
     uint32_t heir_id = find_heir(upgrade, input, !can_raise);
     if (heir_id == 0) {
-        return can_raise && (!is_early || is_new_group(input))
-                   ? (struct upgrade_step){.format = FORMAT_OF_CORE}
-                   : wait;
+        bool raises = can_raise && (!is_early || is_new_group(input));
+        return (struct upgrade_step){.format = raises ? FORMAT_OF_CORE : 0};
     }
     if (heir_id == upgrade->predecessor_id && is_early) {
         return wait; /* It may have handed over because it is stopping. */

@@ -96,7 +96,7 @@ static void run_locate(struct action *action, int step)
 /* Fails with result.diverged if what the standby holds does not lead to its upstream. */
 static void run_verify(struct action *action, int step)
 {
-    enum { START, IDENTIFIED, REACHED, LEARNT, LOCATED, EXAMINED, ASKED };
+    enum { START, IDENTIFIED, REACHED, LEARNT, LOCATED, EXAMINED, JUDGED, ASKED };
     const struct record *record = &action->record;
     const struct position *held = &action->result.position;
     const struct setting_value *archive = &action->notes->settings[SETTING_RESTORE_COMMAND];
@@ -122,10 +122,11 @@ static void run_verify(struct action *action, int step)
         } else if (it->is_idle) {
             action_call(action, run_examine_end, EXAMINED);
         } else {
-            action_go(action, EXAMINED);
+            action_go(action, JUDGED);
         }
         return;
-    case EXAMINED: ask_for_gap(action, held->lsn, ASKED); return;
+    case EXAMINED: action_call(action, run_judge_end, JUDGED); return;
+    case JUDGED: ask_for_gap(action, held->lsn, ASKED); return;
     case ASKED:
         it->needs_archive = action_true(action, 0, 0);
         if (it->needs_archive && !archive->is_set) {

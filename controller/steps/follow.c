@@ -176,6 +176,7 @@ void run_follow(struct action *action, int step)
         EXAMINED,
         REACHED,
         LEARNT,
+        JUDGED,
         SUPPLIED,
         POINT,
         POINTED,
@@ -266,9 +267,10 @@ void run_follow(struct action *action, int step)
         } else if (action->notes->is_spent) {
             refuse_diverged(action, "its WAL receiver is stuck on a connection to a former primary");
         } else {
-            action_call(action, run_examine_supply, SUPPLIED);
+            action_call(action, run_judge_end, JUDGED);
         }
         return;
+    case JUDGED: action_call(action, run_examine_supply, SUPPLIED); return;
     case SUPPLIED:
         if (needs_slot) {
             action_call(action, run_admit, POINT);

@@ -101,32 +101,49 @@ void refuse_diverged(struct action *action, const char *why)
 /* A primary that dies while it writes a record across the end of a segment may leave its standbys with
  * exactly the first part. PostgreSQL then asks the next primary for the following segment, not for the place
  * where the record began. It acknowledges what it gets, although all between the two is missing, and panics
- * when it notices (seen in 15.20).
+ * when it notices (seen in 15.20). A standby that is catching up, from an archive above all, often ends in the
+ * same way. That is harmless if its upstream's history includes the first part.
  *
  * NULL: it was started since, and does not say. What it is going to ask for shows here as soon as it has
  * asked anybody, even where nobody answers. */
 static const char would_skip_sql[] =
     "SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() AND"
-    " (pg_last_wal_receive_lsn() - '0/0') % pg_size_bytes(current_setting('wal_segment_size')) = 0";
+    " (pg_last_wal_receive_lsn() - '0/0') % pg_size_bytes(current_setting('wal_segment_size')) = 0,"
+    " pg_last_wal_receive_lsn()";
 
 /* The standby is frozen. Will it go on where its WAL ends? */
 void run_examine_end(struct action *action, int step)
 {
-    enum { START, SEEN, DETACHED };
+    enum { START, SEEN };
     const struct setting_value *source = &action->notes->settings[SETTING_PRIMARY_CONNINFO];
     switch (step) {
     case START: action_ask(action, action->server->session, SEEN, "%s", would_skip_sql); return;
     case SEEN:
-        if (action_true(action, 0, 0)) {
-            want_detached(action);
-            action_call(action, run_write, DETACHED);
-        } else if (action_text(action, 0, 0)[0] != '\0') {
+        if (action_text(action, 0, 0)[0] != '\0') {
+            action->notes->partial_end = action_true(action, 0, 0) ? action_lsn(action, 0, 1) : 0;
             action_return(action);
         } else if (!conninfo_is_parked(source->value, PARK_ASKING)) {
             want_parked(action, PARK_ASKING);
             action_call(action, run_write, START);
         } else {
             action_wait(action, POLL_MS, START, "it has not reported the end of its WAL");
+        }
+        return;
+    default: return;
+    }
+}
+
+void run_judge_end(struct action *action, int step)
+{
+    enum { START, DETACHED };
+    const struct position end = {action->result.position.timeline, action->notes->partial_end};
+    switch (step) {
+    case START:
+        if (end.lsn == 0 || record_contains(&action->record, action->notes->timeline, end)) {
+            action_return(action);
+        } else {
+            want_detached(action);
+            action_call(action, run_write, DETACHED);
         }
         return;
     case DETACHED:

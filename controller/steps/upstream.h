@@ -17,8 +17,11 @@ char *streaming_format(const struct record *record, uint32_t upstream, char *ret
 /* Asks the source whether it has removed the WAL that follows @lsn. */
 void ask_for_gap(struct action *action, uint64_t lsn, int next);
 
-/* Fails, with result.diverged, if a standby that has replayed all it holds would skip WAL. */
+/* Sets notes->partial_end for a standby that has replayed all it holds. */
 void run_examine_end(struct action *action, int step);
+
+/* After run_examine_end() and run_lineage(): fails, with result.diverged, if the standby would skip WAL. */
+void run_judge_end(struct action *action, int step);
 
 /* The primary_conninfo that want_upstream() sets. */
 char *upstream_format(const struct action *action, uint32_t upstream, const char *name, char *ret_text,

@@ -38,6 +38,25 @@ def test_r11_who_lacks_wal_that_its_primary_has_removed_needs_a_clone(servers):
         assert leader.run("follow", PG3, upstream=PG1, deadline_ms=2000)["code"] != "REFUSED"
 
 
+@pytest.mark.versions
+def test_r9_standby_that_catches_up_may_end_within_a_record_that_its_primary_has(servers):
+    """As after a rewind, or a restore from the archive: it has whole segments, and the last record goes on in the next."""
+    pg1, _, pg3 = servers
+    with Leader(servers) as leader:
+        leader.freeze(PG3)
+        segment = pg1.value("SELECT pg_walfile_name(pg_current_wal_insert_lsn())")
+        pg1.sql("SELECT pg_logical_emit_message(true, 'large', repeat('x', 17000000))")
+        pg1.sql("CREATE TABLE last ()")
+        pg3.stop()
+        put_into(pg3.data / "pg_wal", pg1, [segment])
+        pg3.start()
+        wait_for(lambda: pg3.value("SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()") and
+                 pg3.value(postgres.RECEIVED) % (16 << 20) == 0, "it asks for the next segment")
+    with Leader(servers, term=2) as leader:
+        leader.do("follow", PG3, upstream=PG1)
+    wait_for(lambda: pg3.value("SELECT to_regclass('last') IS NOT NULL"), "it follows")
+
+
 @pytest.fixture(name="archive")
 def fixture_archive(lab, servers):
     """Of which pg3 restores what is copied into it."""
