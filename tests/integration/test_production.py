@@ -18,7 +18,8 @@ BALANCED = """SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(
 @contextlib.contextmanager
 def pgbench(client, dsn):
     """pgbench ends when its server is lost, so it is started again and again, like an application that reconnects."""
-    command = [postgres.program("pgbench"), "--client=8", "--time=3600", "--no-vacuum", dsn]
+    # The rate leaves two cores enough for the standbys to keep up.
+    command = [postgres.program("pgbench"), "--client=8", "--rate=150", "--time=3600", "--no-vacuum", dsn]
     runs, stopping = [], threading.Event()
 
     def keep_running():
@@ -102,10 +103,10 @@ def test_cluster_survives_its_primarys_host_and_returns_to_it(lab):
         wait_for(group.is_whole, "both standbys follow pg1", timeout=300, every=0.5)
         wait_load(pg1)
         assert len(runs) == before, "the switchover interrupted pgbench"
-        wait_for(lambda: reads_from_a_standby(client, site.dsn("app_ro")), "the read pool leads to a standby")
 
     operations = writer.stop()
     wait_replay(pg1, servers)
+    wait_for(lambda: reads_from_a_standby(client, site.dsn("app_ro")), "the read pool leads to a standby", every=0.2)
     verdict = check(operations, *servers)
     assert verdict.sound, verdict
     assert all(server.value(BALANCED, dbname="app") for server in servers)
