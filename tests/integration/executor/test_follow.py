@@ -50,11 +50,11 @@ def test_r9_standby_that_catches_up_may_end_within_a_record_that_its_primary_has
         pg3.stop()
         put_into(pg3.data / "pg_wal", pg1, [segment])
         pg3.start()
-        wait_for(lambda: pg3.value("SELECT pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn()") and
-                 pg3.value(postgres.RECEIVED) % (16 << 20) == 0, "it asks for the next segment")
     with Leader(servers, term=2) as leader:
         leader.do("follow", PG3, upstream=PG1)
     wait_for(lambda: pg3.value("SELECT to_regclass('last') IS NOT NULL"), "it follows")
+    boundary = f"0/{int(segment[-8:], 16) + 1:X}000000"
+    assert f"pg3_e1 LOG:  received replication command: START_REPLICATION {boundary} " in (pg1.host.directory / "postgres.log").read_text()
 
 
 @pytest.fixture(name="archive")
