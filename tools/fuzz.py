@@ -37,7 +37,7 @@ TARGETS = {
     "log": "logfile_read_snapshot logfile_add_history",
     "message": "message_add history_restore",
     "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked",
-    "conninfo": "pg_conninfo_application_name",
+    "conninfo": "pg_conninfo_format conninfo_park",
     "probe": "fields_encode",
     "spec": "check_frontend spec_write",
     "vote": "vote_load logfile_next",

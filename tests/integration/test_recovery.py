@@ -192,7 +192,7 @@ def test_r4_standbys_are_not_rewound_to_a_primary_that_is_restored_from_an_archi
         old.sql("CHECKPOINT")  # Until it shows more than the standby.
     since = time.monotonic()
     cluster.group.cli("resume", CLUSTER)
-    wait_for(lambda: f"To keep what {standby.name} holds" in cluster.explain()["reason"], "people are told", every=POLL)
+    wait_for(lambda: re.search(f"{standby.name}.* to keep that WAL", cluster.explain()["reason"]), "people are told", every=POLL)
     wait_for(lambda: cluster.since(since + 8, "info"), "a commit waits after twice degrade_after")
     assert not cluster.since(since, "ok")
     dead.start()
