@@ -50,8 +50,12 @@ clone() {
 }
 
 replace_with_clone() {
+    local has_archive=''
+    ! grep -qs "^restore_command *= *'[^']" "$node_beside/clone/postgresql.auto.conf" || has_archive=true
     [[ ! -e $node_data ]] || save_own_files
     restore_own_files "$node_beside/clone"
+    # Backup tools leave a restore_command there, which the controllers may have no right to clear.
+    [[ -n $has_archive ]] || configure "$node_beside/clone" 'restore_command *='
     make_standby "$node_beside/clone"
     sync_server "$node_beside/clone"
     [[ ! -e $node_data ]] || move_away old

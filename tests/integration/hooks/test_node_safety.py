@@ -213,7 +213,8 @@ def test_rewind_and_clone_keep_what_belongs_to_the_node(servers, lab):
         assert key.read_text() == "# pg1\n" and (key.owner() == "root" or key.stat().st_mode & 0o077 == 0)
         assert (pg1.data / "linked").is_symlink() and (pg1.data / "server.crt").read_text() == "outside"
         assert [pg1.value(f"SHOW {name}") for name in (
-            "recovery_min_apply_delay", "max_standby_streaming_delay", "restore_command")] == ["1ms", "30s", "false"]
+            "recovery_min_apply_delay", "max_standby_streaming_delay")] == ["1ms", "30s"]
+        assert pg1.value("SHOW restore_command") == ("false" if event == "rejoin" else "")
 
 
 @pytest.mark.parametrize("event", ["rejoin", "reclone"])
