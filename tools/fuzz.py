@@ -41,7 +41,7 @@ TARGETS = {
     "probe": "fields_encode",
     "spec": "check_frontend spec_write",
     "vote": "vote_load logfile_next",
-    "words": "lsn_format end_option add_option",
+    "words": "lsn_format pg_conninfo_parse conninfo_show",
 }
 
 

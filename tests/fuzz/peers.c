@@ -144,6 +144,7 @@ static void hear(const struct world *world, uv_loop_t *loop, bool leads, const u
     daemon->membership.self_id = SELF;
     daemon->membership.leader_id = leads ? SELF : OTHER;
     daemon->config.n_hooks = 1; /* The executor has none: no program is run. */
+    (void)strcpy(daemon->config.hooks[0].name, "vip");
     daemon->config.hooks[0].run_on = RUN_ON_EVERY;
     daemon->config.hooks[0].events = 1U << HOOK_SWITCH;
     const struct executor_options options = {
