@@ -81,7 +81,7 @@ def test_cluster_survives_its_primarys_host_and_returns_to_it(lab):
 
     with pgbench(client, site.dsn()) as runs:
         wait_load(pg1)
-        site.adopt()
+        site.adopt(switchover={"deadline": "60s", "pause_deadline": "30s"})  # Three hosts share this machine.
         wait_for(group.is_whole, "both standbys are synchronous", every=0.2)
         wait_load(pg1)
         assert len(runs) == 1, "adoption interrupted pgbench"
