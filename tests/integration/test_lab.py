@@ -125,7 +125,7 @@ def test_clock_of_a_host_is_wrong_for_its_programs_only():
 
         host.clock.set(86400)
         wait_for(lambda: error("program")[0] == 86400, "it is tomorrow")
-        assert error("program")[1] != 0 and error("instrument") == (0, 0)
+        assert error("program")[1] != 0 and wait_for(lambda: error("instrument"), "its first line") == (0, 0)
         host.clock.set(0)
         wait_for(lambda: error("program")[0] == 0, "it is today")
 
