@@ -29,7 +29,6 @@ SANITIZERS = {"ASAN_OPTIONS": "exitcode=99", "UBSAN_OPTIONS": "halt_on_error=1:p
 CLUSTER = "main"
 # A controller whose disk fails has to end (docs/operations.md), and says so last.
 DISK_FAILED = r" raft\.disk_failed | daemon\.refused .*(No space left on device|Input/output error)"
-LAST_WORDS = 2000  # Bytes at the end of a log.
 
 
 @functools.cache
@@ -100,7 +99,8 @@ class Controller:
             return
         self._looked_at = self.process
         code = self.process.wait()
-        if code in (0, -signal.SIGKILL, -signal.SIGTERM) or (code == 1 and re.search(DISK_FAILED, self.log[-LAST_WORDS:])):
+        since_start = self.log.rpartition(" daemon.started ")[2]
+        if code in (0, -signal.SIGKILL, -signal.SIGTERM) or (code == 1 and re.search(DISK_FAILED, since_start)):
             return
         self.crashes.append(f"{self.name}: pgregentd ended with {code}: {self.host.directory}/pgregentd.log")
 
