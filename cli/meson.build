@@ -6,4 +6,4 @@ cli_commands = files('change.c', 'client.c', 'confirm.c', 'history.c', 'move.c',
 
 pgregent = executable('pgregent', cli_commands, 'main.c', 'settings.c', 'tls.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
-  include_directories: root, dependencies: [curl, jansson, keys_dep, net_dep], install: true)
+  include_directories: root, dependencies: [curl, jansson, keys_dep, net_dep, setup_dep], install: true)

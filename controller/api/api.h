@@ -15,6 +15,7 @@
 #include "controller/check/check.h"
 #include "controller/check/readiness.h"
 #include "controller/core/core.h"
+#include "controller/reconcile/report.h"
 #include "raftlog/raftlog.h"
 
 /* One call, from a client or passed on by a follower. */
@@ -49,6 +50,8 @@ struct api_source {
     bool (*has_hook)(void *data, const char *cluster, const char *name, enum hook_event event);
     /* Could the cluster fail over now? NULL: only the core is asked. */
     void (*readiness)(void *data, const struct core *core, struct readiness *ret_readiness);
+    /* Let the reconcilers add to @report. May be NULL. */
+    void (*report)(void *data, const struct core *core, struct reconciler_report *report);
     /* Decided by the core; only at the leader. The request's id is the source's to choose. */
     void (*request)(void *data, const struct request *request, api_reply_cb done, void *ctx);
     void (*check)(void *data, const struct spec *spec, executor_check_cb done, void *ctx);

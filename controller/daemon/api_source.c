@@ -125,7 +125,8 @@ static void request(void *data, const struct request *asked, api_reply_cb done, 
         const struct gate_options gate = {.membership = parts->membership,
                                           .clusters = parts->clusters,
                                           .requests = parts->requests,
-                                          .executor = parts->executor};
+                                          .executor = parts->executor,
+                                          .reconcilers = parts->reconcilers};
         gate_switchover(&gate, asked, done, ctx);
         return;
     }
@@ -139,6 +140,14 @@ static void get_readiness(void *data, const struct core *core, struct readiness 
         *ret_readiness = (struct readiness){.reason = "this controller is shutting down; ask another one"};
     } else {
         monitor_readiness(parts->monitor, core, ret_readiness);
+    }
+}
+
+static void report(void *data, const struct core *core, struct reconciler_report *ret_report)
+{
+    const struct api_parts *parts = data;
+    if (!parts->membership->is_stopping) {
+        reconcilers_report(parts->reconcilers, core, ret_report);
     }
 }
 
@@ -224,6 +233,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .members = list_members,
                                .has_hook = has_hook,
                                .readiness = get_readiness,
+                               .report = report,
                                .request = request,
                                .check = check,
                                .member_change = change_member,

@@ -6,6 +6,7 @@
 #include "controller/daemon/monitor.h"
 #include "controller/daemon/peers.h"
 #include "controller/daemon/preflight.h"
+#include "controller/daemon/reconcilers.h"
 #include "controller/daemon/requests.h"
 
 struct api_parts {
@@ -17,6 +18,7 @@ struct api_parts {
     struct peers *peers;
     struct preflights *preflights;
     struct monitor *monitor;
+    struct reconcilers *reconcilers;
 };
 
 /* @parts must live until the API is closed. */

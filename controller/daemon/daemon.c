@@ -55,6 +55,9 @@ static void on_forget(void *data, const char *cluster)
     if (daemon->executor != NULL) { /* Else nothing is under way: not yet, or no longer. */
         executor_forget(daemon->executor, cluster);
     }
+    if (daemon->reconcilers != NULL) {
+        reconcilers_forget(daemon->reconcilers, cluster);
+    }
 }
 
 static void on_command_done(void *data, const char *cluster, uint64_t id, int code,
@@ -346,6 +349,7 @@ static void on_tick(uv_timer_t *timer)
         clusters_feed(&daemon->clusters, daemon->clusters.cores[i],
                       &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
         executor_attend(daemon->executor, daemon->clusters.cores[i]);
+        reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
     peers_tell_clock(daemon->peers);
     advance_upgrade(daemon);
@@ -453,6 +457,13 @@ int daemon_open_parts(struct daemon *daemon)
                                            .peers = peers,
                                            .preflights = &daemon->preflights,
                                            .monitor = daemon->monitor};
+    daemon->reconcilers =
+        reconcilers_new(&(struct reconciler_host){.loop = daemon->loop,
+                                                  .config = config,
+                                                  .executor = executor,
+                                                  .data = &daemon->api_parts,
+                                                  .request = api_source_of(&daemon->api_parts).request});
+    daemon->api_parts.reconcilers = daemon->reconcilers;
     return ERR_OK;
 }
 
@@ -534,6 +545,8 @@ static void on_log_closed(void *data)
     struct daemon *daemon = data;
     monitor_free(daemon->monitor);
     daemon->monitor = NULL;
+    reconcilers_free(daemon->reconcilers);
+    daemon->reconcilers = NULL;
     clusters_drop_all(&daemon->clusters);
     health_close(daemon->health, NULL);
     everywhere_free(daemon->everywhere);

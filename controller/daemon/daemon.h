@@ -9,7 +9,7 @@
  * Only daemon.c and main.c know struct daemon. Every other part is given the parts below it that it needs, and
  * reports upwards through callbacks:
  *
- *     api_source > gate > machine, requests, proposals, everywhere, preflight, monitor > clusters, peers */
+ *     api_source > gate > machine, requests, proposals, everywhere, preflight, monitor, reconcilers > clusters, peers */
 #ifndef DAEMON_DAEMON_H
 #define DAEMON_DAEMON_H
 
@@ -39,6 +39,7 @@ struct daemon {
     struct peers *peers;
     struct everywhere *everywhere;
     struct monitor *monitor;
+    struct reconcilers *reconcilers;
     struct preflights preflights;
     struct api_parts api_parts;
     uv_timer_t tick;

@@ -54,14 +54,28 @@ static const struct finding *find_stuck_standby(const struct core *core, const s
     return first != NULL && !rule_is_blocked(rule, usable) ? first : NULL;
 }
 
-/* Returns what stands in the way; or NULL, perhaps after choosing request->node. */
-static const struct finding *judge(const struct core *core, const struct finding *findings, unsigned n,
-                                   struct request *request)
+/* Returns true if @node is unfit to become the primary; @ret_why then says why. */
+static bool is_unfit(const struct gate *gate, const struct core *core, const struct finding *findings,
+                     unsigned n, uint32_t node, char *ret_why, size_t size)
 {
+    const struct finding *finding = find_unfitness(core, findings, n, node);
+    if (finding != NULL) {
+        (void)finding_format(finding, core->cluster, ret_why, size);
+        return true;
+    }
+    return reconcilers_bar_switchover(gate->options.reconcilers, core, node, ret_why, size);
+}
+
+/* Returns true if something stands in the way, and describes it. May choose the request's node. */
+static bool is_barred(struct gate *gate, const struct core *core, const struct finding *findings, unsigned n,
+                      char *ret_why, size_t size)
+{
+    struct request *request = &gate->request;
     nodeset candidates = core_candidates(core), unfit = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        unfit |=
-            (candidates & NODE_BIT(i)) != 0 && find_unfitness(core, findings, n, i) != NULL ? NODE_BIT(i) : 0;
+        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(gate, core, findings, n, i, ret_why, size)) {
+            unfit |= NODE_BIT(i);
+        }
     }
     uint32_t wanted = record_find(&core->record, request->node);
     if (request->node[0] == '\0' && unfit != 0) {
@@ -72,9 +86,13 @@ static const struct finding *judge(const struct core *core, const struct finding
         (void)snprintf(request->node, sizeof request->node, "%s", core->record.nodes[wanted].spec.name);
     }
     if (wanted != NO_NODE && (unfit & NODE_BIT(wanted)) != 0) {
-        return find_unfitness(core, findings, n, wanted);
+        return is_unfit(gate, core, findings, n, wanted, ret_why, size);
     }
-    return find_stuck_standby(core, findings, n);
+    const struct finding *stuck = find_stuck_standby(core, findings, n);
+    if (stuck != NULL) {
+        (void)finding_format(stuck, core->cluster, ret_why, size);
+    }
+    return stuck != NULL;
 }
 
 static void on_checked(void *data, const struct finding *findings, unsigned n)
@@ -86,13 +104,13 @@ static void on_checked(void *data, const struct finding *findings, unsigned n)
     /* Otherwise the findings are outdated, and the core refuses the request. */
     bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
                       core->record.committed_epoch == gate->request.committed_epoch;
-    const struct finding *obstacle = is_current ? judge(core, findings, n, &gate->request) : NULL;
+    char why[READINESS_TEXT_SIZE - 32];
+    bool is_refused = is_current && is_barred(gate, core, findings, n, why, sizeof why);
     if (!gate->options.membership->is_leader || gate->options.membership->is_stopping) {
         gate->done(gate->ctx, ERR_REFUSED, "this controller is no longer the leader. Run the command again.");
-    } else if (obstacle != NULL) {
-        char line[READINESS_TEXT_SIZE - 32], text[READINESS_TEXT_SIZE];
-        (void)snprintf(text, sizeof text, "cannot switch over: %s",
-                       finding_format(obstacle, core->cluster, line, sizeof line));
+    } else if (is_refused) {
+        char text[READINESS_TEXT_SIZE];
+        (void)snprintf(text, sizeof text, "cannot switch over: %s", why);
         gate->done(gate->ctx, ERR_REFUSED, text);
     } else {
         requests_ask(gate->options.requests, &gate->request, gate->done, gate->ctx);

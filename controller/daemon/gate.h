@@ -2,6 +2,7 @@
 #ifndef DAEMON_GATE_H
 #define DAEMON_GATE_H
 
+#include "controller/daemon/reconcilers.h"
 #include "controller/daemon/requests.h"
 #include "controller/executor/executor.h"
 
@@ -10,6 +11,7 @@ struct gate_options {
     const struct clusters *clusters;
     struct requests *requests;
     struct executor *executor;
+    struct reconcilers *reconcilers;
 };
 
 /* Like requests_ask(). Refuses an unfit candidate; if the request names none, prefers a fit one. */

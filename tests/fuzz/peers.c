@@ -126,6 +126,7 @@ static void stop(struct daemon *daemon)
         servers_go_on(daemon->loop);
     }
     monitor_free(daemon->monitor);
+    reconcilers_free(daemon->reconcilers);
     everywhere_free(daemon->everywhere);
     peers_free(daemon->peers);
     while (uv_loop_alive(daemon->loop)) {

@@ -10,11 +10,12 @@ ROOT = Path(__file__).resolve().parents[2]
 LAYERS = [
     "base",
     "cluster yaml raftlog",
-    "health hooks cli controller/core",
+    "health hooks agent setup controller/core",
+    "cli",
     "controller/config controller/action controller/format1",
-    "controller/steps",
+    "controller/steps controller/reconcile",
     "controller/check",
-    "controller/executor controller/api",
+    "controller/executor controller/api controller/slots controller/archive controller/reads controller/restart",
     "controller/daemon",
 ]
 # These use the product, and the product does not use them.

@@ -1,0 +1,2 @@
+archive = static_library('archive', 'reconciler.c', dependencies: [check_dep, reconcile_dep])
+archive_dep = declare_dependency(link_with: archive, dependencies: [check_dep, reconcile_dep])

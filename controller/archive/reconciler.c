@@ -1,0 +1,3 @@
+#include "controller/archive/reconciler.h"
+
+const struct reconciler archive_reconciler = {0};

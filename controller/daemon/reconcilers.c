@@ -1,0 +1,78 @@
+#include "controller/daemon/reconcilers.h"
+
+#include <stdlib.h>
+
+#include "base/memory.h"
+#include "controller/archive/reconciler.h"
+#include "controller/reads/reconciler.h"
+#include "controller/restart/reconciler.h"
+#include "controller/slots/reconciler.h"
+
+static const struct reconciler *const all[] = {&slots_reconciler, &archive_reconciler, &reads_reconciler,
+                                               &restart_reconciler};
+enum { RECONCILER_NR = sizeof all / sizeof all[0] };
+
+struct reconcilers {
+    struct reconciler_host host;
+    void *selves[RECONCILER_NR];
+};
+
+struct reconcilers *reconcilers_new(const struct reconciler_host *host)
+{
+    struct reconcilers *reconcilers = allocate(sizeof *reconcilers);
+    reconcilers->host = *host;
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        reconcilers->selves[i] = all[i]->open == NULL ? NULL : all[i]->open(&reconcilers->host);
+    }
+    return reconcilers;
+}
+
+void reconcilers_free(struct reconcilers *reconcilers)
+{
+    for (unsigned i = 0; reconcilers != NULL && i < RECONCILER_NR; i++) {
+        if (all[i]->close != NULL) {
+            all[i]->close(reconcilers->selves[i]);
+        }
+    }
+    free(reconcilers);
+}
+
+void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->tick != NULL) {
+            all[i]->tick(reconcilers->selves[i], core);
+        }
+    }
+}
+
+void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->forget != NULL) {
+            all[i]->forget(reconcilers->selves[i], cluster);
+        }
+    }
+}
+
+void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
+                        struct reconciler_report *report)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->report != NULL) {
+            all[i]->report(reconcilers->selves[i], core, report);
+        }
+    }
+}
+
+bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
+                                char *ret_why, size_t size)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->bars_switchover != NULL &&
+            all[i]->bars_switchover(reconcilers->selves[i], core, candidate, ret_why, size)) {
+            return true;
+        }
+    }
+    return false;
+}

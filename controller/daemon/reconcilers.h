@@ -1,0 +1,24 @@
+/* Runs all reconcilers (controller/reconcile/reconciler.h). */
+#ifndef DAEMON_RECONCILERS_H
+#define DAEMON_RECONCILERS_H
+
+#include "controller/reconcile/reconciler.h"
+
+struct reconcilers;
+
+/* @host is copied. */
+struct reconcilers *reconcilers_new(const struct reconciler_host *host);
+
+/* Call it after the executor has closed. */
+void reconcilers_free(struct reconcilers *reconcilers);
+
+void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core);
+void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster);
+void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
+                        struct reconciler_report *report);
+
+/* @ret_why is the reason of the first reconciler that objects. */
+bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
+                                char *ret_why, size_t size);
+
+#endif

@@ -1,0 +1,3 @@
+#include "controller/reads/reconciler.h"
+
+const struct reconciler reads_reconciler = {0};

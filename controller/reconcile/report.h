@@ -1,0 +1,31 @@
+/* What the reconcilers add to one cluster's status and metrics. */
+#ifndef RECONCILE_REPORT_H
+#define RECONCILE_REPORT_H
+
+#include <jansson.h>
+
+enum report_level { REPORT_ERROR, REPORT_WARNING, REPORT_NOTICE };
+
+struct reconciler_report {
+    json_t *members;  /* Object: added to the cluster's JSON. */
+    json_t *nodes;    /* Object: for each node's name, the members to add to its JSON. */
+    json_t *problems; /* Array, as "problems" in the cluster's JSON. */
+    json_t *gauges;   /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
+};
+
+void report_init(struct reconciler_report *report);
+void report_release(struct reconciler_report *report);
+
+/* These two take over the reference to @value. */
+void report_member(struct reconciler_report *report, const char *key, json_t *value);
+void report_node_member(struct reconciler_report *report, const char *node, const char *key, json_t *value);
+
+/* @node, @detail and @hint may be NULL. */
+void report_problem(struct reconciler_report *report, enum report_level level, const char *node,
+                    const char *message, const char *detail, const char *hint);
+
+/* Takes over the reference to @labels: an object of strings, or NULL. @value must be finite. */
+void report_gauge(struct reconciler_report *report, const char *name, const char *help, json_t *labels,
+                  double value);
+
+#endif

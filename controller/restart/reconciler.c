@@ -1,0 +1,3 @@
+#include "controller/restart/reconciler.h"
+
+const struct reconciler restart_reconciler = {0};
