@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "controller/api/api.h"
+#include "controller/api/exposition.h"
 
 enum { CLUSTERS_SHOWN_MAX = 64 }; /* More than a daemon takes care of. */
 
@@ -161,6 +162,14 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
 
 /* The specification as it was last accepted, though a recovery may delay its effect. */
 void specification_in_force(const struct record *record, struct spec *ret_spec);
+
+/* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
+json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
+
+/* Adds the reconcilers' members and problems to @cluster. Unless @gauges is NULL, their gauges are added to that
+ * object, grouped by name. */
+void reports_merge(const struct api_source *source, const struct core *core, json_t *cluster, json_t *gauges);
+void reports_write_gauges(FILE *out, json_t *gauges);
 
 /* --- Handlers, by file. */
 

@@ -2,12 +2,13 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "controller/api/internal.h"
 
 static void write_help(FILE *out, const char *name, const char *help)
 {
-    (void)fprintf(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    exposition_family(out, name, "gauge", help);
 }
 
 static unsigned count_connected(const struct raftlog_status *raft)
@@ -121,6 +122,43 @@ static void write_nodes(FILE *out, const struct core *const *cores, unsigned n)
 #undef METRIC
 }
 
+static unsigned count_problems(const json_t *cluster, const char *level)
+{
+    const json_t *problems = json_object_get(cluster, "problems");
+    unsigned n = 0;
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        n += strcmp(json_string_value(json_object_get(json_array_get(problems, i), "level")), level) == 0;
+    }
+    return n;
+}
+
+/* These come from the status itself, so that an alert and `pgregent status` agree. */
+static void write_statuses(FILE *out, struct api *api, const struct core *const *cores, unsigned n)
+{
+    json_t *statuses = json_array(), *gauges = json_object();
+    write_help(out, "pgregent_problems", "Problems that pgregent status lists, by level.");
+    for (unsigned i = 0; i < n; i++) {
+        json_t *status = show_cluster(api, cores[i], gauges);
+        (void)fprintf(out, "pgregent_problems{cluster=\"%s\",level=\"error\"} %u\n", cores[i]->cluster,
+                      count_problems(status, "error"));
+        (void)fprintf(out, "pgregent_problems{cluster=\"%s\",level=\"warning\"} %u\n", cores[i]->cluster,
+                      count_problems(status, "warning"));
+        (void)json_array_append_new(statuses, status == NULL ? json_null() : status);
+    }
+    write_help(out, "pgregent_writes_accepted", "1: the primary can commit. Absent while that is unknown.");
+    for (unsigned i = 0; i < n; i++) {
+        const json_t *accepted =
+            json_object_get(json_object_get(json_array_get(statuses, i), "writes"), "accepted");
+        if (json_is_boolean(accepted)) {
+            (void)fprintf(out, "pgregent_writes_accepted{cluster=\"%s\"} %d\n", cores[i]->cluster,
+                          json_is_true(accepted));
+        }
+    }
+    reports_write_gauges(out, gauges);
+    json_decref(statuses);
+    json_decref(gauges);
+}
+
 void metrics_show(struct exchange *exchange)
 {
     const struct api_source *source = &exchange->api->source;
@@ -138,6 +176,7 @@ void metrics_show(struct exchange *exchange)
     write_controller(out, &raft);
     write_clusters(out, source, cores, n);
     write_nodes(out, cores, n);
+    write_statuses(out, exchange->api, cores, n);
     (void)fclose(out);
     answer_text(exchange, 200, text);
     free(text);

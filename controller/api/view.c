@@ -265,7 +265,7 @@ static bool is_busy(const struct core *core)
     return busy;
 }
 
-static json_t *show_cluster(struct api *api, const struct core *core)
+json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
 {
     const struct api_source *source = &api->source;
     const struct record *record = &core->record;
@@ -282,7 +282,7 @@ static json_t *show_cluster(struct api *api, const struct core *core)
                            : json_pack("{s:I, s:s, s:s}", "id", (json_int_t)record->recovery.id, "kind",
                                        recovery_kind_names[record->recovery.kind], "step",
                                        step_names[record->recovery.step]);
-    return json_pack(
+    json_t *cluster = json_pack(
         "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
         "cluster", core->cluster, "epoch", (int)record->epoch, "committed_epoch",
         (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
@@ -291,11 +291,13 @@ static json_t *show_cluster(struct api *api, const struct core *core)
         "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
         "recovery", recovery, "warnings", warnings, "writes", show_writes(&writes), "busy", is_busy(core),
         "pause", show_pause(core), "problems", problems, "controllers", show_controllers(source, &raft));
+    reports_merge(source, core, cluster, gauges);
+    return cluster;
 }
 
 char *api_describe(struct api *api, const struct core *core)
 {
-    json_t *json = show_cluster(api, core);
+    json_t *json = show_cluster(api, core, NULL);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return text;
@@ -305,7 +307,7 @@ void view_cluster(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
     if (core != NULL) {
-        answer_json(exchange, 200, show_cluster(exchange->api, core));
+        answer_json(exchange, 200, show_cluster(exchange->api, core, NULL));
     }
 }
 
@@ -319,7 +321,7 @@ void view_clusters(struct exchange *exchange)
     }
     json_t *clusters = json_array();
     for (unsigned i = 0; i < n && i < CLUSTERS_SHOWN_MAX; i++) {
-        (void)json_array_append_new(clusters, show_cluster(exchange->api, cores[i]));
+        (void)json_array_append_new(clusters, show_cluster(exchange->api, cores[i], NULL));
     }
     answer_json(exchange, 200, clusters);
 }

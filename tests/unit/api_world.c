@@ -50,6 +50,15 @@ static void readiness(void *data, const struct core *core, struct readiness *ret
     }
 }
 
+static void report(void *data, const struct core *core, struct reconciler_report *ret_report)
+{
+    const struct world *world = data;
+    (void)core;
+    if (world->report != NULL) {
+        world->report(ret_report);
+    }
+}
+
 static unsigned members(void *data, struct raftlog_member *ret_members, unsigned max)
 {
     const struct world *world = data;
@@ -266,6 +275,7 @@ int world_open(void **state)
                                       .members = members,
                                       .has_hook = has_hook,
                                       .readiness = readiness,
+                                      .report = report,
                                       .request = request,
                                       .check = check,
                                       .member_change = member_change,

@@ -26,8 +26,9 @@ struct world {
     const char *text;
     struct finding findings[4];
     unsigned n_findings;
-    struct readiness readiness; /* Without a reason, the core decides. */
-    int leader_status;          /* 0: it cannot be reached. */
+    struct readiness readiness;                       /* Without a reason, the core decides. */
+    void (*report)(struct reconciler_report *report); /* The reconcilers; may be NULL. */
+    int leader_status;                                /* 0: it cannot be reached. */
     const char *leader_body;
     /* What each was asked last: */
     struct request request;

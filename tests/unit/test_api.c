@@ -216,6 +216,40 @@ static void test_readiness_is_the_same_everywhere(void **state)
     expect(world, "", "GET /metrics", NULL, 200, metric);
 }
 
+static void report_slots(struct reconciler_report *report)
+{
+    report_member(report, "slots", json_pack("[s]", "cdc"));
+    report_member(report, "primary", json_string("pg9"));
+    report_node_member(report, "pg2", "lag_seconds", json_real(0.5));
+    report_node_member(report, "gone", "lag_seconds", json_real(1));
+    report_problem(report, REPORT_NOTICE, NULL, "a notice", NULL, NULL);
+    report_problem(report, REPORT_ERROR, "pg2", "an error", NULL, NULL);
+    report_gauge(report, "pgregent_a", "First.", json_pack("{s:s}", "slot", "x\"\\\n"), 1);
+    report_gauge(report, "pgregent_b", "Second.", NULL, 0.25);
+    report_gauge(report, "pgregent_a", "First.", json_pack("{s:s}", "slot", "y"), 2);
+}
+
+static void test_reconcilers_add_to_status_and_metrics(void **state)
+{
+    struct world *world = *state;
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    world->raft.peers[1].connected = false;
+    world->report = report_slots;
+    expect_member(world, "GET " CLUSTER, "slots/0", "cdc");
+    expect_member(world, "GET " CLUSTER, "primary", "pg1");
+    expect_member(world, "GET " CLUSTER, "nodes/1/lag_seconds", "0.5");
+    expect_member(world, "GET " CLUSTER, "problems/0/message", "an error");
+    expect_member(world, "GET " CLUSTER, "problems/1/message", "controller c3 is down");
+    expect_member(world, "GET " CLUSTER, "problems/2/message", "a notice");
+    expect(world, "", "GET /metrics", NULL, 200, "pgregent_problems{cluster=\"main\",level=\"error\"} 1\n");
+    expect(world, "", "GET /metrics", NULL, 200,
+           "# HELP pgregent_a First.\n# TYPE pgregent_a gauge\n"
+           "pgregent_a{cluster=\"main\",slot=\"x\\\"\\\\\\n\"} 1\n"
+           "pgregent_a{cluster=\"main\",slot=\"y\"} 2\n"
+           "# HELP pgregent_b Second.\n# TYPE pgregent_b gauge\n"
+           "pgregent_b{cluster=\"main\"} 0.25\n");
+}
+
 static void test_a_frozen_controller_counts_as_down(void **state)
 {
     struct world *world = *state;
@@ -664,6 +698,7 @@ int main(void)
         TEST(test_status_names_what_is_not_as_it_should_be),
         TEST(test_writes_are_judged_by_the_setting_in_force),
         TEST(test_readiness_is_the_same_everywhere),
+        TEST(test_reconcilers_add_to_status_and_metrics),
         TEST(test_a_frozen_controller_counts_as_down),
         TEST(test_history_shows_each_step),
         TEST(test_balancers_are_sent_where_they_should_go),

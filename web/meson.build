@@ -1,0 +1,4 @@
+web_files = custom_target('web_files', output: 'web_files.c',
+  input: ['index.html'],
+  command: [find_program('../tools/embed.py'), '@OUTPUT@', 'web_files', '@INPUT@'])
+web_dep = declare_dependency(link_with: static_library('web', 'web.c', web_files, include_directories: root))
