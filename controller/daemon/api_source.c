@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "controller/daemon/formats.h"
 #include "controller/daemon/gate.h"
+#include "controller/daemon/memos.h"
 #include "controller/steps/rollout.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
@@ -238,4 +239,28 @@ struct api_source api_source_of(struct api_parts *parts)
                                .check = check,
                                .member_change = change_member,
                                .forward = forward};
+}
+
+static const json_t *get_memo(void *data, const char *cluster, const char *name)
+{
+    const struct api_parts *parts = data;
+    return memos_get(parts->clusters, cluster, name);
+}
+
+static void save_memo(void *data, const char *cluster, const char *name, json_t *value,
+                      reconciler_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    memos_save(parts->clusters, cluster, name, value, done, ctx);
+}
+
+struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop)
+{
+    return (struct reconciler_host){.loop = loop,
+                                    .config = parts->config,
+                                    .executor = parts->executor,
+                                    .data = parts,
+                                    .request = request,
+                                    .memo = get_memo,
+                                    .save_memo = save_memo};
 }

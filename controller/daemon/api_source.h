@@ -12,7 +12,7 @@
 struct api_parts {
     const struct membership *membership;
     const struct config *config;
-    const struct clusters *clusters;
+    struct clusters *clusters;
     struct requests *requests;
     struct executor *executor;
     struct peers *peers;
@@ -23,5 +23,8 @@ struct api_parts {
 
 /* @parts must live until the API is closed. */
 struct api_source api_source_of(struct api_parts *parts);
+
+/* The reconcilers make their requests the way the API does. */
+struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop);
 
 #endif

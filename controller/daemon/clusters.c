@@ -140,6 +140,7 @@ unsigned clusters_count(const struct clusters *clusters)
 void clusters_drop(struct clusters *clusters, struct core *core)
 {
     clusters->forget(clusters->data, core->cluster);
+    (void)json_object_del(clusters->memos, core->cluster);
     for (unsigned i = 0; i < clusters->n_cores; i++) {
         if (clusters->cores[i] == core) {
             clusters->cores[i] = clusters->cores[--clusters->n_cores];
@@ -156,6 +157,8 @@ void clusters_drop_all(struct clusters *clusters)
     }
     free(clusters->cores);
     clusters->cores = NULL;
+    json_decref(clusters->memos);
+    clusters->memos = NULL;
 }
 
 void clusters_tell_configuration(struct clusters *clusters)

@@ -2,6 +2,7 @@
 #ifndef DAEMON_CLUSTERS_H
 #define DAEMON_CLUSTERS_H
 
+#include <jansson.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,6 +32,7 @@ struct clusters {
 
     unsigned n_cores;
     struct core **cores; /* Owned. */
+    json_t *memos;       /* Owned; by cluster, then by name (memos.h). May be NULL. */
     uint32_t format;     /* Of the group, as applied here (formats.h); 0 counts as 1. */
     bool is_outdated;    /* The Raft log has something that this release cannot read. */
 };

@@ -457,12 +457,8 @@ int daemon_open_parts(struct daemon *daemon)
                                            .peers = peers,
                                            .preflights = &daemon->preflights,
                                            .monitor = daemon->monitor};
-    daemon->reconcilers =
-        reconcilers_new(&(struct reconciler_host){.loop = daemon->loop,
-                                                  .config = config,
-                                                  .executor = executor,
-                                                  .data = &daemon->api_parts,
-                                                  .request = api_source_of(&daemon->api_parts).request});
+    const struct reconciler_host host = reconciler_host_of(&daemon->api_parts, daemon->loop);
+    daemon->reconcilers = reconcilers_new(&host);
     daemon->api_parts.reconcilers = daemon->reconcilers;
     return ERR_OK;
 }

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "controller/core/schema.h"
 #include "controller/daemon/formats.h"
+#include "controller/daemon/memos.h"
 #include "controller/daemon/migration.h"
 
 static bool is_format1(const struct clusters *clusters)
@@ -160,12 +161,19 @@ void machine_apply(struct clusters *clusters, uint64_t index, const void *bytes,
     static struct entry entry; /* 20 KiB; one loop, and nothing below applies another. */
     struct error err;
     json_t *json = json_loadb(bytes, length, JSON_REJECT_DUPLICATES, NULL);
-    bool is_format = formats_is_entry(json);
-    int rv = is_format ? apply_format(clusters, json, &err) : read_entry(clusters, json, &entry, &err);
+    int rv;
+    if (formats_is_entry(json)) {
+        rv = apply_format(clusters, json, &err);
+    } else if (memos_is_entry(json)) {
+        rv = memos_apply(clusters, json, &err);
+    } else {
+        rv = read_entry(clusters, json, &entry, &err);
+        if (rv == ERR_OK) {
+            apply_entry(clusters, index, json, &entry);
+        }
+    }
     if (rv != ERR_OK) {
         halt(clusters, "entry.unreadable", index, &err);
-    } else if (!is_format) {
-        apply_entry(clusters, index, json, &entry);
     }
     json_decref(json);
 }
@@ -185,6 +193,9 @@ void *machine_snapshot(struct clusters *clusters, size_t *ret_length)
     }
     if (clusters->format > 1) {
         (void)json_object_set_new(all, FORMATS_SNAPSHOT_KEY, json_integer(clusters->format));
+    }
+    if (json_object_size(clusters->memos) > 0) {
+        (void)json_object_set(all, MEMOS_SNAPSHOT_KEY, clusters->memos);
     }
     char *text = json_dumps(all, JSON_COMPACT);
     json_decref(all);
@@ -221,12 +232,16 @@ void machine_restore(struct clusters *clusters, uint64_t index, const void *byte
     struct error err = {0};
     uint32_t format = 0;
     json_t *all = json_loadb(bytes, length, 0, NULL);
+    json_t *memos = json_incref(json_object_get(all, MEMOS_SNAPSHOT_KEY));
+    (void)json_object_del(all, MEMOS_SNAPSHOT_KEY);
     if (check_snapshot(all, &format, &err) != ERR_OK) {
         halt(clusters, "snapshot.unreadable", index, &err);
+        json_decref(memos);
         json_decref(all);
         return;
     }
     clusters_drop_all(clusters);
+    clusters->memos = memos;
     if (format > clusters->format) {
         set_format(clusters, format);
     }

@@ -76,3 +76,14 @@ bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct co
     }
     return false;
 }
+
+void reconcilers_call(struct reconcilers *reconcilers, const struct core *core, const char *name,
+                      reconciler_reply_cb done, void *ctx)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->call != NULL && all[i]->call(reconcilers->selves[i], core, name, done, ctx)) {
+            return;
+        }
+    }
+    done(ctx, ERR_NOT_FOUND, "this controller does not know that operation");
+}

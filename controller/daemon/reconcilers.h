@@ -21,4 +21,7 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
                                 char *ret_why, size_t size);
 
+void reconcilers_call(struct reconcilers *reconcilers, const struct core *core, const char *name,
+                      reconciler_reply_cb done, void *ctx);
+
 #endif

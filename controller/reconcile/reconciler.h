@@ -1,8 +1,8 @@
 /* A reconciler keeps something around a cluster in order, such as replication slots or the WAL archive.
  *
  * It reads the core and never changes the cluster state except by an operator's request, so a failover neither waits
- * for it nor depends on it. It keeps nothing that must survive its controller: a new leader starts from what the
- * servers say. To change a server, it runs an action that begins with run_claim() (R8). */
+ * for it nor depends on it. A new leader starts from what the servers say, and from the reconciler's memo.
+ * To change a server, it runs an action that begins with run_claim() (R8). */
 #ifndef RECONCILE_RECONCILER_H
 #define RECONCILE_RECONCILER_H
 
@@ -25,6 +25,13 @@ struct reconciler_host {
     void *data;
     /* Make a request as an operator would. @done is called once, perhaps before this returns. */
     void (*request)(void *data, const struct request *request, reconciler_reply_cb done, void *ctx);
+    /* A JSON value that all controllers keep for a cluster until it is forgotten. NULL if there is none. Valid until
+     * the caller returns to the loop. Its form is stored data: later releases must be able to read it. */
+    const json_t *(*memo)(void *data, const char *cluster, const char *name);
+    /* Only at the leader. Takes over the reference to @value; null removes the memo. @done is called once, perhaps
+     * before this returns, and before close(). After an error the value may still be committed. */
+    void (*save_memo)(void *data, const char *cluster, const char *name, json_t *value,
+                      reconciler_reply_cb done, void *ctx);
 };
 
 /* Every function is optional. @self is what open() returned. */
@@ -37,6 +44,9 @@ struct reconciler {
     /* Would a switchover to @candidate lose something? @ret_why then says what, with a HINT. */
     bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate, char *ret_why,
                             size_t size);
+    /* An operator's call, such as "archive/acknowledge", at the leader. Returns false if @name is not this reconciler's;
+     * otherwise @done is called once. */
+    bool (*call)(void *self, const struct core *core, const char *name, reconciler_reply_cb done, void *ctx);
     /* The cluster is no longer managed. Its actions have been cancelled, and may conclude later. */
     void (*forget)(void *self, const char *cluster);
     /* All actions have concluded and no tick follows. Free @self. */
