@@ -9,6 +9,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/setup_options.h"
+
 /* Scripts depend on these. */
 enum exit_code {
     EXIT_DONE = 0,
@@ -26,6 +28,7 @@ enum exit_code {
     X(KEY, "key", "FILE", "private key of your certificate")                                                 \
     X(OUTPUT, "output", "text|json", "output format; default: text")                                         \
     X(TIMEOUT, "timeout", "TIME", "time limit for each answer; default: 10s, or 100s for a change")          \
+    X(JSON, "json", "", "the same as --output json")                                                         \
     X(HELP, "help", "", "show this help")                                                                    \
     X(VERSION, "version", "", "show the version")                                                            \
     X(WATCH, "watch", "", "refresh every second")                                                            \
@@ -49,7 +52,15 @@ enum exit_code {
     X(GROUP, "group", "ID", "create a new CA for this existing group")                                       \
     X(VERBOSE, "verbose", "", "also list the checks that passed (short: -v)")                                \
     X(WAIT, "wait", "", "wait until the servers have caught up with the change")                             \
-    X(YES, "yes", "", "do not ask for confirmation (short: -y)")
+    X(YES, "yes", "", "do not ask for confirmation (short: -y)")                                             \
+    X(AT, "at", "TIME", "schedule it: 02:30, \"2027-01-31 02:30\", 2027-01-31T02:30+01:00 or +2h")           \
+    X(CANCEL, "cancel", "", "cancel the scheduled switchover")                                               \
+    X(NODE, "node", "NODE", "only this node")                                                                \
+    X(PENDING, "pending", "", "only the nodes with a setting that waits for a restart")                      \
+    X(FOLLOW, "follow", "", "print events as they happen, until interrupted")                                \
+    X(PORT, "port", "PORT", "the port on 127.0.0.1; default: a free one")                                    \
+    X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
+    SETUP_OPTION_MAP(X)
 #define X(name, text, value, help) OPTION_##name,
 enum option_id { OPTION_MAP(X) OPTION_NR };
 #undef X

@@ -1,0 +1,46 @@
+/* The table of commands. Parsing and --help are made from it, and man pages and completions from --help. */
+#ifndef CLI_COMMAND_H
+#define CLI_COMMAND_H
+
+#include "cli/cli.h"
+
+struct option_use {
+    enum option_id id;
+    const char *help; /* NULL: as in OPTION_MAP. */
+};
+
+/* OPTIONS(USE(YES), USE_AS(PORT, "what it means for this command")), in the order of --help. */
+#define USE(name)                                                                                            \
+    {                                                                                                        \
+        OPTION_##name, NULL                                                                                  \
+    }
+#define USE_AS(name, help)                                                                                   \
+    {                                                                                                        \
+        OPTION_##name, (help)                                                                                \
+    }
+#define OPTIONS(...) ((const struct option_use[]){__VA_ARGS__, {OPTION_NR, NULL}})
+
+struct command {
+    const char *name; /* "status"; or two words, "node add", which go before "node". NULL ends a table. */
+    const char *arguments;
+    unsigned least, most;             /* How many arguments follow the name. */
+    const struct option_use *options; /* NULL: only those of all commands. */
+    int (*run)(struct cli *cli);
+    const char *summary;
+    const char *more;    /* NULL: the summary says it all. */
+    bool takes_any_text; /* Otherwise each argument must be a name, which can stand in a URL. */
+    bool
+        skips_settings; /* settings_load() is left to run(), so the settings file may be missing or broken. */
+};
+
+extern const struct command operation_commands[]; /* commands.c */
+extern const struct command setup_commands[];     /* setup_commands.c */
+
+/* --- help.c */
+
+/* The commands of both tables, in the order of --help; NULL after the last. */
+const struct command *command_at(unsigned index);
+/* @command NULL: the list of commands. */
+void show_help(const struct command *command);
+
+#endif

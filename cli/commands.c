@@ -1,0 +1,151 @@
+/* The commands that operate a cluster. */
+#include "cli/command.h"
+
+const struct command operation_commands[] = {
+    {.name = "status",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .options = OPTIONS(USE(WATCH), USE(WAIT)),
+     .run = run_status,
+     .summary = "show whether the database accepts writes and is protected",
+     .more =
+         "Exits with 0 if the leader answers, whatever the state of the cluster.\n"
+         "--wait first follows any failover, rewind, re-clone or change that is under way. It exits with 1 if that\n"
+         "fails or stops making progress."},
+    {.name = "explain",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .run = run_explain,
+     .summary = "show what pgregent is doing or waiting for, and why",
+     .more =
+         "Also shows what each controller observes on each server, and what a forced failover would lose now."},
+    {.name = "history",
+     .arguments = "CLUSTER [ID]",
+     .least = 1,
+     .most = 2,
+     .run = run_history,
+     .summary = "list failovers and switchovers",
+     .more =
+         "With an ID, shows its cause, the time of each step, the standbys' WAL positions and the hooks."},
+    {.name = "events",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .run = run_events,
+     .summary = "list recent events and hook runs, oldest first"},
+    {.name = "switchover",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(TO), USE(DEADLINE), USE(DRY_RUN), USE(SKIP_HOOK), USE(WAIT), USE(YES)),
+     .run = run_switchover,
+     .summary = "move the primary to a standby, without losing commits",
+     .more =
+         "Returns when the new primary accepts writes; with --wait, when the old one is a standby too.\n"
+         "If a step fails or the deadline passes before the promotion, pgregent rolls back to the old primary and\n"
+         "exits with 1. Asks for confirmation on a terminal."},
+    {.name = "failover",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(TO), USE(ACCEPT_DATA_LOSS), USE(WAIT), USE(YES)),
+     .run = run_failover,
+     .summary = "replace a failed primary",
+     .more =
+         "Returns when the new primary accepts writes; with --wait, when the old one is a standby too.\n"
+         "It is refused if acknowledged commits could be lost. --accept-data-loss states the possible loss and proceeds.\n"
+         "Asks for confirmation on a terminal. With --accept-data-loss, or if the primary is up, a script needs --yes."},
+    {.name = "pause",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(REASON), USE(FOR)),
+     .run = run_pause,
+     .summary = "suspend failover and repairs, for maintenance",
+     .more = "pgregent keeps monitoring the servers, but changes nothing on them."},
+    {.name = "resume",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .run = run_resume,
+     .summary = "end a pause"},
+    {.name = "node",
+     .arguments = "rejoin|reclone|fence|unfence|drain CLUSTER NODE",
+     .least = 3,
+     .most = 3,
+     .options = OPTIONS(USE(UNDO), USE(WAIT), USE(YES)),
+     .run = run_node,
+     .summary = "repair a standby, or take it out of service",
+     .more =
+         "rejoin   make it follow the primary, with pg_rewind if it has diverged\n"
+         "reclone  replace its data with a new base backup of the primary\n"
+         "fence    keep clients off it\n"
+         "unfence  let clients connect again\n"
+         "drain    exclude it from the synchronous set and from promotion\n"
+         "\n"
+         "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal."},
+    {.name = "hooks",
+     .arguments = "CLUSTER [run NAME EVENT | retry NAME]",
+     .least = 1,
+     .most = 4,
+     .options = OPTIONS(USE(WAIT)),
+     .run = run_hooks,
+     .summary = "list the results of hooks, or run one",
+     .more =
+         "run    run a hook for switch, resume, replicas or notify (\"pgregent check\" runs the check hooks)\n"
+         "retry  run a failed hook again"},
+    {.name = "check",
+     .arguments = "CLUSTER | -f FILE",
+     .most = 1,
+     .options = OPTIONS(USE(FILE), USE(VERBOSE)),
+     .run = run_check,
+     .summary = "check the prerequisites, and show how to fix what is missing",
+     .more = "Prints the problems and a summary. Exits with 3 if there are errors; warnings do not count."},
+    {.name = "apply",
+     .arguments = "-f FILE",
+     .options =
+         OPTIONS(USE(FILE), USE(DRY_RUN), USE(FORCE), USE(TAKE_OVER), USE(VERBOSE), USE(WAIT), USE(YES)),
+     .run = run_apply,
+     .summary = "apply a cluster specification",
+     .more =
+         "Shows the differences, then applies them. The first time, pgregent adopts the running cluster.\n"
+         "--force and --take-over ask for confirmation on a terminal."},
+    {.name = "spec",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .run = run_spec,
+     .summary = "print the current specification, in the form that apply reads"},
+    {.name = "forget",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(RELEASE), USE(YES)),
+     .run = run_forget,
+     .summary = "stop managing a cluster",
+     .more = "The servers keep running. Asks for confirmation on a terminal."},
+    {.name = "controller",
+     .arguments = "list | add NAME | remove NAME | transfer [NAME]",
+     .least = 1,
+     .most = 2,
+     .options = OPTIONS(USE(PEER), USE(API), USE(YES)),
+     .run = run_controller,
+     .summary = "list or change the group of controllers",
+     .more = "list      show each controller with its role, health and version\n"
+             "add       add a running controller that has an empty data_dir; needs --peer and --api\n"
+             "remove    remove a controller, whether it runs or not; asks for confirmation on a terminal\n"
+             "transfer  make another controller the leader"},
+    {.name = "tls",
+     .arguments = "init DIR",
+     .least = 2,
+     .most = 2,
+     .options = OPTIONS(USE(CONTROLLERS), USE(GROUP)),
+     .run = run_tls,
+     .summary = "create a CA and certificates",
+     .more =
+         "Creates certificates for the controllers, an operator and a viewer. A second run adds those that are missing.\n"
+         "To replace the CA of an existing group, for example after a key was stolen, pass its ID with --group:\n"
+         "its servers accept no other group.",
+     .takes_any_text = true},
+    {0},
+};

@@ -1,0 +1,76 @@
+/* --help. The man page and the completions are generated from it, so its layout is an interface. */
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cli/command.h"
+
+#define X(name, text, value, help) {"--" text " " value, (help)},
+static const struct {
+    const char *synopsis, *text;
+} option_helps[] = {OPTION_MAP(X)};
+#undef X
+
+const struct command *command_at(unsigned index)
+{
+    static const struct command *const tables[] = {operation_commands, setup_commands};
+    for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
+        for (const struct command *command = tables[i]; command->name != NULL; command++) {
+            if (index-- == 0) {
+                return command;
+            }
+        }
+    }
+    return NULL;
+}
+
+static void show_option(enum option_id id, const char *help)
+{
+    (void)printf("  %-25s  %s\n", option_helps[id].synopsis, help != NULL ? help : option_helps[id].text);
+}
+
+static void show_overview(void)
+{
+    const struct command *command;
+    (void)printf("Usage: pgregent COMMAND [ARGUMENT...] [OPTION...]\n\nCommands:\n");
+    for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
+        (void)printf("  %-11s  %s\n", command->name, command->summary);
+    }
+    (void)printf("\nRun \"pgregent COMMAND --help\" for details.\n\nOptions of all commands:\n");
+    for (enum option_id id = 0; id < GLOBAL_OPTIONS; id++) {
+        show_option(id, NULL);
+    }
+    (void)printf(
+        "\nThe first six can also be set in ~/.config/pgregent.yaml, or as PGREGENT_ENDPOINTS and so on.\n"
+        "Set NO_COLOR to turn colors off.\n\n"
+        "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 refused, nothing was changed; 4 no answer from a "
+        "leader.\n");
+}
+
+void show_help(const struct command *command)
+{
+    if (command == NULL) {
+        show_overview();
+        return;
+    }
+    (void)printf("Usage: pgregent %s%s%s\n\n%c%s.\n", command->name, *command->arguments == '\0' ? "" : " ",
+                 command->arguments, toupper((unsigned char)*command->summary), command->summary + 1);
+    if (command->more != NULL) {
+        (void)printf("\n%s\n", command->more);
+    }
+    if (command->options != NULL) {
+        (void)printf("\nOptions:\n");
+        for (const struct option_use *use = command->options; use->id != OPTION_NR; use++) {
+            show_option(use->id, use->help);
+        }
+    }
+    (void)printf("\n");
+    const struct command *other;
+    size_t length = strlen(command->name);
+    for (unsigned i = 0; (other = command_at(i)) != NULL; i++) {
+        if (strncmp(other->name, command->name, length) == 0 && other->name[length] == ' ') {
+            (void)printf("See also \"pgregent %s --help\".\n", other->name);
+        }
+    }
+    (void)printf("Run \"pgregent help\" for the options that all commands share.\n");
+}
