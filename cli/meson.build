@@ -4,7 +4,8 @@ curl = dependency('libcurl')
 cli_commands = files('change.c', 'client.c', 'confirm.c', 'history.c', 'move.c', 'output.c', 'show.c', 'status.c',
   'table.c', 'wait.c')
 
+# setup/meson.build lists the files of the set-up commands.
 pgregent = executable('pgregent', cli_commands, 'commands.c', 'help.c', 'main.c', 'settings.c', 'setup_commands.c',
-  'tls.c',
+  'tls.c', get_variable('setup_cli_sources', []),
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
   include_directories: root, dependencies: [curl, jansson, keys_dep, net_dep, setup_dep], install: true)
