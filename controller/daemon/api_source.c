@@ -119,6 +119,10 @@ static bool roll_out(struct api_parts *parts, const struct request *asked, api_r
 static void request(void *data, const struct request *asked, api_reply_cb done, void *ctx)
 {
     struct api_parts *parts = data;
+    const struct core *core = parts->membership->is_stopping ? NULL : find_cluster(parts, asked->cluster);
+    if (core != NULL && reconcilers_take_request(parts->reconcilers, core, asked, done, ctx)) {
+        return;
+    }
     if (asked->kind == REQUEST_APPLY && roll_out(parts, asked, done, ctx)) {
         return;
     }

@@ -77,13 +77,13 @@ bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct co
     return false;
 }
 
-void reconcilers_call(struct reconcilers *reconcilers, const struct core *core, const char *name,
-                      reconciler_reply_cb done, void *ctx)
+bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,
+                              const struct request *request, reconciler_reply_cb done, void *ctx)
 {
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        if (all[i]->call != NULL && all[i]->call(reconcilers->selves[i], core, name, done, ctx)) {
-            return;
+        if (all[i]->request != NULL && all[i]->request(reconcilers->selves[i], core, request, done, ctx)) {
+            return true;
         }
     }
-    done(ctx, ERR_NOT_FOUND, "this controller does not know that operation");
+    return false;
 }

@@ -21,7 +21,8 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
                                 char *ret_why, size_t size);
 
-void reconcilers_call(struct reconcilers *reconcilers, const struct core *core, const char *name,
-                      reconciler_reply_cb done, void *ctx);
+/* Returns false, without calling @done, if the request is for the core. */
+bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,
+                              const struct request *request, reconciler_reply_cb done, void *ctx);
 
 #endif

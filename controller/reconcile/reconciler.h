@@ -44,9 +44,9 @@ struct reconciler {
     /* Would a switchover to @candidate lose something? @ret_why then says what, with a HINT. */
     bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate, char *ret_why,
                             size_t size);
-    /* An operator's call, such as "archive/acknowledge", at the leader. Returns false if @name is not this reconciler's;
-     * otherwise @done is called once. */
-    bool (*call)(void *self, const struct core *core, const char *name, reconciler_reply_cb done, void *ctx);
+    /* Take an operator's request, and call @done once. Returns false if it is not for this reconciler. */
+    bool (*request)(void *self, const struct core *core, const struct request *request,
+                    reconciler_reply_cb done, void *ctx);
     /* The cluster is no longer managed. Its actions have been cancelled, and may conclude later. */
     void (*forget)(void *self, const char *cluster);
     /* All actions have concluded and no tick follows. Free @self. */
