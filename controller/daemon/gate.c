@@ -118,6 +118,21 @@ static void on_checked(void *data, const struct finding *findings, unsigned n)
     free(gate);
 }
 
+static void on_prepared(void *data)
+{
+    struct gate *gate = data;
+    const struct core *core = gate->options.membership->is_stopping
+                                  ? NULL
+                                  : clusters_find(gate->options.clusters, gate->request.cluster);
+    if (core == NULL || !core->leads || !core->record.adopted) {
+        gate->done(gate->ctx, ERR_REFUSED,
+                   "this controller no longer leads the cluster. Run the command again.");
+        free(gate);
+        return;
+    }
+    executor_recheck(gate->options.executor, core, NULL, on_checked, gate);
+}
+
 void gate_switchover(const struct gate_options *options, const struct request *request,
                      requests_reply_cb done, void *ctx)
 {
@@ -133,5 +148,5 @@ void gate_switchover(const struct gate_options *options, const struct request *r
     if (request->committed_epoch == 0) { /* The request is about this primary, not about a successor. */
         gate->request.committed_epoch = core->record.committed_epoch;
     }
-    executor_recheck(options->executor, core, NULL, on_checked, gate);
+    reconcilers_prepare_switchover(options->reconcilers, core, on_prepared, gate);
 }

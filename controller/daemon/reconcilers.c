@@ -65,6 +65,35 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
     }
 }
 
+struct preparation {
+    unsigned pending;
+    void (*done)(void *ctx);
+    void *ctx;
+};
+
+static void on_prepared(void *ctx)
+{
+    struct preparation *preparation = ctx;
+    if (--preparation->pending == 0) {
+        preparation->done(preparation->ctx);
+        free(preparation);
+    }
+}
+
+void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
+                                    void (*done)(void *ctx), void *ctx)
+{
+    struct preparation *preparation = allocate(sizeof *preparation);
+    *preparation = (struct preparation){.pending = 1, .done = done, .ctx = ctx};
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->prepare_switchover != NULL) {
+            preparation->pending++;
+            all[i]->prepare_switchover(reconcilers->selves[i], core, on_prepared, preparation);
+        }
+    }
+    on_prepared(preparation);
+}
+
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
                                 char *ret_why, size_t size)
 {

@@ -17,6 +17,10 @@ void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster);
 void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
                         struct reconciler_report *report);
 
+/* @done is called once, when all are prepared. */
+void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
+                                    void (*done)(void *ctx), void *ctx);
+
 /* @ret_why is the reason of the first reconciler that objects. */
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
                                 char *ret_why, size_t size);

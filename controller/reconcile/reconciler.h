@@ -41,6 +41,9 @@ struct reconciler {
     void (*tick)(void *self, const struct core *core);
     /* Add to the cluster's status and metrics. */
     void (*report)(void *self, const struct core *core, struct reconciler_report *report);
+    /* A switchover was requested: catch up before bars_switchover() is asked. Call @done once, perhaps before returning,
+     * and within a few seconds. */
+    void (*prepare_switchover)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);
     /* Would a switchover to @candidate lose something? @ret_why then says what, with a HINT. */
     bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate, char *ret_why,
                             size_t size);
