@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/pg_session.h"
 #include "health/detector.h"
+#include "health/lag.h"
 #include "health/probe.h"
 
 /* One timer looks after all nodes; everything else follows from answers. A node's connections:
@@ -70,6 +71,7 @@ struct cluster {
     bool dropped;
     struct settings settings;
     uint64_t alert_until_ms;
+    struct lag_history history;
     struct watched *nodes;
 };
 
@@ -211,6 +213,26 @@ static void ask(struct link *link, const char *sql, pg_query_cb cb)
 
 /* --- QUESTION_READ, on the kept connection */
 
+static void measure_lag(struct watched *node, const struct link *link)
+{
+    struct observation *seen = &node->observation;
+    struct lag_history *history = &node->cluster->history;
+    const struct settings *settings = &node->cluster->settings;
+    struct lag_sample sample = {.system_identifier = seen->system_identifier,
+                                .position = seen->position,
+                                .clock_ms = link->memory.clock_ms,
+                                .at_ms = seen->in_recovery ? link->asked_ms : loop_ms(node)};
+    uint64_t stale_after_ms = 2 * settings->probe_interval_ms + settings->probe_timeout_ms;
+    seen->replay_lag_ms = 0;
+    seen->replay_lag_known =
+        seen->in_recovery && lag_measure(history, &sample, stale_after_ms, &seen->replay_lag_ms);
+    if (!seen->in_recovery) {
+        /* The insert position can lie beyond a page header, where no standby ever stands. */
+        sample.position.lsn = link->memory.flush_lsn;
+        lag_record(history, &sample, stale_after_ms);
+    }
+}
+
 static void on_read(struct pg_query *query, const struct error *err)
 {
     struct link *link = query->data;
@@ -229,6 +251,7 @@ static void on_read(struct pg_query *query, const struct error *err)
                          link->memory.is_loaded, loop_ms(node));
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = loop_ms(node) - link->asked_ms;
+        measure_lag(node, link);
     } else {
         link->memory = (struct probe_memory){.prepared = false};
     }

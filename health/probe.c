@@ -35,7 +35,16 @@ static const char question[] =
     " CASE WHEN NOT standby THEN EXISTS (SELECT FROM pg_stat_get_activity(NULL)"
     "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR application_name = 'pg_rewind')"
     "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END,"
-    " CASE WHEN standby THEN (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint END "
+    " CASE WHEN standby THEN (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint END,"
+    /* Both are times of the primary's clock. */
+    " (extract(epoch FROM CASE WHEN standby THEN pg_last_xact_replay_timestamp() ELSE clock_timestamp() END)"
+    "  * 1000)::bigint,"
+    /* Before PostgreSQL 17 the function lacks these columns. */
+    " CASE WHEN standby AND current_setting('server_version_num')::int >= 170000 THEN"
+    "  (SELECT count(*) FROM pg_get_replication_slots() AS slot WHERE slot_type = 'logical' AND NOT temporary"
+    "   AND to_jsonb(slot) @> '{\"synced\": true, \"invalidation_reason\": null}') END,"
+    " CASE WHEN pg_conf_load_time()::text <> $1 THEN"
+    "  (SELECT string_agg(name, ',' ORDER BY name) FROM pg_show_all_settings() WHERE pending_restart) END "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     /* R2: any session or role may override a setting of its own; the file's last line is what was written. */
@@ -84,6 +93,9 @@ enum column {
     FLUSH_LSN,
     IS_LOADED,
     APPLY_DELAY_MS,
+    CLOCK_MS,
+    SYNCED_SLOTS,
+    PENDING_RESTART,
     COLUMN_NR
 };
 
@@ -123,6 +135,15 @@ static uint64_t lsn(const PGresult *result, int row, enum column column)
     return value;
 }
 
+/* Copies as many whole items of the comma-separated @list as fit. */
+static void copy_list(char *ret_list, size_t size, const char *list)
+{
+    if ((size_t)snprintf(ret_list, size, "%s", list) >= size && list[size - 1] != ',') {
+        char *comma = strrchr(ret_list, ',');
+        *(comma != NULL ? comma : ret_list) = '\0';
+    }
+}
+
 /* Commits obey what is in force, a restart what stands in the file. When the two differ for longer than a
  * reload takes, neither may hide behind the other: the list is then no rule anybody knows (R2). */
 static void read_settings(struct probe_memory *memory, const PGresult *result, struct observation *ret)
@@ -133,6 +154,7 @@ static void read_settings(struct probe_memory *memory, const PGresult *result, s
         (void)snprintf(memory->file_names, sizeof memory->file_names, "%s", text(result, 0, FILE_NAMES));
         (void)snprintf(ret->stamp, sizeof ret->stamp, "%s", text(result, 0, FILE_STAMP));
         ret->settings_damaged = truth(result, 0, FILE_DAMAGED);
+        copy_list(ret->pending_restart, sizeof ret->pending_restart, text(result, 0, PENDING_RESTART));
     }
     bool disagrees = strcmp(in_force, memory->file_names) != 0;
     if (disagrees && memory->disagreed) {
@@ -169,7 +191,9 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     ret->receiver_has_slot = truth(result, 0, RECEIVER_HAS_SLOT);
     ret->replay_paused = truth(result, 0, REPLAY_PAUSED);
     ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);
+    ret->synced_slots = (uint32_t)number(result, 0, SYNCED_SLOTS);
     read_settings(memory, result, ret);
+    memory->clock_ms = number(result, 0, CLOCK_MS);
     memory->flush_lsn = lsn(result, 0, FLUSH_LSN);
     memory->is_loaded = truth(result, 0, IS_LOADED);
     ret->n_senders = 0;

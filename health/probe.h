@@ -21,6 +21,7 @@ struct probe_memory {
     char file_names[LIST_SIZE]; /* synchronous_standby_names there. */
     bool disagreed;             /* With what is in force, last time. */
     uint64_t flush_lsn;         /* Of a primary. */
+    uint64_t clock_ms;          /* A primary's time; a standby's last replayed commit, or 0. Since 1970. */
     bool is_loaded;             /* A forced checkpoint, a base backup or pg_rewind is running on a primary. */
 };
 
