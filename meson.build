@@ -2,7 +2,7 @@ project('pgregent', 'c',
   version: '0.2.0',
   meson_version: '>= 1.0.0',
   default_options: [
-    'prefix=/usr',      # Where the examples, the unit and the hooks expect each other.
+    'prefix=/usr',      # As in the packages and the documentation.
     'c_std=gnu11',
     'warning_level=2',
     'buildtype=debugoptimized',
@@ -38,9 +38,26 @@ pq = dependency('libpq')
 openssl = dependency('openssl', version: '>= 3.0')
 yaml = dependency('yaml-0.1')
 raft = dependency('raft', version: '== 0.22.1', static: true)  # Why: raftlog/library.h.
-cmocka = dependency('cmocka', required: get_option('tests'))
+cmocka = dependency('cmocka', required: false)
 
 root = include_directories('.')
+
+# Where `meson install` puts things. /etc/pgregent and /var/lib/pgregent are the same under every prefix.
+prefix = get_option('prefix')
+paths = {
+  'bindir': prefix / get_option('bindir'),
+  'sbindir': prefix / get_option('sbindir'),
+  'hooksdir': prefix / 'lib/pgregent/hooks',
+  'unitdir': prefix / 'lib/systemd/system',
+  'sysusersdir': prefix / 'lib/sysusers.d',
+  'docdir': prefix / get_option('datadir') / 'doc/pgregent',
+}
+# For C: `#include "paths.h"` defines PGREGENT_BINDIR and so on.
+paths_header = configuration_data()
+foreach name, path : paths
+  paths_header.set_quoted('PGREGENT_' + name.to_upper(), path)
+endforeach
+configure_file(output: 'paths.h', configuration: paths_header)
 
 subdir('base')
 subdir('cluster')
@@ -54,6 +71,8 @@ subdir('agent')
 subdir('setup')
 subdir('cli')
 subdir('packaging')
-subdir('tests')
-subdir('bench')
-subdir('jepsen')
+if get_option('tests') and cmocka.found()
+  subdir('tests')
+  subdir('bench')
+  subdir('jepsen')
+endif

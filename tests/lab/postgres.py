@@ -91,6 +91,17 @@ def program(name):
     return programs() / name
 
 
+def has_library(name):
+    """Whether this version has the loadable module @name, such as wal2json, pg_cron or pg_partman_bgw."""
+    return (programs().parent / f"lib/{name}.so").exists()
+
+
+def pgbackrest():
+    """A pgBackRest that supports this version: the one that was unpacked with it, or else this machine's."""
+    unpacked = programs().parents[3] / "bin/pgbackrest"
+    return unpacked if unpacked.exists() else pathlib.Path("/usr/bin/pgbackrest")
+
+
 def password(role):
     return f"the-{role}-password"
 
