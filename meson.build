@@ -16,6 +16,10 @@ add_project_arguments(cc.get_supported_arguments([
   '-fstack-protector-strong', '-fstack-clash-protection',
 ]), language: 'c')
 add_project_link_arguments(cc.get_supported_link_arguments(['-Wl,-z,relro', '-Wl,-z,now']), language: 'c')
+if get_option('optimization') not in ['0', 'plain'] and get_option('b_sanitize') == 'none'
+  # As Debian builds its packages, so that `./dev package` can ship the programs that were tested.
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
+endif
 if get_option('failpoints')
   add_project_arguments('-DPGREGENT_FAILPOINTS=1', language: 'c')
 endif

@@ -1,22 +1,45 @@
-# `meson install` puts everything where docs/manual.md expects it. Nothing goes into /etc: what is there is the operator's.
+# What `meson install` adds to the programs. Nothing goes into /etc: what is there is the operator's.
 # Documentation keeps the folders it has here, and so its links.
-prefix = get_option('prefix')
-docdir = prefix / get_option('datadir') / 'doc/pgregent'
-hooksdir = prefix / 'lib/pgregent/hooks'
+docdir = paths['docdir']
+datadir = get_option('datadir')
+python = find_program('python3')
 
-install_data('../hooks/scripts/fence-agents', '../hooks/scripts/haproxy', '../hooks/scripts/notify-webhook',
-  '../hooks/scripts/pgbouncer', '../hooks/scripts/ssh-node', '../hooks/scripts/vip',
-  install_dir: hooksdir, install_mode: 'rwxr-xr-x')
-install_data('../hooks/scripts/common.sh', '../hooks/scripts/pgbouncer-console.sh',
-  '../hooks/scripts/pgbouncer-databases.sh', install_dir: hooksdir)
-foreach part : ['check', 'clone', 'files', 'identity', 'primary', 'rewind', 'server']
-  install_data('../hooks/scripts/node-' + part + '.sh', install_dir: hooksdir)
-endforeach
-install_data('systemd/local-node.conf', install_dir: docdir / 'packaging')
-install_data('main.yaml', 'pgregent.yaml', install_dir: docdir / 'packaging')
-install_data('../README.md', install_dir: docdir)
+# Every file in the directory; executables keep their mode.
+install_subdir('../hooks/scripts', install_dir: paths['hooksdir'], strip_directory: true)
+install_data('systemd/local-node.conf', 'main.yaml', install_dir: docdir / 'packaging')
+example = custom_target(input: 'pgregent.yaml', output: 'pgregent.yaml', capture: true,
+  command: [python, '-c', 'import sys; print(open(sys.argv[1]).read().replace(*sys.argv[2:]), end="")',
+    '@INPUT@', '/usr/lib/pgregent/hooks', paths['hooksdir']],
+  install: true, install_dir: docdir / 'packaging')
+install_data('../README.md', '../CONTRIBUTING.md', install_dir: docdir)
 install_data('../hooks/README.md', install_dir: docdir / 'hooks')
 install_subdir('../docs', install_dir: docdir)
-configure_file(input: 'systemd/pgregentd.service.in', output: 'pgregentd.service', install: true,
-  install_dir: prefix / 'lib/systemd/system',
-  configuration: {'sbindir': prefix / get_option('sbindir'), 'docdir': docdir})
+
+install_data('systemd/sysusers.conf', rename: 'pgregent.conf', install_dir: paths['sysusersdir'])
+foreach unit : ['pgregentd.service', 'pgregent-agent.service']
+  configure_file(input: 'systemd' / unit + '.in', output: unit, configuration: paths, install_dir: paths['unitdir'])
+endforeach
+
+# Name: the program and its section of the manual.
+programs = {'pgregent': [pgregent, '1'], 'pgregentd': [pgregentd, '8']}
+if is_variable('pgregent_agent')
+  programs += {'pgregent-agent': [pgregent_agent, '8']}
+endif
+executables = []
+generated = [example]
+foreach name, program : programs
+  executables += program[0]
+  if meson.can_run_host_binaries()
+    generator = {'capture': true, 'install': true, 'depend_files': 'helptext.py'}
+    generated += custom_target(output: name + '.' + program[1], kwargs: generator,
+      command: [python, '-B', files('manpage.py'), program[0], meson.project_version(), docdir],
+      install_dir: get_option('mandir') / 'man' + program[1])
+    foreach shell, place : {'bash': [name, 'bash-completion/completions'], 'zsh': ['_' + name, 'zsh/site-functions'],
+        'fish': [name + '.fish', 'fish/vendor_completions.d']}
+      generated += custom_target(shell + '-' + name, output: place[0], kwargs: generator,
+        command: [python, '-B', files('completion.py'), shell, program[0]], install_dir: datadir / place[1])
+    endforeach
+  endif
+endforeach
+alias_target('programs', executables)
+alias_target('installable', executables, generated)

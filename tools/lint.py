@@ -49,17 +49,29 @@ def is_test(name: str) -> bool:
     return path.parts[0] == "tests" or path.name.startswith("test_") or path.name == "conftest.py"
 
 
+def compile_database() -> str:
+    """The directory of an up-to-date compile_commands.json. Configures one if there is none, but compiles nothing."""
+    build = next((name for name in ("build", "build/asan") if (ROOT / name / "build.ninja").exists()), "build")
+    subprocess.run(["tools/compile", build, "build.ninja"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
+    return build
+
+
 def commands(names: list[str]) -> list[list[str]]:
     c, shell, python = ([name for name in names if language(name) == wanted] for wanted in ("c", "shell", "python"))
     units = [name for name in c if name.endswith(".c")]
+    build = compile_database() if units else ""
+    web = ["web"] if any(name.startswith("web/") for name in names) else []
     linters = [
+        # NODE_PATH: a Node.js that is not Debian's does not search Debian's modules.
+        (["env", "NODE_PATH=/usr/share/nodejs", "eslint", "--max-warnings", "0"], web),
+        (["tsc", "-p"], web),
         (["clang-format", "--dry-run", "--Werror"], c),
         (["shellcheck", "--external-sources", "--source-path=SCRIPTDIR"], shell),
         ([sys.executable, "-m", "flake8"], python),
         ([sys.executable, "-m", "mypy"], [name for name in python if not is_test(name)]),
         (["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--inline-suppr",
-          "--suppress=missingInclude", "--std=c11", "-I", "."], units),
-        *((["clang-tidy", "--quiet", "-p", "build"], [unit]) for unit in units),
+          "--suppress=missingInclude", "--std=c11", "-I", ".", "-I", build], units),
+        *((["clang-tidy", "--quiet", "-p", build], [unit]) for unit in units),
     ]
     return [linter + files for linter, files in linters if files]
 

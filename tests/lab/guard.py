@@ -112,7 +112,8 @@ def remove_cgroup(group):
     deadline = time.monotonic() + 30
     while "populated 1" in (group / "cgroup.events").read_text() and time.monotonic() < deadline:
         time.sleep(0.01)
-    group.rmdir()
+    for place, _, _ in os.walk(group, topdown=False):  # A host that runs systemd has groups of its own.
+        os.rmdir(place)
 
 
 def sweep(lab, keep_files):

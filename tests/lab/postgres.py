@@ -70,6 +70,12 @@ GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_n
     max_standby_streaming_delay, default_transaction_read_only, session_preload_libraries TO pgregent;
 """
 
+# For logical slots that survive a failover, from PostgreSQL 17 on.
+SLOT_GRANTS = """
+GRANT ALTER SYSTEM ON PARAMETER synchronized_standby_slots TO pgregent;
+GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO pgregent;
+"""
+
 REWINDER_GRANTS = """
 GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
     pg_read_binary_file(text, bigint, bigint, boolean) TO rewinder;
@@ -337,6 +343,8 @@ def template(_which=""):
         server.sql(f"CREATE ROLE {role} LOGIN {replication} PASSWORD '{verifier(role)}'", **alone)
     server.sql(GRANTS if int(version()) >= 15 else "ALTER ROLE pgregent SUPERUSER", **alone)
     server.sql("ALTER ROLE pgregent SET session_preload_libraries = 'plpgsql'", **alone)
+    if int(version()) >= 17:
+        server.sql(SLOT_GRANTS, **alone)
     server.sql(REWINDER_GRANTS, **alone)
     server.sql("CREATE DATABASE app OWNER app", **alone)
     server.sql("CREATE TABLE ledger (id bigint PRIMARY KEY); GRANT SELECT, INSERT ON ledger TO writer", user="app", dbname="app",
