@@ -558,6 +558,11 @@ int pg_session_backend_pid(const struct pg_session *session)
     return PQbackendPID(session->conn);
 }
 
+int pg_session_server_version(const struct pg_session *session)
+{
+    return PQserverVersion(session->conn);
+}
+
 const char *pg_session_address(const struct pg_session *session)
 {
     const char *address = PQhostaddr(session->conn);

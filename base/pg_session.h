@@ -72,6 +72,9 @@ void pg_session_close(struct pg_session *session);
 
 int pg_session_backend_pid(const struct pg_session *session);
 
+/* Such as 150018. */
+int pg_session_server_version(const struct pg_session *session);
+
 /* Where it got to, as text: the name of a host may lead elsewhere by now. Empty for a Unix socket. */
 const char *pg_session_address(const struct pg_session *session);
 

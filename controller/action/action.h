@@ -76,6 +76,7 @@ struct action {
     struct hook_job *jobs;         /* Owned. */
     struct rollout *rollout;       /* NULL: it is no part of one. */
     struct inspection *inspection; /* Owned. */
+    void *data;                    /* Of whoever made the action. */
 };
 
 struct action *action_new(struct executor *executor, const struct record *record,
