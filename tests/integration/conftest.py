@@ -2,7 +2,7 @@
 import pytest
 
 from lab.cluster import Cluster
-from lab import hosts, postgres
+from lab import hosts, loopback, postgres
 
 TAIL_BYTES = 4000
 
@@ -40,14 +40,19 @@ def fixture_cluster(clusters):
 
 
 def pytest_runtest_setup(item):
+    hosts.Lab.allows_loopback = item.get_closest_marker("loopback") is not None
+    if loopback.IS_USED and not hosts.Lab.allows_loopback and {"lab", "servers", "cluster"} & set(item.fixturenames):
+        pytest.skip(str(loopback.NeedsNamespaces("network namespaces")))
     for mark in item.iter_markers("since"):
         if int(postgres.version()) < mark.args[0]:
             pytest.skip(f"needs PostgreSQL {mark.args[0]}")
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_runtest_makereport(item, call):
     report = (yield).get_result()
+    if call.excinfo and call.excinfo.errisinstance(loopback.NeedsNamespaces):
+        report.outcome, report.longrepr = "skipped", (str(item.path), item.location[1] + 1, str(call.excinfo.value))
     if report.failed:
         for lab in hosts.Lab.open:
             for log in sorted([*lab.directory.glob("*/*.log"), *lab.directory.glob("*/data/log/*.log")]):

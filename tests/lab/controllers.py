@@ -18,13 +18,13 @@ import subprocess
 
 import yaml
 
-from lab import postgres
+from lab import loopback, postgres
 from lab.frontends import SCRIPTS
 from lab.hosts import wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan")).resolve()
-PEER_PORT, API_PORT = 7431, 7432
+PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
 SANITIZERS = {"ASAN_OPTIONS": "exitcode=99", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1:exitcode=99"}
 CLUSTER = "main"
 # A controller whose disk fails has to end (docs/operations.md), and says so last.
@@ -72,8 +72,7 @@ class Controller:
 
     def bootstrap(self):
         """Once, before the first start."""
-        done = self.host.run([self.program, "--config", self.configure(), "--bootstrap"], user=self.user, group=self.user,
-                             extra_groups=[])
+        done = self.host.run([self.program, "--config", self.configure(), "--bootstrap"], **loopback.as_user(self.user))
         if done.returncode != 0:
             raise RuntimeError(f"{self.name}: pgregentd --bootstrap: {done.returncode}: {done.stderr}")
 
@@ -236,12 +235,18 @@ class Controllers:
         wait_for(lambda: self.cli("controller", "add", member.name, "--peer", f"{address}:{PEER_PORT}",
                                   "--api", f"{address}:{API_PORT}"), f"{member.name} is added")
 
+    def node(self, server):
+        """Its entry in a specification."""
+        entry = {"name": server.name, "host": server.name if self.lab.names else server.address,
+                 "host_ops": {"data_dir": str(server.data), "bin_dir": str(postgres.programs())}}
+        if loopback.IS_USED:
+            entry.update(port=server.port, replication_host=server.replication_address, replication_port=server.port)
+        return entry
+
     def specification(self, *servers, **settings):
         """@settings: further keys of the specification, and what they replace."""
         return {"cluster": CLUSTER,
-                "nodes": [{"name": server.name, "host": server.name if self.lab.names else server.address,
-                           "host_ops": {"data_dir": str(server.data), "bin_dir": str(postgres.programs())}}
-                          for server in servers],
+                "nodes": [self.node(server) for server in servers],
                 "replication": {"user": "replicator", "passfile": str(postgres.passfile(self.lab))},
                 "rewind": {"user": "rewinder", "passfile": str(postgres.passfile(self.lab))}, **settings}
 

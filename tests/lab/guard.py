@@ -7,6 +7,7 @@ acts as soon as its standard input ends. A lab holds the other end, so everythin
 whether that returned, was interrupted or was killed. By hand (after `./dev demo --keep`): guard.py LAB </dev/null
 
 All there is to know is the lab's name: namespaces are called LAB.HOST, and whoever runs in one of them belongs to it.
+On loopback a host's directory stands for its namespace, and its processes carry that directory in their environment.
 """
 import argparse
 import contextlib
@@ -25,6 +26,8 @@ NAMESPACES = pathlib.Path("/run/netns")
 THROTTLE = pathlib.Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 RATIONS = pathlib.Path("/sys/fs/cgroup")  # Of version 1: a directory for each resource.
 SEGMENTS = pathlib.Path("/proc/sysvipc/shm")
+LOOPBACK = "loopback"  # A file in the directory of a lab that has no namespaces.
+MARK = "PGREGENT_LAB_HOST"
 THAW = 0xC0045878  # An ioctl().
 
 
@@ -41,8 +44,29 @@ def cgroups():
     return None
 
 
+def pids_on_loopback(directories):
+    """Marked processes and their descendants. PostgreSQL overwrites its environment, and is known by where it runs."""
+    marks = {os.fsencode(f"{MARK}={place}") for place in directories}
+    places = {place.resolve() for place in directories}
+    parents, found = {}, set()
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):  # It ended meanwhile, or is another user's.
+            head, _, tail = (process / "stat").read_bytes().rpartition(b")")
+            state, parent = tail.split()[:2]
+            if state != b"Z":
+                parents[int(process.name)] = int(parent)
+                if (marks.intersection((process / "environ").read_bytes().split(b"\0")) or
+                        head.endswith(b"(postgres") and places.intersection((process / "cwd").readlink().parents)):
+                    found.add(int(process.name))
+    while children := {pid for pid, parent in parents.items() if parent in found} - found:
+        found |= children
+    return sorted(found - {os.getpid()})
+
+
 def pids(*namespaces):
     """Every process whose network is one of these, whoever started it; except the caller, who may be visiting."""
+    if any(namespace.parent != NAMESPACES for namespace in namespaces):
+        return pids_on_loopback(namespaces)
     inodes = {namespace.stat().st_ino for namespace in namespaces}
     found = []
     for process in pathlib.Path("/proc").iterdir():
@@ -122,6 +146,8 @@ def sweep(lab, keep_files):
     for place in mounts:
         free(place)
     namespaces = sorted(NAMESPACES.glob(f"{lab}.*"))
+    if (directory(lab) / LOOPBACK).exists():
+        kill(*directory(lab).iterdir())
     kill(*namespaces)
     locks = [lock for pattern in ("*/data", "*/disk/data") for lock in directory(lab).glob(f"{pattern}/postmaster.pid")]
     free_memory({int(lock.read_text().split()[0]) for lock in locks})  # Of those that were dead before.

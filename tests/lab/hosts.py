@@ -6,6 +6,7 @@
         lab.cut(pg1, c1)
 
 Every fault is proven before the call returns. Several labs can run on one machine: their networks do not touch.
+Without root, the hosts are loopback addresses instead: loopback.py.
 """
 import contextlib
 import functools
@@ -18,8 +19,9 @@ import subprocess
 import sys
 import time
 
-from lab import clocks, guard
+from lab import clocks, guard, loopback
 from lab.disks import Disk
+from lab.loopback import as_user, port  # noqa: F401
 from lab.names import Names
 from lab.wires import Bridge, network
 
@@ -61,9 +63,12 @@ class Host:
 
     def __init__(self, lab, name, address):
         self.lab, self.name, self.address = lab, name, address
-        self.namespace = guard.NAMESPACES / f"{lab.name}.{name}"
         self.directory = lab.directory / name
         self.directory.mkdir()
+        self.namespace = self.directory if loopback.IS_USED else guard.NAMESPACES / f"{lab.name}.{name}"
+        self.listen_address = address if loopback.IS_USED else "*"
+        self.postgres_port = 5432
+        self._mark = {guard.MARK: str(self.directory)} if loopback.IS_USED else {}
         self._children = []
         self._stopped = []
 
@@ -84,12 +89,12 @@ class Host:
 
     def network(self):
         """What connects inside `with host.network():` connects from this host, and stays there."""
-        return network(self.namespace)
+        return contextlib.nullcontext() if loopback.IS_USED else network(self.namespace)
 
     @property
     def enter(self):
         """The words to put in front of a command that another host's hook is to run here."""
-        return ["nsenter", f"--net={self.namespace}"]
+        return [] if loopback.IS_USED else ["nsenter", f"--net={self.namespace}"]
 
     def start(self, command, log, user="root", env=None, own_clock=False):
         """A process in the background; its output goes to LOG.log in the host's directory. With @own_clock it goes by that of
@@ -100,13 +105,15 @@ class Host:
             command, user = self.clock.apply(command, user), "root"
         with open(self.directory / f"{log}.log", "ab") as output, self.network():
             child = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=output,
-                                     stderr=output, env={**os.environ, **(env or {})}, cwd=self.directory,
-                                     start_new_session=True, user=user, group=user, extra_groups=[])
+                                     stderr=output, env={**os.environ, **(env or {}), **self._mark}, cwd=self.directory,
+                                     start_new_session=True, **as_user(user))
         self._children.append(child)
         return child
 
     def run(self, command, timeout=60, **options):
         """A command in the foreground: subprocess.run() with text in `stdout` and `stderr`."""
+        if self._mark:
+            options["env"] = {**options.get("env", os.environ), **self._mark}
         with self.network():
             return subprocess.run([str(word) for word in command], stdin=subprocess.DEVNULL, capture_output=True,
                                   text=True, timeout=timeout, check=False, **options)
@@ -198,11 +205,12 @@ class Lab:
     with @clocks each has its own time, with @names each can be found by its name. Ends with the process that made it."""
 
     open = []  # Those not closed yet.
+    allows_loopback = True  # False during a test that is not written for it.
 
     def __init__(self, keep_files=bool(os.environ.get("PGREGENT_KEEP")), wires=Bridge, disks=False,
                  clocks=False, names=False):
-        if os.geteuid() != 0:
-            raise PermissionError("the lab makes network namespaces: run it as root")
+        if loopback.IS_USED and (not self.allows_loopback or wires is not Bridge or disks or clocks or names):
+            raise loopback.NeedsNamespaces("network namespaces")
         self.name = f"pgregent-{os.getpid()}-{next(_numbers)}"
         self.directory = guard.directory(self.name)
         self.keep_files = keep_files
@@ -213,9 +221,11 @@ class Lab:
         self._guard = subprocess.Popen(
             [sys.executable, guard.__file__, self.name, *(["--keep"] if keep_files else [])],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
-        self.directory.mkdir(mode=0o755)
+        self.directory.mkdir(mode=0o755 if loopback.IS_ROOT else 0o700)
         (self.directory / "addresses").mkdir()
-        self.wires = wires(self.name)
+        if loopback.IS_USED:
+            (self.directory / guard.LOOPBACK).touch()
+        self.wires = loopback.Loopback() if loopback.IS_USED else wires(self.name)
         self.open.append(self)
 
     def __enter__(self):
@@ -249,7 +259,8 @@ class Lab:
         return f"{sys.executable} {guard.__file__} {self.name} </dev/null"
 
     def host(self, name, address):
-        """@address within 10.0.0.0/8."""
+        """@address within 10.0.0.0/8. On loopback the host gets another one."""
+        address = self.wires.address(address) if loopback.IS_USED else address
         host = self.hosts[name] = Host(self, name, address)
         (self.directory / "addresses" / address).write_text(name)
         self.wires.plug(host)

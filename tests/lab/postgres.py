@@ -14,17 +14,19 @@ import hashlib
 import hmac
 import os
 import pathlib
+import pwd
+import secrets
 import shutil
 import signal
 import subprocess
 
 import psycopg2
 
-from lab import guard
+from lab import guard, loopback
 from lab.hosts import Lab, process_state, process_ticks, wait_for
 
-PORT = 5432
-USER = "postgres"
+PORT = 5432  # On loopback each server has another: Postgres.port.
+USER = "postgres" if loopback.IS_ROOT else pwd.getpwuid(os.geteuid()).pw_name
 PROGRAMS = pathlib.Path("/usr/lib/postgresql")
 CACHE = pathlib.Path("/var/cache/pgregent")  # Where tools/postgres puts other versions.
 ROLES = ("pgregent", "replicator", "rewinder", "app", "writer")
@@ -51,12 +53,14 @@ wal_receiver_timeout = 2s
 wal_sender_timeout = 5s
 """
 
-ACCESS = """
+NETWORK = "127.0.0.0/8" if loopback.IS_USED else "10.0.0.0/8"
+ACCESS = f"""
 local all         all        trust
 local replication all        trust
-host  replication replicator 10.0.0.0/8 scram-sha-256
-host  all         all        10.0.0.0/8 scram-sha-256
+host  replication replicator {NETWORK} scram-sha-256
+host  all         all        {NETWORK} scram-sha-256
 """
+PASSWORD_SUFFIX = secrets.token_hex(8) if loopback.IS_USED else ""  # Every user of this machine can connect there.
 
 # What the controllers' role may do, and nothing more. Before PostgreSQL 15 only a superuser may do these things.
 GRANTS = """
@@ -109,7 +113,7 @@ def pgbackrest():
 
 
 def password(role):
-    return f"the-{role}-password"
+    return f"the-{role}-password{PASSWORD_SUFFIX}"
 
 
 def verifier(role):
@@ -129,7 +133,12 @@ class Postgres:
     def __init__(self, host, source=None):
         self.host, self.name, self.address = host, host.name, host.address
         self.data = host.storage / "data"
+        self.port = host.postgres_port
+        self.replication_address = loopback.SOURCE if loopback.IS_USED else self.address
         give(host.storage)  # It makes its socket there.
+        if loopback.IS_USED:  # Outside the data directory, which may be replaced by a copy of another server's.
+            (host.storage / "listen.conf").write_text(
+                f"listen_addresses = '{self.address},{self.replication_address}'\nport = {self.port}\n")
         if source is not None:
             subprocess.run(["cp", "--archive", "--reflink=auto", source, self.data], check=True)
 
@@ -140,7 +149,7 @@ class Postgres:
             guard.free_memory({self.postmaster})
         # A postmaster that a hook started is a child of init, which may take its time to reap it. Until then PostgreSQL
         # takes the zombie for alive.
-        for lock in (self.data / "postmaster.pid", self.host.storage / f".s.PGSQL.{PORT}.lock"):
+        for lock in (self.data / "postmaster.pid", self.host.storage / f".s.PGSQL.{self.port}.lock"):
             lock.unlink(missing_ok=True)
         self.host.start([program("postgres"), "-D", self.data], log="postgres", user=USER, own_clock=True)
         if wait:
@@ -184,7 +193,7 @@ class Postgres:
 
     def connect(self, user="postgres", dbname="postgres", **options):
         """A new session over the Unix socket, in autocommit."""
-        connection = psycopg2.connect(host=self.host.storage, port=PORT, user=user, dbname=dbname, **options)
+        connection = psycopg2.connect(host=self.host.storage, port=self.port, user=user, dbname=dbname, **options)
         connection.autocommit = True
         return connection
 
@@ -208,7 +217,7 @@ class Postgres:
 
     def dsn(self, user="app", dbname="app", **options):
         """How a client on another host gets here."""
-        return dsn(self.address, PORT, user, dbname, **options)
+        return dsn(self.address, self.port, user, dbname, **options)
 
 
 def dsn(host, port, user, dbname, **options):
@@ -218,7 +227,7 @@ def dsn(host, port, user, dbname, **options):
 
 def give(*paths):
     """Let the servers' user have them."""
-    for path in paths:
+    for path in paths if loopback.IS_ROOT else ():
         shutil.chown(path, USER, USER)
 
 
@@ -285,7 +294,7 @@ def large_record(primary):
 
 def standby_source(lab, primary, name):
     """What primary_conninfo says on a standby called @name."""
-    return (f"host={primary.address} port={PORT} user=replicator passfile={passfile(lab)} "
+    return (f"host={primary.replication_address} port={primary.port} user=replicator passfile={passfile(lab)} "
             f"application_name={name}")
 
 
@@ -328,11 +337,13 @@ def template(_which=""):
     server = Postgres(Lab(keep_files=False).host("template", "10.9.9.9"))
     made = subprocess.run([program("initdb"), "--pgdata", server.data, "--username=postgres", "--no-sync",
                            "--locale=C.UTF-8", "--encoding=UTF8"],
-                          user=USER, group=USER, extra_groups=[], cwd="/", capture_output=True, text=True, check=False)
+                          cwd="/", capture_output=True, text=True, check=False, **loopback.as_user(USER))
     if made.returncode:
         raise RuntimeError(f"initdb: {made.stderr}")
     with open(server.data / "postgresql.conf", "a", encoding="utf-8") as settings:
         settings.write(SETTINGS)
+        if loopback.IS_USED:
+            settings.write("listen_addresses = ''\ninclude_if_exists = '../listen.conf'\n")
         if int(version()) >= 14:
             settings.write("recovery_init_sync_method = syncfs\n")
     (server.data / "pg_hba.conf").write_text(ACCESS)
