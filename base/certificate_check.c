@@ -73,10 +73,31 @@ static const char *format_date(const ASN1_TIME *when, char ret_text[DATE_SIZE])
     return ret_text;
 }
 
+static int check_agent_subject(const struct certificate_use *use, X509 *certificate, struct error *err)
+{
+    struct tls_identity identity;
+    char name[TLS_AGENT_NAME_SIZE];
+    tls_identity_read(certificate, &identity);
+    if (!identity.is_agent || *identity.group == '\0' ||
+        X509_check_host(certificate, tls_agent_name(use->agent_of, use->name, name), 0,
+                        X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS, NULL) != 1) {
+        return error_set(err, ERR_INVALID,
+                         "%s: is not for the agent of %s/%s, which needs the group's O, OU=agent and DNS:%s; create "
+                         "one with `pgregent tls init DIR --agents %s/%s`",
+                         use->certificate, use->agent_of, use->name,
+                         tls_agent_name(use->agent_of, use->name, name), use->agent_of, use->name);
+    }
+    return ERR_OK;
+}
+
 static int check_subject(const struct certificate_use *use, X509 *certificate, struct error *err)
 {
     struct tls_identity identity;
     tls_identity_read(certificate, &identity);
+    if (identity.is_agent) {
+        return error_set(err, ERR_INVALID, "%s: is for the agent of \"%s\", not for controller \"%s\"",
+                         use->certificate, identity.name, use->name);
+    }
     if (identity.role == TLS_ROLE_NONE) {
         return error_set(
             err, ERR_INVALID,
@@ -205,7 +226,7 @@ static int check_files(const struct certificate_use *use, const struct files *fi
             "for, and put intermediate certificates after it",
             use->key, use->certificate);
     }
-    int rv = check_subject(use, certificate, err);
+    int rv = (use->agent_of != NULL ? check_agent_subject : check_subject)(use, certificate, err);
     rv = rv == ERR_OK ? check_usage(use, certificate, err) : rv;
     rv = rv == ERR_OK ? check_chain(use, files, "ssl_server", err) : rv;
     return rv == ERR_OK ? check_chain(use, files, "ssl_client", err) : rv;

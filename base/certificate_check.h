@@ -7,6 +7,7 @@
 
 struct certificate_use {
     const char *name;                   /* Of the controller. */
+    const char *agent_of;               /* A cluster: @name is then the node of an agent. */
     const char *api_host;               /* What clients connect to; NULL: unknown. */
     const char *ca, *certificate, *key; /* Paths of PEM files. */
 };

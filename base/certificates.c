@@ -211,6 +211,64 @@ int certificates_issue(const char *directory, const char *name, const char *addr
     return rv == ERR_OK ? rv : error_wrap(err, "%s", directory);
 }
 
+static int issue_agent(const char *directory, const struct pair *ca, const char *cluster, const char *node,
+                       struct error *err)
+{
+    struct pair pair = {0};
+    struct tls_identity issuer;
+    char file[2 * NAME_LENGTH + 2], name[TLS_AGENT_NAME_SIZE], names[TLS_AGENT_NAME_SIZE + 4];
+    (void)snprintf(file, sizeof file, "%s.%s", cluster, node);
+    (void)snprintf(names, sizeof names, "DNS:%s", tls_agent_name(cluster, node, name));
+    if (pair_read(directory, file, &pair)) {
+        const char *difference = find_difference(pair.certificate, ca, name, TLS_ROLE_NONE);
+        pair_release(&pair);
+        return difference == NULL ? ERR_OK
+                                  : error_set(err, ERR_REFUSED, "%s.crt %s: delete it and %s.key to renew them",
+                                              file, difference, file);
+    }
+    pair_release(&pair);
+    tls_identity_read(ca->certificate, &issuer);
+    int rv = pair_make(&pair, ca, node, issuer.group, TLS_AGENT_UNIT, names, err);
+    rv = rv == ERR_OK ? pair_write(directory, file, &pair, err) : rv;
+    pair_release(&pair);
+    return rv;
+}
+
+int certificates_issue_agent(const char *directory, const char *cluster, const char *node, struct error *err)
+{
+    struct pair ca = {0};
+    const char *const names[] = {cluster, node};
+    for (size_t i = 0; i < 2; i++) {
+        if (!is_name(names[i]) && strcmp(names[i], "ca") != 0) { /* Its file is not called ca.crt. */
+            return error_set(err, ERR_INVALID, "\"%s\": expected a name of a-z, 0-9, _ and -, at most %d long",
+                             names[i], NAME_LENGTH);
+        }
+    }
+    int rv = pair_read(directory, "ca", &ca) ? issue_agent(directory, &ca, cluster, node, err)
+                                             : failed(err, "reading ca.crt and ca.key");
+    pair_release(&ca);
+    return rv == ERR_OK ? rv : error_wrap(err, "%s", directory);
+}
+
+int certificates_issue_agents(const char *directory, const char *agents, struct error *err)
+{
+    char list[4096], *rest = NULL;
+    if ((size_t)snprintf(list, sizeof list, "%s", agents) >= sizeof list) {
+        return error_set(err, ERR_INVALID, "the list of agents is too long");
+    }
+    int rv = ERR_OK;
+    for (char *item = strtok_r(list, ",", &rest); item != NULL && rv == ERR_OK;
+         item = strtok_r(NULL, ",", &rest)) {
+        char *node = strchr(item, '/');
+        if (node == NULL) {
+            return error_set(err, ERR_INVALID, "\"%s\": expected CLUSTER/NODE", item);
+        }
+        *node++ = '\0';
+        rv = certificates_issue_agent(directory, item, node, err);
+    }
+    return rv;
+}
+
 static int draw_group(char ret_group[GROUP_LENGTH + 1], struct error *err)
 {
     unsigned char random[GROUP_LENGTH / 2];

@@ -15,6 +15,12 @@ int certificates_make_ca(const char *directory, const char *group, struct error 
 int certificates_issue(const char *directory, const char *name, const char *address, enum tls_role role,
                        struct error *err);
 
+/* CLUSTER.NODE.crt and CLUSTER.NODE.key in @directory, for that node's agent. Otherwise as above. */
+int certificates_issue_agent(const char *directory, const char *cluster, const char *node, struct error *err);
+
+/* The same for each of "main/pg1,main/pg2". */
+int certificates_issue_agents(const char *directory, const char *agents, struct error *err);
+
 /* `pgregent tls init`: a CA, a pair for every controller in "c1=10.0.0.11,c2=db2.example.com",
  * operator.{crt,key} and viewer.{crt,key}. Run again with other controllers it adds what is missing: delete a
  * pair to have it renewed. Keys are readable by their owner only; ca.key belongs on no controller. */

@@ -49,9 +49,16 @@ void tls_identity_read(const X509 *certificate, struct tls_identity *ret_identit
             ret_identity->role = (enum tls_role)i;
         }
     }
+    ret_identity->is_agent = strcmp(role, TLS_AGENT_UNIT) == 0;
     if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &expiry) == 1) {
         ret_identity->expiry_ms = (int64_t)timegm(&expiry) * 1000;
     }
+}
+
+char *tls_agent_name(const char *cluster, const char *node, char ret_name[TLS_AGENT_NAME_SIZE])
+{
+    (void)snprintf(ret_name, TLS_AGENT_NAME_SIZE, "%s.%s.pgregent-agent", node, cluster);
+    return ret_name;
 }
 
 const char *tls_last_error(void)
@@ -131,6 +138,12 @@ int tls_context_new(const char *ca, const char *certificate, const char *key, co
 const struct tls_identity *tls_context_identity(const struct tls_context *context)
 {
     return &context->identity;
+}
+
+void tls_context_admit_anyone(struct tls_context *context)
+{
+    (void)SSL_CTX_set_min_proto_version(context->ssl, TLS1_2_VERSION);
+    SSL_CTX_set_verify(context->ssl, SSL_VERIFY_NONE, NULL);
 }
 
 bool tls_context_equals(const struct tls_context *a, const struct tls_context *b)

@@ -23,8 +23,16 @@ struct tls_identity {
     char name[65];      /* CN */
     char group[33];     /* O: the group's id */
     enum tls_role role; /* OU */
+    bool is_agent;      /* OU=agent. That is no role, so the API and the peer port admit no agent. */
     int64_t expiry_ms;  /* Wall clock. */
 };
+
+#define TLS_AGENT_UNIT "agent"
+enum { TLS_AGENT_NAME_SIZE = 128 };
+
+/* The subject alternative name that ties an agent's certificate to its node. No real host has such a name, so
+ * the certificate cannot pass for a controller's API. */
+char *tls_agent_name(const char *cluster, const char *node, char ret_name[TLS_AGENT_NAME_SIZE]);
 
 void tls_identity_read(const X509 *certificate, struct tls_identity *ret_identity);
 
@@ -38,6 +46,9 @@ struct tls_context;
 int tls_context_new(const char *ca, const char *certificate, const char *key, const char *const *protocols,
                     struct tls_context **ret, struct error *err);
 const struct tls_identity *tls_context_identity(const struct tls_context *context);
+
+/* For a public listener: asks for no certificate, and accepts TLS 1.2. tls_stream_peer() must not be called. */
+void tls_context_admit_anyone(struct tls_context *context);
 
 /* Whether they trust the same authorities and show the same certificate. */
 bool tls_context_equals(const struct tls_context *a, const struct tls_context *b);

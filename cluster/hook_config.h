@@ -17,6 +17,7 @@ enum run_on {
 struct hook_config {
     char name[NAME_SIZE];
     char command[PATH_SIZE_MAX]; /* Absolute. */
+    bool is_agent;               /* No command: the nodes' agents are called instead (docs/agent.md). */
     uint32_t events;             /* 1 << enum hook_event */
     enum run_on run_on;
     bool required; /* `fence`: the recovery waits for it. */

@@ -91,6 +91,20 @@ static void put_replicas(FILE *out, const struct node_spec *const *replicas, uns
     (void)fputc('\0', out);
 }
 
+/* "pg2=east pg3=west": those that have a site. */
+static void put_replica_sites(FILE *out, const struct node_spec *const *replicas, unsigned n)
+{
+    const char *separator = "";
+    (void)fputs("PGREGENT_REPLICA_SITES=", out);
+    for (unsigned i = 0; i < n; i++) {
+        if (replicas[i]->site[0] != '\0') {
+            (void)fprintf(out, "%s%s=%s", separator, replicas[i]->name, replicas[i]->site);
+            separator = " ";
+        }
+    }
+    (void)fputc('\0', out);
+}
+
 /* "2=7 3=9": on timeline 2 a stamp needs rule 7 or a later one. */
 static void put_timelines(FILE *out, const struct timeline *timelines, unsigned n)
 {
@@ -115,6 +129,7 @@ static void put_all(FILE *out, const struct hook_context *context)
     put_node(out, "OLD_PRIMARY", context->old_primary);
     put_node(out, "NODE", context->node);
     put_replicas(out, context->replicas, context->n_replicas);
+    put_replica_sites(out, context->replicas, context->n_replicas);
     if (context->node != NULL) {
         put_host_ops(out, "NODE", context->node);
     }

@@ -65,6 +65,75 @@ static int check_hook(const void *object, struct error *err)
     return ERR_OK;
 }
 
+#define AGENT_HOOK_NAME "agent"
+
+enum { AGENT_HOOKS = 3, AGENT_RETRY_INITIAL_MS = 200, AGENT_RETRY_MAX_MS = 5000 };
+
+bool config_has_agents(const struct config *config, const char *cluster)
+{
+    bool is_named = config->agents.n_clusters == 0;
+    for (unsigned i = 0; i < config->agents.n_clusters; i++) {
+        is_named |= strcmp(config->agents.clusters[i], cluster) == 0;
+    }
+    return config->agents.enabled && is_named;
+}
+
+static int check_agents(const void *object, struct error *err)
+{
+    const struct config *config = object;
+    if (!config->agents.enabled) {
+        return ERR_OK;
+    }
+    if (config->n_hooks + AGENT_HOOKS > HOOKS_MAX) {
+        return error_set(err, ERR_INVALID, "the agents count as %d hooks, so at most %d others are allowed",
+                         AGENT_HOOKS, HOOKS_MAX - AGENT_HOOKS);
+    }
+    for (const struct hook_config *hook = config->hooks; hook < config->hooks + config->n_hooks; hook++) {
+        bool shares_cluster = hook->n_clusters == 0;
+        for (unsigned i = 0; i < hook->n_clusters; i++) {
+            shares_cluster |= config_has_agents(config, hook->clusters[i]);
+        }
+        if (strcmp(hook->name, AGENT_HOOK_NAME) == 0) {
+            return error_set(err, ERR_INVALID, "the agents use the hook name \"%s\"; rename that hook",
+                             hook->name);
+        }
+        if (shares_cluster && strcmp(strrchr(hook->command, '/'), "/ssh-node") == 0) {
+            return error_set(err, ERR_INVALID,
+                             "the agents and the hook %s (ssh-node) would work on the same servers; remove that "
+                             "hook, or give both their own clusters",
+                             hook->name);
+        }
+    }
+    return ERR_OK;
+}
+
+/* As hooks, the agents share the ledger, the retries and --skip-hook with all others. An entry has one timeout,
+ * so it takes three. */
+static void add_agent_hooks(struct config *config)
+{
+    const struct agents_config *agents = &config->agents;
+    const struct {
+        uint32_t events;
+        uint64_t timeout_ms;
+    } entries[AGENT_HOOKS] = {
+        {1U << HOOK_CHECK | 1U << HOOK_DEMOTE | 1U << HOOK_START | (agents->fence ? 1U << HOOK_FENCE : 0),
+         agents->timeout_ms},
+        {1U << HOOK_REJOIN, agents->rejoin_timeout_ms},
+        {1U << HOOK_RECLONE, agents->reclone_timeout_ms},
+    };
+    for (size_t i = 0; i < AGENT_HOOKS; i++) {
+        struct hook_config *hook = &config->hooks[config->n_hooks++];
+        *hook = (struct hook_config){.name = AGENT_HOOK_NAME,
+                                     .is_agent = true,
+                                     .events = entries[i].events,
+                                     .timeout_ms = entries[i].timeout_ms,
+                                     .retry_initial_ms = AGENT_RETRY_INITIAL_MS,
+                                     .retry_max_ms = AGENT_RETRY_MAX_MS,
+                                     .n_clusters = agents->n_clusters};
+        (void)memcpy(hook->clusters, agents->clusters, sizeof hook->clusters);
+    }
+}
+
 static int check_raft(const void *object, struct error *err)
 {
     const struct config *config = object;
@@ -139,6 +208,17 @@ static const struct key hook_keys[] = {
     KEY_ARRAY("env", KEY_PAIRS, struct hook_config, env, n_env),
     KEYS_END,
 };
+static const struct key agents_keys[] = {
+    KEY("enabled", struct config, agents.enabled, BOOL, "false"),
+    KEY_ARRAY("clusters", KEY_LIST, struct config, agents.clusters, agents.n_clusters, .type.kind = VALUE_NAME),
+    KEY("fence", struct config, agents.fence, BOOL, "false"),
+    KEY("timeout", struct config, agents.timeout_ms, DURATION, "30s", .least = 1000, .most = 86400000),
+    KEY("rejoin_timeout", struct config, agents.rejoin_timeout_ms, DURATION, "1h", .least = 1000,
+        .most = 86400000),
+    KEY("reclone_timeout", struct config, agents.reclone_timeout_ms, DURATION, "12h", .least = 1000,
+        .most = 86400000),
+    KEYS_END,
+};
 static const struct key log_keys[] = {
     KEY("level", struct config, log_level, WORD, "info", .words = log_levels),
     KEY("format", struct config, log_format, WORD, "text", .words = log_formats),
@@ -158,6 +238,7 @@ const struct key config_keys[] = {
     {.name = "log", .shape = KEY_MAP, .keys = log_keys},
     /* What names files that have to be there comes last: the text is right by then. */
     KEY_ARRAY("hooks", KEY_LIST, struct config, hooks, n_hooks, .keys = hook_keys, .check = check_hook),
+    {.name = "agents", .shape = KEY_MAP, .keys = agents_keys, .check = check_agents},
     {.name = "postgres", .shape = KEY_MAP, .keys = postgres_keys},
     {.name = "tls", .shape = KEY_MAP, .keys = tls_keys},
     KEYS_END,
@@ -173,6 +254,9 @@ int config_load(const char *path, struct config *ret_config, struct error *err)
         rv = keys_read(config_keys, text, length, path, ret_config, err);
     }
     free(text);
+    if (rv == ERR_OK && ret_config->agents.enabled) {
+        add_agent_hooks(ret_config);
+    }
     for (unsigned i = 0; i < ret_config->n_controllers; i++) {
         ret_config->controllers[i].id = i + 1;
     }

@@ -15,6 +15,15 @@
 
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
+/* config_load() turns this into entries of `hooks`. */
+struct agents_config {
+    bool enabled;
+    bool fence;
+    uint64_t timeout_ms, rejoin_timeout_ms, reclone_timeout_ms;
+    unsigned n_clusters; /* 0: all */
+    char clusters[8][NAME_SIZE];
+};
+
 struct config {
     char name[NAME_SIZE];
     char data_dir[PATH_SIZE_MAX]; /* Paths are absolute here. */
@@ -31,6 +40,7 @@ struct config {
     uint64_t heartbeat_ms;
     unsigned n_hooks;
     struct hook_config hooks[HOOKS_MAX];
+    struct agents_config agents;
     enum log_level log_level;
     enum log_format log_format;
 };
@@ -41,6 +51,9 @@ extern const struct key config_keys[];
 /* For the start, --check-config and SIGHUP alike. ERR_INVALID with file, line, key and what was expected;
  * ERR_IO. */
 int config_load(const char *path, struct config *ret_config, struct error *err);
+
+/* Do the nodes of @cluster have agents? */
+bool config_has_agents(const struct config *config, const char *cluster);
 
 /* For --check-config and --bootstrap: ERR_INVALID for addresses, certificates or a data directory with which
  * the group could not form. A start does not depend on it, because `controllers` may be out of date by then.

@@ -9,6 +9,7 @@
 #include "base/mutant.h"
 #include "controller/steps/frontends.h"
 #include "controller/steps/ledger.h"
+#include "hooks/agent_hook.h"
 #include "hooks/environment.h"
 #include "hooks/runner.h"
 
@@ -25,6 +26,7 @@ struct hook_job {
     char name[HOOK_NAME_SIZE]; /* In the ledger. */
     bool is_running;
     struct hook_run run;
+    struct agent_hook *agent; /* While it runs, if it is no program. */
 };
 
 static bool happens_once(enum hook_event event)
@@ -277,10 +279,29 @@ static bool is_asynchronous(const struct record *record)
     return found;
 }
 
-static const char **compose_environment(const struct hook_job *job, const struct hook_config *hook,
-                                        uint64_t timeout_ms, const struct repair *repair)
+static int launch(struct hook_job *job, const struct hook_config *hook, const struct hook_context *context)
+{
+    uv_loop_t *loop = job->action->executor->options.loop;
+    if (hook->is_agent) {
+        job->agent = agent_hook_start(&job->run, loop, context, on_run);
+        return job->agent != NULL ? ERR_OK : ERR_NOT_FOUND;
+    }
+    const char **environment = hook_environment_new(context);
+    int code = hook_run_start(&job->run, loop,
+                              &(struct hook_input){.command = hook->command,
+                                                   .environment = environment,
+                                                   .stdin_text = job->action->description,
+                                                   .timeout_ms = context->deadline_ms},
+                              on_run);
+    free(environment);
+    return code;
+}
+
+static int start_run(struct hook_job *job, const struct hook_config *hook, const struct repair *repair)
 {
     const struct action *action = job->action;
+    uint64_t timeout_ms = action_remaining_ms(action);
+    timeout_ms = hook->timeout_ms < timeout_ms ? hook->timeout_ms : timeout_ms;
     const struct record *record = &action->record;
     const struct hook_result *last = last_run(action, job->name, job->event);
     const char *configured[sizeof hook->env / sizeof hook->env[0] + 1] = {NULL};
@@ -301,7 +322,7 @@ static const char **compose_environment(const struct hook_job *job, const struct
     const struct node_spec *nodes[NODES_MAX];
     unsigned n_nodes = list_nodes(job, nodes);
     const char *checkpoint = repair->is_spread ? "spread" : "fast";
-    return hook_environment_new(&(struct hook_context){
+    const struct hook_context context = {
         .event = job->event,
         .news = action->command.kind == COMMAND_HOOKS ? action->command.text : NULL,
         .epoch = action->command.epoch,
@@ -331,23 +352,8 @@ static const char **compose_environment(const struct hook_job *job, const struct
         .switchover_deadline_ms = switchover_deadline_ms(job),
         .is_asynchronous = is_asynchronous(record),
         .configured = configured,
-    });
-}
-
-static int start_run(struct hook_job *job, const struct hook_config *hook, const struct repair *repair)
-{
-    struct action *action = job->action;
-    uint64_t timeout_ms = action_remaining_ms(action);
-    timeout_ms = hook->timeout_ms < timeout_ms ? hook->timeout_ms : timeout_ms;
-    const char **environment = compose_environment(job, hook, timeout_ms, repair);
-    int code = hook_run_start(&job->run, action->executor->options.loop,
-                              &(struct hook_input){.command = hook->command,
-                                                   .environment = environment,
-                                                   .stdin_text = action->description,
-                                                   .timeout_ms = timeout_ms},
-                              on_run);
-    free(environment);
-    return code;
+    };
+    return launch(job, hook, &context);
 }
 
 static void start_jobs(struct action *action, enum hook_event event, const struct repair *repair, int next)
@@ -392,7 +398,9 @@ void hooks_repair(struct action *action, const struct repair *repair, int next)
 void hooks_cancel(struct action *action)
 {
     for (struct hook_job *job = action->jobs; job != NULL; job = job->next) {
-        if (job->is_running) {
+        if (job->is_running && job->agent != NULL) {
+            agent_hook_cancel(job->agent);
+        } else if (job->is_running) {
             hook_run_cancel(&job->run);
         }
     }

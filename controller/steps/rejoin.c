@@ -98,7 +98,7 @@ void run_rejoin(struct action *action, int step)
             action_open(action, &action->record.nodes[command->upstream].spec, LOOK);
         } else {
             action_fail(action, ERR_REFUSED,
-                        "no `%s` hook is configured. Run %s on %s by hand, or configure the hook ssh-node",
+                        "no `%s` hook is configured. Run %s on %s by hand, or set up the agents or the hook ssh-node",
                         hook_event_names[command->hook],
                         command->hook == HOOK_REJOIN ? "pg_rewind" : "pg_basebackup", action->spec->name);
         }

@@ -1,0 +1,147 @@
+#include "hooks/agent_hook.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "hooks/agent_call.h"
+
+enum { CHECK_TIMEOUT_MS = 8000 }; /* An operator waits for `check`, also when an agent hangs. */
+
+static_assert(NODES_MAX * (AGENT_OUTPUT_SIZE + 256) < sizeof((struct hook_run *)0)->output,
+              "the outputs of all nodes fit");
+
+struct agent_hook {
+    struct hook_run *run;
+    hook_run_cb cb;
+    bool is_check, is_switchover;
+    uint64_t started_ms;
+    unsigned n_calls, n_pending;
+    struct agent_call calls[];
+};
+
+static void put_text(json_t *object, const char *key, const char *text)
+{
+    if (text != NULL && *text != '\0') {
+        (void)json_object_set_new(object, key, json_string(text));
+    }
+}
+
+static json_t *compose_arguments(const struct hook_context *context, const struct node_spec *node)
+{
+    json_t *timelines = json_array();
+    for (unsigned i = 0; i < context->n_timelines; i++) {
+        (void)json_array_append_new(timelines,
+                                    json_pack("{s:I, s:I}", "timeline", (json_int_t)context->timelines[i].number,
+                                              "rule", (json_int_t)context->timelines[i].rule_number));
+    }
+    json_t *arguments = json_pack("{s:s, s:i, s:o, s:I, s:b}", "host", node->host, "port", (int)node->port,
+                                  "timeline_rules", timelines, "switchover_deadline_ms",
+                                  (json_int_t)context->switchover_deadline_ms, "asynchronous",
+                                  context->is_asynchronous);
+    const struct node_spec *primary = context->primary;
+    if (primary != NULL) {
+        (void)json_object_set_new(arguments, "primary",
+                                  json_pack("{s:s, s:s, s:i, s:b}", "name", primary->name, "host", primary->host,
+                                            "port", (int)primary->port, "has_replication_address",
+                                            *primary->replication_host != '\0' || primary->replication_port != 0));
+    }
+    put_text(arguments, "primary_conninfo", context->primary_conninfo);
+    put_text(arguments, "primary_route", context->primary_route);
+    put_text(arguments, "rewind_user", context->settings->rewind_user);
+    put_text(arguments, "rewind_passfile", context->settings->rewind_passfile);
+    put_text(arguments, "take_over", context->settings->take_over);
+    put_text(arguments, "checkpoint", context->checkpoint);
+    return arguments;
+}
+
+/* A node may be down, and its agent with it. That only bars a switchover, which has to stop the primary. */
+static bool is_excused(const struct agent_hook *hook, const struct agent_call *call)
+{
+    return hook->is_check && !hook->is_switchover &&
+           (call->error == ERR_UNREACHABLE || call->error == ERR_TIMEOUT);
+}
+
+static void add_output(struct agent_hook *hook, const struct agent_call *call)
+{
+    const char *advice = call->error == ERR_REJECTED  ? ". Check the certificates"
+                         : call->error == ERR_OK       ? ""
+                         : call->error == ERR_CANCELED ? ""
+                                                       : ". Check pgregent-agent there";
+    size_t used = strlen(hook->run->output), length = strlen(call->output);
+    if (length > 0) {
+        (void)snprintf(hook->run->output + used, sizeof hook->run->output - used, "%s%.*s%s%s\n",
+                       is_excused(hook, call) ? "warning: " : "",
+                       (int)(length - (call->output[length - 1] == '\n')), call->output, advice,
+                       call->error != ERR_OK && hook->is_switchover ? ", or use --skip-hook agent" : "");
+    }
+}
+
+static void on_call(struct agent_call *call)
+{
+    struct agent_hook *hook = call->data;
+    if (--hook->n_pending > 0) {
+        return;
+    }
+    struct hook_run *run = hook->run;
+    run->output[0] = '\0';
+    run->exit_code = AGENT_DONE;
+    run->took_ms = clock_now_ms() - hook->started_ms;
+    /* Failures come last, because the cluster state keeps the end of the output. */
+    for (int wants_failures = 0; wants_failures <= 1; wants_failures++) {
+        for (const struct agent_call *each = hook->calls; each < hook->calls + hook->n_calls; each++) {
+            bool has_failed = each->code != AGENT_DONE && !is_excused(hook, each);
+            if (has_failed == (wants_failures == 1)) {
+                add_output(hook, each);
+                run->exit_code = !has_failed ? AGENT_DONE : hook->is_check ? AGENT_TRY_LATER : (int)each->code;
+            }
+        }
+    }
+    hook_run_cb cb = hook->cb;
+    free(hook);
+    cb(run);
+}
+
+struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const struct hook_context *context,
+                                    hook_run_cb cb)
+{
+    bool is_check = context->event == HOOK_CHECK;
+    unsigned n = is_check ? context->n_nodes : context->node != NULL;
+    if (n == 0) {
+        return NULL;
+    }
+    struct agent_hook *hook = allocate(sizeof *hook + n * sizeof hook->calls[0]);
+    hook->run = run;
+    hook->cb = cb;
+    hook->is_check = is_check;
+    hook->is_switchover = context->switchover_deadline_ms != 0;
+    hook->started_ms = clock_now_ms();
+    hook->n_calls = hook->n_pending = n;
+    for (unsigned i = 0; i < n; i++) {
+        const struct node_spec *node = is_check ? context->nodes[i] : context->node;
+        const struct agent_order order = {
+            .verb = hook_event_names[context->event],
+            .cluster = context->settings->cluster,
+            .node = node,
+            .epoch = context->epoch,
+            .stamp = is_check ? NULL : context->stamp,
+            .system_identifier = context->system_identifier,
+            .arguments = compose_arguments(context, node),
+            .timeout_ms =
+                is_check && context->deadline_ms > CHECK_TIMEOUT_MS ? CHECK_TIMEOUT_MS : context->deadline_ms,
+        };
+        hook->calls[i].data = hook;
+        agent_call_start(&hook->calls[i], loop, &order, on_call);
+    }
+    return hook;
+}
+
+void agent_hook_cancel(struct agent_hook *hook)
+{
+    for (unsigned i = 0; i < hook->n_calls; i++) {
+        agent_call_cancel(&hook->calls[i]);
+    }
+}
