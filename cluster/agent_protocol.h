@@ -1,8 +1,8 @@
 /* What controllers and agents say to each other: one JSON object per line, over mutual TLS.
  *
- *     {"verb": "restart", "cluster": "main", "node": "pg2", "epoch": 7, "stamp": "…", "timeout_ms": 30000,
- *      "system_identifier": "7268616322854375442", "arguments": {"role": "standby"}}
- *     {"code": 0, "output": "pg2 was restarted", "result": {}}
+ *     {"verb": "demote", "cluster": "main", "node": "pg2", "epoch": 7, "stamp": "…", "timeout_ms": 30000,
+ *      "system_identifier": "7268616322854375442", "arguments": {"asynchronous": false}}
+ *     {"code": 0, "output": "", "result": {}}
  *
  * A connection carries one request at a time. Unknown members are ignored, so that either side may be newer. */
 #ifndef CLUSTER_AGENT_PROTOCOL_H

@@ -2,10 +2,9 @@
  *
  *     job->call.data = job;
  *     agent_call_start(&job->call, loop,
- *                      &(struct agent_order){.verb = "restart", .cluster = core->cluster, .node = spec,
- *                                            .epoch = record->epoch, .stamp = stamp, .timeout_ms = 60000,
- *                                            .arguments = json_pack("{s:s}", "role", "standby")},
- *                      on_restarted);
+ *                      &(struct agent_order){.verb = "start", .cluster = core->cluster, .node = spec,
+ *                                            .epoch = record->epoch, .stamp = stamp, .timeout_ms = 60000},
+ *                      on_started);
  *
  * Ask config_has_agents() first. The verbs and their arguments are listed in agent/verbs.c, which also says how
  * to add one. */

@@ -20,11 +20,11 @@ configure() { # DIRECTORY PATTERN [NAME VALUE]...
 # one value, any other value is the operator's and stays.
 make_standby() { # DIRECTORY
     local ours='pgregent\.stamp|primary_conninfo|primary_slot_name|synchronous_standby_names|wal_receiver_timeout'
-    ours+='|wal_receiver_status_interval|default_transaction_read_only'
+    ours+='|wal_receiver_status_interval|default_transaction_read_only|synchronized_standby_slots'
     ours+='|recovery_target(_(lsn|name|time|xid))?' # Of an earlier restore: it would stop there.
     ours="($ours) *=|(recovery_min_apply_delay|max_standby_streaming_delay) *= *'?0'? *\$|restore_command *= *'' *\$"
     ours+='|session_preload_libraries *=.*pgregent_fenced'
-    configure "$1" "$ours" pgregent.stamp "$PGREGENT_STAMP" primary_conninfo "$node_conninfo" \
+    configure "$1" "$ours" pgregent.stamp "$PGREGENT_STAMP" primary_conninfo "$node_conninfo" primary_slot_name '' \
         synchronous_standby_names 'ANY 1 (pgregent_none)' wal_receiver_timeout 2s
     rm -f "$1/recovery.signal"
     [[ -e $1/standby.signal ]] || touch "$1/standby.signal" # It may be root's.
