@@ -1,11 +1,13 @@
 #!/usr/bin/python3
-"""Runs the test suites, lets their output through, and ends with one line of counts.
+"""Runs the test suites, lets their output through, and ends with their times, what was skipped, and the counts.
 
 A suite that ran no test, or that ended badly without naming a failed one, counts as a failure of its own.
 """
 import argparse
 import collections
 import contextlib
+import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -18,14 +20,29 @@ import time
 import xml.etree.ElementTree
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
+IS_ROOT = os.geteuid() == 0
 SUITES = {}
-# `./dev test` and `./dev test slow`. Together they run every test but `versions` and `frontends`, which fetch other releases.
-QUICK = ("unit", "integration-main", "jepsen-checker", "jepsen-short")
-SLOW = ("valgrind", "sim", "disk", "integration-rest", "production", "jepsen-rest")
+SKIPPED = collections.defaultdict(list)  # Names of tests and suites, by reason.
+SECONDS = {}  # By suite.
+FAILED = []  # Suites.
+# A plan is a list of stages. The first suites of a stage run in turn; the second ones get the processor time that those
+# spend waiting, and so must go by processor time and not by the clock. Nothing runs beside a fault test, whose verdict
+# depends on the machine's load. `all` runs every test but those of `versions`, `frontends` and `request`.
+BESIDE_SLOW = ("valgrind-programs", "sim-kept", "mutants", "conditions", "model", "fuzz")
+AFTER_SLOW = ("valgrind", "sim-fresh", "disk", "jepsen-rest")
+PLANS = {
+    "quick": [(("unit",), ()), (("integration-main",), ("jepsen-checker",)), (("jepsen-short",), ())],
+    "slow": [(("integration-rest", "newest", "production"), BESIDE_SLOW), (AFTER_SLOW, ())],
+    "all": [(("unit", "integration-main", "integration-rest", "newest", "production"),
+             ("lint", "jepsen-checker", *BESIDE_SLOW)), (("jepsen-short", *AFTER_SLOW), ())],
+}
+NOT_IN_CI = "not on_request"
+EVERYDAY = f"{NOT_IN_CI} and not production and not newest"  # What runs on this machine's own PostgreSQL.
+FIRST_RELEASE = "48df57e"  # The upgrade tests run it.
+NEWEST_VERSION = 18
+NONE_SELECTED = 5  # An exit code of pytest.
 SHORT_FAULT_TEST = "test_mixed_faults_break_no_promise"
 PRODUCTION_VERSIONS = (15, 18)
-# They go by a processor's seconds and by no clock. In a whole run they get those that the tests of integration spend waiting.
-BESIDE_INTEGRATION = ("conditions", "model", "fuzz")
 OTHER_VERSIONS = (13, 14, 16, 17, 18)
 # Under valgrind everything is twenty times slower: who races a clock loses, and some take too long. Failpoints are in no build
 # without sanitizers.
@@ -35,9 +52,36 @@ MEMCHECK = ("position", "address", "units", "schema", "config", "record", "recor
             "certificates", "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules", "conditions")
 
 
-def suite(function):
-    SUITES[function.__name__.replace("_", "-")] = function
-    return function
+# What a suite needs compiled: the directory and its targets. None stands for all.
+LAB_TARGETS = ("programs", "jepsen/switch", "tests/sim/replay")
+SANITIZED, SHIPPED = ("build/asan", None), ("build", LAB_TARGETS)
+
+
+@dataclasses.dataclass
+class Suite:
+    run: object
+    packages: str  # Groups of tools/setup.
+    builds: tuple = ()
+    installs: bool = False  # Whether its tests install the Debian package.
+    root_for: str = ""  # Why it is skipped without root.
+    fetches: tuple = ()  # Commands that fill the cache. They are started early, in the background.
+    is_step: bool = False  # It only prepares for another suite, and has no tests.
+
+
+def suite(packages, *builds, **options):
+    def enter(function):
+        SUITES[function.__name__.replace("_", "-")] = Suite(function, packages, builds, **options)
+        return function
+    return enter
+
+
+def integration_suite(packages="integration", **options):
+    return suite(packages, SANITIZED, SHIPPED, **{"installs": True, **options})
+
+
+RELEASE, NEWEST = ("tools/release", FIRST_RELEASE), ("tools/postgres", NEWEST_VERSION)
+UNPACKING = {"packages": "integration unpack", "root_for": "network namespaces"}
+fault_suite = functools.partial(suite, "lab pytest", SHIPPED, root_for="network namespaces")
 
 
 def run(command, **environment):
@@ -52,6 +96,11 @@ def count_program(test):
         skipped=sum(line.startswith("ok ") and "# SKIP" in line for line in lines),
         failed=sum(line.startswith("not ok ") for line in lines))
     count["passed"] = sum(line.startswith("ok ") for line in lines) - count["skipped"]
+    for line in lines:
+        if line.startswith("ok ") and "# SKIP" in line:
+            name = re.sub(r"^ok \d* *(- )?|# SKIP ?", "", line).strip()
+            SKIPPED["cannot run on this machine" if IS_ROOT else "cannot run on this machine, or needs root"].append(
+                f"{test.get('name', '').rpartition('/ ')[2]} {name}".strip())
     good = test["result"] in ("OK", "SKIP")
     if not count.total():
         count["skipped" if test["result"] == "SKIP" else "passed"] += good
@@ -61,22 +110,31 @@ def count_program(test):
 
 
 def meson(build, kind, *options):
-    """Run the tests that Meson knows as suite @kind. It appends the name of a wrapper to that of its log."""
+    """Run the tests that Meson knows as suite @kind. It compiles what they need, and appends the name of a wrapper to
+    that of its log."""
+    if code := run(["tools/compile", build.relative_to(ROOT), "build.ninja"]):
+        return code, collections.Counter()
     logs = build / "meson-logs"
     for old in logs.glob(f"{kind}*.json"):
         old.unlink()
-    code = run(["meson", "test", "-C", build, "--no-rebuild", "--suite", kind, "--print-errorlogs", "--logbase", kind,
+    code = run(["meson", "test", "-C", build, "--suite", kind, "--print-errorlogs", "--logbase", kind,
                 *options], CMOCKA_MESSAGE_OUTPUT="TAP")
     tests = [json.loads(line) for log in logs.glob(f"{kind}*.json") for line in log.open()]
     return code, sum(map(count_program, tests), collections.Counter())
 
 
-@suite
+@suite("unit", SANITIZED)
 def unit(_options):
     return meson(ROOT / "build/asan", "unit")
 
 
-@suite
+@suite("valgrind", is_step=True)
+def valgrind_programs(_options):
+    """Compiles them. `true` stands in for valgrind, so that none runs."""
+    return meson(ROOT / "build", "unit", "--quiet", "--wrap", "true", *MEMCHECK)[0], collections.Counter()
+
+
+@suite("valgrind")
 def valgrind(_options):
     return meson(ROOT / "build", "unit", "--timeout-multiplier", "10", "--wrap",
                  "valgrind --quiet --leak-check=full --errors-for-leak-kinds=definite --error-exitcode=99", *MEMCHECK)
@@ -89,32 +147,50 @@ def program(*command):
     return result.returncode, count_program({"stdout": result.stdout, "result": "OK"})
 
 
-@suite
-def sim(_options):
+@suite("unit")
+def sim_kept(_options):
+    return meson(ROOT / "build", "sim", "--timeout-multiplier", "10")
+
+
+@suite("unit")
+def sim_fresh(_options):
+    return program(sys.executable, "tools/sim.py", "--fresh", "60")
+
+
+@suite("unit")
+def mutants(_options):
+    return program(sys.executable, "tools/mutants.py", "--check")
+
+
+@suite("unit")
+def sim(options):
     """The simulator finds nothing in the core, and each rule that is left out."""
-    code, count = meson(ROOT / "build", "sim")
-    for script in (("tools/sim.py", "--fresh", "60"), ("tools/mutants.py", "--check")):
-        script_code, script_count = program(sys.executable, *script)
-        code, count = code or script_code, count + script_count
-    return code, count
+    codes, counts = zip(*(part(options) for part in (sim_kept, sim_fresh, mutants)))
+    return int(any(codes)), sum(counts, collections.Counter())
 
 
-@suite
+@suite("lint")
+def lint(_options):
+    code = run([sys.executable, "tools/lint.py"])
+    return code, collections.Counter(passed=int(code == 0))
+
+
+@suite("unit")
 def conditions(_options):
     return program(sys.executable, "tools/conditions.py", "--check")
 
 
-@suite
+@suite("model")
 def model(_options):
     return program(sys.executable, "tools/model.py")
 
 
-@suite
+@suite("fuzz")
 def fuzz(_options):
     return program(sys.executable, "tools/fuzz.py", "--same", "--seconds", "30")
 
 
-@suite
+@suite("disk", ("build", ("tests/disk/crash_points",)))
 def disk(_options):
     return program("build/tests/disk/crash_points", "6")
 
@@ -128,16 +204,21 @@ def run_in_memory(command):
 
 
 def pytest(directory, *options):
-    report = ROOT / "build/pytest.xml"
-    report.unlink(missing_ok=True)
-    runner = run_in_memory if directory.startswith("tests/integration") and not os.environ.get("PGREGENT_KEEP") else run
-    code = runner([sys.executable, "-m", "pytest", directory, "--junitxml", report, *options])
+    in_memory = directory.startswith("tests/integration") and IS_ROOT and not os.environ.get("PGREGENT_KEEP")
     count = collections.Counter()
-    for group in xml.etree.ElementTree.parse(report).getroot().iter("testsuite") if report.exists() else ():
-        failed = int(group.get("failures")) + int(group.get("errors"))
-        skipped = int(group.get("skipped"))
-        count += collections.Counter(failed=failed, skipped=skipped,
-                                     passed=max(0, int(group.get("tests")) - failed - skipped))
+    with tempfile.TemporaryDirectory() as place:
+        report = pathlib.Path(place, "pytest.xml")
+        command = [sys.executable, "-m", "pytest", directory, "--junitxml", report, "--durations=10", *options]
+        code = run_in_memory(command) if in_memory else run(command)
+        for case in xml.etree.ElementTree.parse(report).iter("testcase") if report.exists() else ():
+            skip = case.find("skipped")
+            if case.find("failure") is not None or case.find("error") is not None:
+                count["failed"] += 1
+            elif skip is not None:
+                count["skipped"] += 1
+                SKIPPED[skip.get("message", "")].append(case.get("name"))
+            else:
+                count["passed"] += 1
     return code, count
 
 
@@ -150,61 +231,76 @@ def integration_marked(marks):
     return code or rest_code, count + rest_count
 
 
-@suite
+@integration_suite(installs=False)
 def integration(options):
-    return pytest("tests/integration", *options) if options else integration_marked("not production")
+    return pytest("tests/integration", "-m", NOT_IN_CI, *options) if options else integration_marked(EVERYDAY)
 
 
-@suite
+@integration_suite()
 def integration_main(_options):
-    return integration_marked("main")
+    return integration_marked(f"main and {EVERYDAY}")
 
 
-@suite
+@integration_suite(fetches=(RELEASE,))
 def integration_rest(_options):
-    return integration_marked("not main and not production")
+    return integration_marked(f"not main and {EVERYDAY}")
 
 
-@suite
+@integration_suite(**UNPACKING, fetches=(NEWEST,))
+def newest(options):
+    """Features that older versions of PostgreSQL lack."""
+    return on_versions((NEWEST_VERSION,), f"newest and {NOT_IN_CI}", options)
+
+
+@integration_suite("request", root_for="network namespaces")
+def request(options):
+    """Tests that need programs or time that CI lacks."""
+    code, count = pytest("tests/integration", "-m", "on_request and not newest", *options)
+    newest_code, newest_count = on_versions((NEWEST_VERSION,), "on_request and newest", options)
+    return int(not {code, newest_code} <= {0, NONE_SELECTED}), count + newest_count
+
+
+@integration_suite(**UNPACKING, installs=False, fetches=(NEWEST,))
 def production(options):
     """The production profile on the oldest and the newest release that most users run."""
-    return on_versions(PRODUCTION_VERSIONS, "production", options)
+    return on_versions(PRODUCTION_VERSIONS, f"production and {NOT_IN_CI}", options)
 
 
-@suite
+@suite("checker")
 def jepsen_checker(_options):
     return pytest("jepsen", "--ignore", "jepsen/test_campaigns.py")
 
 
-@suite
+@fault_suite(SANITIZED)
 def jepsen(_options):
     return pytest("jepsen/test_campaigns.py")
 
 
-@suite
+@fault_suite()
 def jepsen_short(_options):
     return pytest("jepsen/test_campaigns.py", "-k", SHORT_FAULT_TEST)
 
 
-@suite
+@fault_suite(SANITIZED)
 def jepsen_rest(_options):
     return pytest("jepsen/test_campaigns.py", "-k", f"not {SHORT_FAULT_TEST}")
 
 
-@suite
+@integration_suite(**UNPACKING)
 def versions(options):
     """What depends on PostgreSQL most, on the versions that this machine does not have installed, or on PGREGENT_PG."""
-    return on_versions(OTHER_VERSIONS, "versions", options)
+    return on_versions(OTHER_VERSIONS, f"versions and {NOT_IN_CI}", options)
 
 
-@suite
+@integration_suite(**UNPACKING, installs=False)
 def frontends(options):
     """The hooks against the newest PgBouncer and HAProxy, which have to be fetched."""
     if code := run(["tools/frontends", "sid"]):
         return code, collections.Counter()
     os.environ["PGREGENT_FRONTENDS"] = "sid"
     try:
-        return pytest("tests/integration/hooks", "--ignore-glob=*/test_node*", "--numprocesses", "3", *options)
+        return pytest("tests/integration/hooks", "--ignore-glob=*/test_node*", "-m", EVERYDAY, "--numprocesses", "3",
+                      *options)
     finally:
         del os.environ["PGREGENT_FRONTENDS"]
 
@@ -224,16 +320,51 @@ def on_versions(releases, marks, options):
     return code, total
 
 
-def run_suite(name, options):
+def can_run(name):
+    return IS_ROOT or not SUITES[name].root_for
+
+
+def prepare(names):
+    """Installs and compiles what the suites need, each thing once. Returns the processes that fill the cache."""
+    suites = [SUITES[name] for name in names if can_run(name)]
+    if suites and run(["tools/setup", *sorted({group for each in suites for group in each.packages.split()})]):
+        sys.exit("./dev test: packages are missing")
+    builds = collections.defaultdict(set)
+    for directory, targets in (build for each in suites for build in each.builds):
+        builds[directory].update(targets or ["all"])
+    for directory, targets in builds.items():
+        if run(["tools/compile", directory, *sorted(targets)]):
+            sys.exit(f"./dev test: {directory} does not compile")
+    if any(each.installs for each in suites) and "PGREGENT_PACKAGE" not in os.environ:
+        # Lintian takes longer than the rest; test_packaging.py runs it.
+        made = subprocess.run(["tools/package"], cwd=ROOT, text=True, stdout=subprocess.PIPE, check=False,
+                              env={**os.environ, "PGREGENT_SKIP_LINTIAN": "1"})
+        if made.returncode == 0:  # Otherwise the tests that need it will say why not.
+            os.environ["PGREGENT_PACKAGE"] = made.stdout.strip()
+    return {command: subprocess.Popen(list(map(str, command)), cwd=ROOT, stdin=subprocess.DEVNULL,
+                                      stdout=subprocess.DEVNULL, preexec_fn=give_way)
+            for command in {command for each in suites for command in each.fetches}}
+
+
+def run_suite(name, options, fetching):
+    wanted = SUITES[name]
+    if not can_run(name):
+        SKIPPED[f"needs root, for {wanted.root_for}"].append(f"the suite {name}")
+        return collections.Counter(skipped=1)
     print(f"\n== {name}", flush=True)
     began = time.monotonic()
-    code, count = SUITES[name](options)
-    print(f"== {name}: {time.monotonic() - began:.0f} s", flush=True)
+    for command in wanted.fetches:  # If it has failed, the suite tries again and reports it.
+        fetching[command].wait()
+    code, count = wanted.run(options)
+    SECONDS[name] = round(time.monotonic() - began)
+    print(f"== {name}: {SECONDS[name]} s", flush=True)
     # On a machine that is too busy, the one short fault test ends without a verdict and is skipped.
-    ran = count["passed"] + (count["skipped"] if name == "jepsen-short" else 0)
+    ran = wanted.is_step or count["passed"] or (count["skipped"] and (name == "jepsen-short" or not IS_ROOT))
     if not count["failed"] and (code or not ran):
         print(f"== {name}: ended with {code} after {count['passed']} tests")
         count["failed"] += 1
+    if count["failed"]:
+        FAILED.append(name)
     return count
 
 
@@ -245,43 +376,71 @@ def give_way():
         pathlib.Path("/proc/self/autogroup").write_text("19")
 
 
-def run_beside(name, others):
-    """The suite @name, and @others whenever it leaves a processor idle. What those say comes afterwards."""
-    with tempfile.TemporaryFile("w+") as output, subprocess.Popen(
-            [sys.executable, __file__, *others], stdout=output, stderr=subprocess.STDOUT, preexec_fn=give_way) as beside:
-        try:
-            count = run_suite(name, [])
-            beside.wait()
-        finally:
-            if beside.poll() is None:
-                os.killpg(beside.pid, signal.SIGKILL)
+def run_in_turn(names, options, fetching):
+    return sum((run_suite(name, options, fetching) for name in names), collections.Counter())
+
+
+def run_stage(names, others, options, fetching):
+    """The suites @names, and @others whenever those leave a processor idle. What the others say comes afterwards."""
+    if not others:
+        return run_in_turn(names, options, fetching)
+    with tempfile.TemporaryFile("w+", errors="replace") as output, tempfile.NamedTemporaryFile("r") as results:
+        with subprocess.Popen([sys.executable, __file__, "--results", results.name, *others], stdout=output,
+                              stderr=subprocess.STDOUT, preexec_fn=give_way) as beside:
+            try:
+                count = run_in_turn(names, options, fetching)
+                began = time.monotonic()
+                beside.wait()
+                SECONDS["waiting for " + others[-1]] = round(time.monotonic() - began)
+            finally:
+                if beside.poll() is None:
+                    os.killpg(beside.pid, signal.SIGKILL)
         output.seek(0)
-        text = output.read()
-    last = re.search(r"\n(?P<passed>\d+) passed, (?P<failed>\d+) failed, (?P<skipped>\d+) skipped\n\Z", text)
-    print(text[:last.start()] if last else text, end="", flush=True)
-    return count + collections.Counter({word: int(n) for word, n in last.groupdict().items()} if last else {"failed": 1})
+        print(output.read(), end="", flush=True)
+        theirs = json.loads(results.read() or "{}")
+    SECONDS.update({f"{name} (beside)": seconds for name, seconds in theirs.get("seconds", {}).items()})
+    FAILED.extend(theirs.get("failed", others))
+    for reason, skipped in theirs.get("skipped", {}).items():
+        SKIPPED[reason] += skipped
+    return count + collections.Counter(theirs.get("count", {"failed": 1}))
 
 
-def run_slow():
-    total = collections.Counter()
-    for name in SLOW:
-        total += run_beside(name, BESIDE_INTEGRATION) if name == "integration-rest" else run_suite(name, [])
-    return total
+def summarize(total):
+    print("\nSeconds: " + ", ".join(f"{name} {seconds}" for name, seconds in SECONDS.items()))
+    for reason, names in SKIPPED.items():
+        print(f"\nSkipped ({reason}):", *names, sep="\n  ")
+    if FAILED:
+        print(f"\nFailed: {', '.join(FAILED)}")
+    print(f"\n{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
 
 
 def main():
     parser = argparse.ArgumentParser(prog="./dev test", description=__doc__.split("\n")[0])
     parser.add_argument("suites", nargs="*", metavar="SUITE",
-                        help=f"slow, or some of: {' '.join(SUITES)}; default: {' '.join(QUICK)}")
+                        help=f"quick (the default), slow, all, or some of: {' '.join(SUITES)}")
     parser.add_argument("-k", metavar="EXPRESSION", help="only the integration tests that pytest selects by this")
+    parser.add_argument("--results", type=pathlib.Path, help=argparse.SUPPRESS)  # For run_stage(), which has prepared.
     arguments = parser.parse_args()
     for name in arguments.suites:
-        if name not in (*SUITES, "slow"):
+        if name not in (*SUITES, *PLANS):
             parser.error(f"no suite is called '{name}'")
     options = ["-k", arguments.k] if arguments.k else []
-    names = arguments.suites or (["integration"] if options else QUICK)
-    total = sum((run_slow() if name == "slow" else run_suite(name, options) for name in names), collections.Counter())
-    print(f"\n{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
+    names = arguments.suites or ["integration" if options else "quick"]
+    if arguments.results:
+        total = run_in_turn(names, [], {})
+        arguments.results.write_text(json.dumps({"count": total, "seconds": SECONDS, "skipped": SKIPPED, "failed": FAILED}))
+        return
+    stages = [(*stage, [] if name in PLANS else options) for name in names for stage in PLANS.get(name, [((name,), ())])]
+    began = time.monotonic()
+    fetching = prepare([name for first, others, _ in stages for name in (*first, *others)])
+    SECONDS["packages and builds"] = round(time.monotonic() - began)
+    try:
+        total = sum((run_stage(*stage, fetching) for stage in stages), collections.Counter())
+    finally:
+        for process in fetching.values():
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGTERM)
+    summarize(total)
     sys.exit(1 if total["failed"] else 0)
 
 

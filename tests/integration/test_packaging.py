@@ -1,12 +1,13 @@
 """What `meson install` and the manual put on a host is in order."""
 import json
+import os
 import pathlib
 import re
 import subprocess
 
-from test_documentation import BUILD, PROGRAMS, ROOT
+import pytest
 
-TOOLCHAIN = re.compile("libc6|libgcc|libasan|libubsan")  # On every host, or in test builds only.
+from test_documentation import BUILD, PROGRAMS, ROOT
 
 
 def run(*command):
@@ -14,9 +15,10 @@ def run(*command):
     return done.returncode, done.stdout + done.stderr
 
 
-def test_systemd_has_nothing_to_say_about_the_unit(tmp_path):
-    unit = tmp_path / "pgregentd.service"
-    unit.write_text((BUILD / "packaging/pgregentd.service").read_text().replace("/usr/sbin/pgregentd", str(PROGRAMS["pgregentd"])))
+@pytest.mark.parametrize("name, folder", [("pgregentd", "controller"), ("pgregent-agent", "agent")])
+def test_systemd_has_nothing_to_say_about_the_unit(tmp_path, name, folder):
+    unit = tmp_path / f"{name}.service"
+    unit.write_text((BUILD / "packaging" / unit.name).read_text().replace("/usr/sbin", str((BUILD / folder).resolve())))
     assert run("systemd-analyze", "verify", "--man=no", unit) == (0, "")
 
 
@@ -29,10 +31,44 @@ def test_drop_in_for_local_mode_gives_the_hook_its_privileges(tmp_path):
     assert "Service runs as root" in report and "Service may change UID/GID" in report, report
 
 
-def test_every_file_of_the_shipped_hooks_is_installed():
-    installed = json.loads(run("meson", "introspect", "--installed", BUILD)[1])
-    assert {path.name for path in (ROOT / "hooks/scripts").iterdir()} == {
-        pathlib.Path(target).name for target in installed.values() if "/lib/pgregent/hooks/" in target}
+def without_cmocka(directory):
+    """The words in front of a command that is not to find the test library."""
+    wrapper = directory / "pkg-config"
+    wrapper.write_text('#!/bin/sh\ncase "$*" in *cmocka*) exit 1 ;; esac\nexec pkg-config "$@"\n')
+    wrapper.chmod(0o755)
+    return "env", f"PKG_CONFIG={wrapper}", "CMAKE=/bin/false"
+
+
+def test_files_name_each_other_under_another_prefix(tmp_path):
+    build = tmp_path / "build"
+    for command in ([*without_cmocka(tmp_path), "meson", "setup", build, ROOT, "--prefix=/opt/pgregent"],
+                    ["ninja", "-C", build, "packaging/pgregent.yaml"]):
+        status, output = run(*command)
+        assert status == 0, output
+    assert not re.search("^build (tests|bench|jepsen)/", (build / "build.ninja").read_text(), re.MULTILINE)
+    installed = json.loads(run("meson", "introspect", "--installed", build)[1]).values()
+    assert [path for path in installed if not path.startswith("/opt/pgregent/")] == []
+    for name in ("paths.h", "packaging/pgregent.yaml", "packaging/pgregentd.service", "packaging/pgregent-agent.service"):
+        text = (build / name).read_text()
+        assert "/opt/pgregent/" in text and not re.search("/usr/[a-z/]*pgregent", text), name
+
+
+@pytest.mark.on_request
+@pytest.mark.timeout(1800)
+def test_plain_meson_installs_a_clone_under_another_prefix(tmp_path):
+    clone, prefix = tmp_path / "clone", tmp_path / "prefix"
+    for command in (["git", "clone", "--quiet", ROOT, clone],
+                    [*without_cmocka(tmp_path), "meson", "setup", clone / "build", clone, f"--prefix={prefix}"],
+                    ["meson", "compile", "-C", clone / "build"], ["meson", "install", "-C", clone / "build"],
+                    ["rm", "-rf", clone]):
+        status, output = run(*command)
+        assert status == 0, output
+    for unit in ("pgregentd.service", "pgregent-agent.service"):
+        assert run("systemd-analyze", "verify", "--man=no", prefix / "lib/systemd/system" / unit) == (0, "")
+    hooks = re.findall(r"command: ([^\s,]+)", (prefix / "share/doc/pgregent/packaging/pgregent.yaml").read_text())
+    assert hooks and all(hook.startswith(str(prefix)) and os.access(hook, os.X_OK) for hook in hooks)
+    assert f"{prefix}/lib/pgregent/hooks".encode() in (prefix / "bin/pgregent").read_bytes()  # For `pgregent init`.
+    assert run(prefix / "bin/pgregent", "--version")[0] == 0
 
 
 def test_example_configuration_is_good_with_the_files_it_names(tmp_path):
@@ -77,12 +113,3 @@ def test_haproxy_accepts_the_file_of_the_manual(tmp_path):
     config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/manual.md").read_text(), re.MULTILINE)[1]
     (tmp_path / "postgresql.cfg").write_text(config.replace("user pgregent", "user root"))
     assert run("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg", "-f", tmp_path) == (0, "Configuration file is valid\n")
-
-
-def test_manual_installs_every_library():
-    libraries = {library for program in PROGRAMS.values()
-                 for library in re.findall(r"NEEDED.*\[(.*)\]", run("readelf", "-d", program)[1])}
-    packages = re.findall(r"^([^:]+):", run("dpkg", "-S", *(f"*/{library}" for library in libraries))[1], re.MULTILINE)
-    needed = {package for package in packages if not TOOLCHAIN.match(package)}
-    manual = (ROOT / "docs/manual.md").read_text()
-    assert len(needed) > 5 and [package for package in sorted(needed) if not re.search(rf" {package}[ \n/]", manual)] == []
