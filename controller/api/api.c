@@ -17,6 +17,7 @@ static const char routes_hint[] = "/v1/openapi.json describes the routes and the
 static void api_release(struct api *api)
 {
     if (--api->n_open == 0) {
+        feed_free(api->own_feed);
         free(api);
     }
 }
@@ -36,6 +37,10 @@ int api_new(uv_loop_t *loop, const struct api_options *options, const struct api
         free(api);
         return rv;
     }
+    if (source->feed == NULL) {
+        api->source.feed = api->own_feed = feed_new();
+    }
+    stream_open(api);
     *ret_api = api;
     return ERR_OK;
 }
@@ -60,6 +65,7 @@ void api_close(struct api *api, void (*closed)(void *data))
     struct server *server = api->server;
     api->server = NULL;
     api->closed = closed;
+    stream_close(api);
     server_close(server, on_server_closed, api);
 }
 

@@ -19,7 +19,9 @@ enum {
 
 static const struct argument_type types[] = {
     {"accept_data_loss", ARGUMENT_BOOLEAN, 0},
+    {"after", ARGUMENT_TEXT, EVENT_ID_SIZE - 1},
     {"api", ARGUMENT_TEXT, ADDRESS_MAX},
+    {"cluster", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"committed_epoch", ARGUMENT_INTEGER, 0},
     {"deadline", ARGUMENT_DURATION, 0},
     {"dry_run", ARGUMENT_BOOLEAN, 0},

@@ -85,3 +85,13 @@ void view_controllers(struct exchange *exchange)
                           (json_int_t)raft.term, "commit_index", (json_int_t)raft.commit_index, "format",
                           show_format(raft.group_format), "controllers", show_controllers(source, &raft)));
 }
+
+void view_caller(struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    struct raftlog_status raft;
+    source->raft(source->data, &raft);
+    answer_json(exchange, 200,
+                json_pack("{s:o, s:s, s:o}", "name", SHOW_TEXT(exchange->call.caller), "role",
+                          exchange->call.role, "controller", member_name(source, raft.self_id)));
+}

@@ -15,6 +15,8 @@ struct api {
     unsigned n_open;       /* Exchanges, and the server: the last one frees this struct. */
     void (*closed)(void *data);
     uint64_t leader_seen_ms;
+    struct stream stream;
+    struct feed *own_feed; /* Empty, for a source without one. */
 };
 
 /* One call until it is answered. */
@@ -115,6 +117,10 @@ json_t *show_text(const char *text, size_t size);
 json_t *show_lsn(uint64_t lsn);
 json_t *show_time(int64_t wall_ms);
 const char *hook_state(const struct hook_result *hook);
+/* What to call it in a sentence. */
+const char *recovery_title(const struct recovery *recovery);
+/* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
+json_t *show_last_recovery(const struct record *record);
 
 /* The name of the controller with this Raft id; null where it has left the group. */
 json_t *member_name(const struct api_source *source, uint32_t id);
@@ -178,6 +184,7 @@ void view_cluster(struct exchange *exchange);
 void view_explanation(struct exchange *exchange);
 void view_specification(struct exchange *exchange);
 void view_controllers(struct exchange *exchange);
+void view_caller(struct exchange *exchange);
 void view_description(struct exchange *exchange);
 
 void view_history(struct exchange *exchange);
@@ -194,6 +201,7 @@ void check_ready(struct exchange *exchange);
 void check_leader(struct exchange *exchange);
 void check_node(struct exchange *exchange);
 void metrics_show(struct exchange *exchange);
+void stream_subscribe(struct exchange *exchange);
 
 /* How long no leader has been known, as far as callers have asked; 0: there is one. */
 uint64_t api_leaderless_ms(struct api *api);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "controller/api/feed_internal.h"
 #include "controller/api/internal.h"
 
 static void write_help(FILE *out, const char *name, const char *help)
@@ -20,8 +21,17 @@ static unsigned count_connected(const struct raftlog_status *raft)
     return n;
 }
 
-static void write_controller(FILE *out, const struct raftlog_status *raft)
+static void write_controller(FILE *out, const struct raftlog_status *raft, const struct stream *stream)
 {
+    unsigned n_voters, n_up;
+    count_voters(raft, &n_voters, &n_up);
+    write_help(out, "pgregent_build_info", "Always 1. The labels give the release and its newest format.");
+    (void)fprintf(out, "pgregent_build_info{format=\"%u\"", raft->release.format);
+    exposition_label(out, "version", raft->release.version);
+    (void)fputs("} 1\n", out);
+    exposition_family(out, "pgregent_event_subscribers_dropped_total", "counter",
+                      "Subscribers that were disconnected because they did not read.");
+    (void)fprintf(out, "pgregent_event_subscribers_dropped_total %llu\n", (unsigned long long)stream->n_dropped);
 #define METRIC(name, help, value)                                                                            \
     write_help(out, name, help);                                                                             \
     (void)fprintf(out, "%s %.17g\n", name, (double)(value))
@@ -32,6 +42,9 @@ static void write_controller(FILE *out, const struct raftlog_status *raft)
     METRIC("pgregent_commit_index", "Last committed entry of the Raft log.", raft->commit_index);
     METRIC("pgregent_applied_index", "Last entry applied to the cluster state.", raft->applied_index);
     METRIC("pgregent_connected_peers", "Controllers that this one is connected to.", count_connected(raft));
+    METRIC("pgregent_controllers", "Voting controllers in the group.", n_voters);
+    METRIC("pgregent_controllers_connected", "Voting controllers that this one reaches, itself included.", n_up);
+    METRIC("pgregent_event_subscribers", "Subscribers to this controller's event stream.", stream->n_subscriptions);
     METRIC("pgregent_log_sync_max_seconds", "Longest write to disk in the last minute or two.",
            (double)raft->sync_max_us / 1e6);
     METRIC("pgregent_log_free_bytes", "Free space on the disk of the Raft log.", raft->free_bytes);
@@ -47,6 +60,17 @@ static unsigned count_failed_hooks(const struct record *record)
         n += !record->ledger[i].done && record->ledger[i].epoch == record->epoch;
     }
     return n;
+}
+
+/* 0: there is none in the history. */
+static double last_failover_seconds(const struct record *record)
+{
+    int64_t began_ms = 0;
+    for (unsigned i = 0; i <= record->n_history; i++) {
+        const struct recovery *recovery = i < record->n_history ? &record->history[i] : &record->recovery;
+        began_ms = recovery->id != 0 && recovery->kind == RECOVERY_FAILOVER ? recovery->began_ms : began_ms;
+    }
+    return (double)began_ms / 1e3;
 }
 
 static bool is_ready(const struct api_source *source, const struct core *core)
@@ -73,6 +97,8 @@ static void write_clusters(FILE *out, const struct api_source *source, const str
     METRIC("pgregent_epoch", "Current epoch; it increases with every change of primary.", record->epoch)
     METRIC("pgregent_recovering", "1: a failover or switchover is under way.", record_is_recovering(record))
     METRIC("pgregent_last_recovery", "Number of the last failover or switchover.", record->recovery.id)
+    METRIC("pgregent_last_failover_timestamp_seconds", "When the last failover began; 0: none is on record.",
+           last_failover_seconds(record))
     METRIC("pgregent_paused", "1: an operator has paused the cluster.", record->paused)
     METRIC("pgregent_acks", "How many standbys each commit waits for now.",
            record->n_rules == 0 ? 0 : record->rules[record->n_rules - 1].acks)
@@ -173,10 +199,11 @@ void metrics_show(struct exchange *exchange)
         return;
     }
     source->raft(source->data, &raft);
-    write_controller(out, &raft);
+    write_controller(out, &raft, &exchange->api->stream);
     write_clusters(out, source, cores, n);
     write_nodes(out, cores, n);
     write_statuses(out, exchange->api, cores, n);
+    counters_write(&source->feed->counters, out, cores, n);
     (void)fclose(out);
     answer_text(exchange, 200, text);
     free(text);

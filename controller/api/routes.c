@@ -26,6 +26,8 @@ const struct route routes[] = {
     {"GET", NODE "/health", ACCESS_ANYONE, PLACE_HERE, check_node, NODE_CHECK_HEALTH, "",
      "200: the node is up."},
     {"GET", "/v1/openapi.json", ACCESS_VIEWER, PLACE_HERE, view_description, 0, "", "This description."},
+    {"GET", "/v1/whoami", ACCESS_VIEWER, PLACE_HERE, view_caller, 0, "", "The caller's name and role."},
+    {"GET", "/v1/events", ACCESS_VIEWER, PLACE_HERE, stream_subscribe, 0, "cluster after", "The event stream."},
     {"GET", "/v1/clusters", ACCESS_VIEWER, PLACE_PREFERS, view_clusters, 0, "",
      "All clusters, each as in /v1/clusters/{cluster}."},
     {"GET", CLUSTER, ACCESS_VIEWER, PLACE_PREFERS, view_cluster, 0, "",

@@ -4,13 +4,14 @@
  *
  * Each connection works on one call at a time. A peer that is silent, slow or talks nonsense runs into a
  * timeout or a limit and loses its connection; a peer that leaves while its call is being worked on is not
- * waited for.
+ * waited for. The event stream is an answer without a length, which keeps its connection to the end.
  *
  * A certificate is asked for and may be missing; one that our CA has not signed ends the handshake. */
 #define _GNU_SOURCE /* accept4, asprintf */
 #include <errno.h>
 #include <libwebsockets.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,12 +27,14 @@
 enum {
     BODY_MAX = 256 * 1024, /* A specification of 16 nodes has 4 KiB. */
     READ_SIZE = 20 * 1024, /* A whole TLS record: with libuv, the library may forget the rest of one. */
-    CONNECTIONS_MAX = 256, /* Many balancers; and far from the limit of open files. */
+    CONNECTIONS_MAX = 256, /* Many balancers; and far from the limit of open files. Subscribers come on top. */
     HEADERS_MAX = 16 * 1024,
     DISCARD_MAX = 16 << 20, /* Of the body of a refused request. */
     TIMEOUT_S = 5,    /* For a handshake, the headers, each piece of a body, and for taking an answer. */
     KEEPALIVE_S = 10, /* Between two calls. */
-    BACKLOG = 64,
+    BACKLOG = 256, /* The subscribers of a controller that has died arrive all at once. */
+    STREAM_BUFFER = 32 * 1024, /* The kernel would otherwise hold megabytes for a subscriber that does not read. */
+    STREAM_UNACKNOWLEDGED_MS = 30000, /* Then the subscriber's host is gone. */
     CLOSING_ROUNDS = 3, /* See on_closing_round(). */
 };
 
@@ -42,6 +45,7 @@ struct server {
     SSL_CTX *tls; /* Of the vhost. */
     int listen_fd;
     uv_poll_t acceptable;
+    uv_timer_t tick;
     uv_idle_t closing;
     unsigned rounds;
     void (*closed)(void *data);
@@ -64,6 +68,8 @@ struct visit {
     size_t discarded;
     char *answer; /* LWS_PRE bytes of room, then the whole response. */
     size_t length;
+    struct subscription subscription;
+    bool is_stream; /* The answer is only the headers, and the subscription gives the rest. */
 };
 
 /* What libwebsockets keeps for us with each connection. */
@@ -146,6 +152,7 @@ static void leave(struct connection *connection)
     }
     connection->visit = NULL;
     visit->wsi = NULL;
+    stream_leave(&visit->subscription);
     if (visit->is_answered || !visit->is_begun) {
         visit_free(visit);
     }
@@ -178,12 +185,66 @@ static void compose(struct visit *visit, int status, const char *body)
     visit->length = (size_t)length - LWS_PRE;
 }
 
+static void wake_stream(void *data)
+{
+    const struct visit *visit = data;
+    (void)lws_callback_on_writable(visit->wsi);
+}
+
+/* The library would first wait for the peer to take what it has buffered. */
+static void drop_stream(void *data)
+{
+    const struct visit *visit = data;
+    (void)shutdown(lws_get_socket_fd(visit->wsi), SHUT_RDWR);
+}
+
+static void begin_stream(struct visit *visit)
+{
+    static const int one = 1, buffer = STREAM_BUFFER, timeout_ms = STREAM_UNACKNOWLEDGED_MS;
+    int fd = lws_get_socket_fd(visit->wsi);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer, sizeof buffer);
+    visit->is_stream = true;
+    wake_stream(visit);
+}
+
+static int send_stream(struct visit *visit)
+{
+    char *text = NULL;
+    size_t length = 0;
+    FILE *out = open_memstream(&text, &length);
+    if (out == NULL) {
+        return -1;
+    }
+    (void)fprintf(out, "%*s", (int)LWS_PRE, "");
+    if (!visit->is_sent) {
+        visit->is_sent = true;
+        /* The library closes a connection that holds its parsed headers for minutes. */
+        (void)lws_http_mark_sse(visit->wsi);
+        (void)fputs("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"
+                    "X-Accel-Buffering: no\r\nConnection: close\r\n\r\n",
+                    out);
+    }
+    bool is_open = stream_write(&visit->subscription, out);
+    is_open = fclose(out) == 0 && is_open;
+    if (is_open && length > LWS_PRE) {
+        is_open = lws_write(visit->wsi, (unsigned char *)text + LWS_PRE, length - LWS_PRE, LWS_WRITE_HTTP) >= 0;
+    }
+    free(text);
+    return is_open ? 0 : -1;
+}
+
 static void on_answer(void *ctx, int status, const char *body)
 {
     struct visit *visit = ctx;
     visit->is_answered = true;
     if (visit->wsi == NULL) {
         visit_free(visit);
+        return;
+    }
+    if (visit->subscription.api != NULL) {
+        begin_stream(visit);
         return;
     }
     compose(visit, status, body);
@@ -197,6 +258,8 @@ static int begin(struct visit *visit)
     lws_set_timeout(visit->wsi, NO_PENDING_TIMEOUT, 0);
     visit->is_begun = true;
     visit->call.body = visit->body;
+    visit->subscription = (struct subscription){.wake = wake_stream, .drop = drop_stream, .data = visit};
+    visit->call.subscription = strcmp(visit->call.method, "GET") == 0 ? &visit->subscription : NULL;
     api_handle(visit->api, &visit->call, on_answer, visit);
     return 0;
 }
@@ -210,7 +273,7 @@ __attribute__((format(printf, 3, 4))) static bool refuse(struct visit *visit, in
     va_start(args, format);
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    json_t *json = json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(ERR_INVALID), "message", message,
+    json_t *json = json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(status == 403 ? ERR_REJECTED : ERR_INVALID), "message", message,
                              "node", "hint");
     char *text = json_dumps(json, JSON_COMPACT);
     visit->is_refused = true;
@@ -272,6 +335,29 @@ static bool read_framing(struct visit *visit)
     return true;
 }
 
+/* A browser that holds a client certificate presents it for any site that posts a form here. */
+static bool check_origin(struct visit *visit)
+{
+    char origin[HOST_SIZE + 16], own[sizeof origin] = "https://";
+    if (strcmp(visit->call.method, "POST") != 0 || lws_hdr_total_length(visit->wsi, WSI_TOKEN_ORIGIN) == 0) {
+        return true;
+    }
+    size_t used = strlen(own);
+    return (lws_hdr_copy(visit->wsi, origin, sizeof origin, WSI_TOKEN_ORIGIN) > 0 &&
+            lws_hdr_copy(visit->wsi, own + used, (int)(sizeof own - used), WSI_TOKEN_HOST) > 0 &&
+            strcasecmp(origin, own) == 0) ||
+           refuse(visit, 403, "a page of another site cannot make changes: use \"pgregent ui\"");
+}
+
+static bool read_last_event_id(struct visit *visit)
+{
+    static const char name[] = "last-event-id:";
+    char *id = visit->call.last_event_id;
+    return lws_hdr_custom_length(visit->wsi, name, (int)strlen(name)) <= 0 ||
+           lws_hdr_custom_copy(visit->wsi, id, EVENT_ID_SIZE, name, (int)strlen(name)) >= 0 ||
+           refuse(visit, 400, "Last-Event-ID is too long to be an event id");
+}
+
 /* false: the request has been refused. */
 static bool read_request(struct visit *visit)
 {
@@ -300,12 +386,13 @@ static bool read_request(struct visit *visit)
         return refuse(visit, 405, "this method is not supported: use GET to read and POST to make a change");
     }
     (void)snprintf(visit->call.method, sizeof visit->call.method, "%s", methods[method]);
-    return read_framing(visit) && read_arguments(visit);
+    return read_framing(visit) && check_origin(visit) && read_last_event_id(visit) && read_arguments(visit);
 }
 
 static int on_request(struct server *server, struct lws *wsi, struct connection *connection)
 {
-    struct visit *visit = calloc(1, sizeof *visit);
+    /* A request that is pipelined behind a stream can never be answered. */
+    struct visit *visit = connection->visit != NULL && connection->visit->is_stream ? NULL : calloc(1, sizeof *visit);
     if (visit == NULL) {
         return -1;
     }
@@ -344,7 +431,7 @@ static int on_body(struct visit *visit, const void *bytes, size_t length)
 
 static int on_body_complete(struct visit *visit)
 {
-    if (visit == NULL || visit->is_sent) {
+    if (visit == NULL || visit->is_sent || visit->is_stream) {
         return -1;
     }
     visit->wants_continue = visit->is_discarding = false;
@@ -368,6 +455,9 @@ static int send_continue(struct visit *visit)
 static int on_writable(struct lws *wsi, struct connection *connection)
 {
     struct visit *visit = connection->visit;
+    if (visit != NULL && visit->is_stream) {
+        return send_stream(visit);
+    }
     if (visit != NULL && !visit->is_refused && visit->wants_continue) {
         return send_continue(visit);
     }
@@ -451,6 +541,12 @@ static int open_listener(const char *address, int *ret_fd, struct error *err)
 
 /* --- Life */
 
+static void on_tick(uv_timer_t *timer)
+{
+    const struct server *server = timer->data;
+    stream_tick(server->api);
+}
+
 static void on_library_log(int level, const char *line)
 {
     (void)level;
@@ -470,7 +566,7 @@ static int create_context(struct server *server, uv_loop_t *loop, struct error *
                    LWS_SERVER_OPTION_CREATE_VHOST_SSL_CTX,
         .foreign_loops = loops,
         .user = server,
-        .fd_limit_per_thread = CONNECTIONS_MAX,
+        .fd_limit_per_thread = CONNECTIONS_MAX + SUBSCRIBERS_MAX,
         .pt_serv_buf_size = READ_SIZE,
         .max_http_header_data = HEADERS_MAX,
         .timeout_secs = TIMEOUT_S,
@@ -502,6 +598,8 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
     }
     (void)uv_poll_init(loop, &server->acceptable, server->listen_fd);
     (void)uv_idle_init(loop, &server->closing);
+    (void)uv_timer_init(loop, &server->tick);
+    server->tick.data = server;
     server->acceptable.data = server;
     server->closing.data = server;
     rv = create_context(server, loop, err);
@@ -513,6 +611,7 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
         return rv;
     }
     (void)uv_poll_start(&server->acceptable, UV_READABLE, on_acceptable);
+    (void)uv_timer_start(&server->tick, on_tick, STREAM_TICK_MS, STREAM_TICK_MS);
     *ret_server = server;
     return ERR_OK;
 }
@@ -544,6 +643,7 @@ void server_close(struct server *server, void (*closed)(void *data), void *data)
     server->closed = closed;
     server->data = data;
     uv_close((uv_handle_t *)&server->acceptable, NULL);
+    uv_close((uv_handle_t *)&server->tick, NULL);
     (void)close(server->listen_fd);
     (void)uv_idle_start(&server->closing, on_closing_round);
 }

@@ -277,11 +277,6 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     cluster_readiness(source, core, &readiness);
     writes_judge(core, &writes);
     json_t *warnings = json_array(), *problems = problems_find(source, core, &readiness, &writes, warnings);
-    json_t *recovery = record->recovery.id == 0
-                           ? json_null()
-                           : json_pack("{s:I, s:s, s:s}", "id", (json_int_t)record->recovery.id, "kind",
-                                       recovery_kind_names[record->recovery.kind], "step",
-                                       step_names[record->recovery.step]);
     json_t *cluster = json_pack(
         "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
         "cluster", core->cluster, "epoch", (int)record->epoch, "committed_epoch",
@@ -289,7 +284,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
         member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule", show_rule(record),
         "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
-        "recovery", recovery, "warnings", warnings, "writes", show_writes(&writes), "busy", is_busy(core),
+        "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy", is_busy(core),
         "pause", show_pause(core), "problems", problems, "controllers", show_controllers(source, &raft));
     reports_merge(source, core, cluster, gauges);
     return cluster;

@@ -262,6 +262,7 @@ int world_open(void **state)
         describe_member(world->raft.n_peers + 2, &peer->member);
     }
     fill_record(world);
+    world->feed = feed_new();
     (void)snprintf(world->address, sizeof world->address, "127.0.0.1:%u", pick_port());
     (void)snprintf(ca, sizeof ca, "%s/ca.crt", world->directory);
     (void)snprintf(certificate, sizeof certificate, "%s/c1.crt", world->directory);
@@ -269,6 +270,7 @@ int world_open(void **state)
     const struct api_options options = {
         .listen = world->address, .ca = ca, .certificate = certificate, .key = key};
     const struct api_source source = {.data = world,
+                                      .feed = world->feed,
                                       .clusters = clusters,
                                       .cluster = cluster,
                                       .raft = raft,
@@ -305,6 +307,7 @@ int world_close(void **state)
     }
     assert_int_equal(uv_loop_close(&world->loop), 0);
     remove_certificates(world);
+    feed_free(world->feed);
     free(world);
     return 0;
 }

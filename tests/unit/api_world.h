@@ -20,6 +20,7 @@ struct world {
     /* Cluster "main": pg1 is the primary, pg2 and pg3 stream from it, one of them acknowledges. */
     struct core core;
     struct raftlog_status raft;
+    struct feed *feed;
 
     /* What the leader's core, a look at the nodes, and the leader as seen from a follower answer: */
     int code;
