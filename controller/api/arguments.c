@@ -29,6 +29,7 @@ static const struct argument_type types[] = {
     {"file", ARGUMENT_TEXT, FILE_NAME_MAX},
     {"for", ARGUMENT_DURATION, 0},
     {"force", ARGUMENT_BOOLEAN, 0},
+    {"if_revision", ARGUMENT_TEXT, REVISION_SIZE - 1},
     {"keeps", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"lag", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"peer", ARGUMENT_TEXT, ADDRESS_MAX},

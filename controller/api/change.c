@@ -1,5 +1,6 @@
 /* What changes something, or asks the nodes themselves. The core decides; here words become requests and its
  * replies answers. */
+#include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -154,6 +155,58 @@ void specification_in_force(const struct record *record, struct spec *ret_spec)
     }
 }
 
+char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE])
+{
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    struct spec *spec = malloc(sizeof *spec);
+    if (spec != NULL) {
+        specification_in_force(record, spec);
+    }
+    char *text = spec == NULL ? NULL : spec_write(spec);
+    free(spec);
+    *ret_revision = '\0';
+    if (text == NULL || SHA256((const unsigned char *)text, strlen(text), digest) == NULL) {
+        free(text);
+        return NULL;
+    }
+    for (size_t i = 0; i < REVISION_SIZE / 2; i++) {
+        (void)snprintf(ret_revision + 2 * i, 3, "%02x", digest[i]);
+    }
+    return text;
+}
+
+static bool is_conditional(const struct exchange *exchange)
+{
+    char revision[REVISION_SIZE];
+    return *argument(exchange, "if_revision", revision, sizeof revision) != '\0';
+}
+
+/* false: answered that `if_revision` does not hold. An apply takes effect only after its settings were tried on the
+ * servers, so a conditional one must not overlap with another. */
+static bool meets_condition(struct exchange *exchange, const struct core *core)
+{
+    char expected[REVISION_SIZE], actual[REVISION_SIZE] = "none";
+    for (const struct exchange *other = exchange->api->applying; other != NULL; other = other->next_applying) {
+        if (strcmp(other->cluster, exchange->cluster) == 0 && (is_conditional(exchange) || is_conditional(other))) {
+            answer_error(exchange, ERR_REFUSED, NULL, "Run the command again.",
+                         "another specification of %s is being applied", exchange->cluster);
+            return false;
+        }
+    }
+    if (*argument(exchange, "if_revision", expected, sizeof expected) == '\0') {
+        return true;
+    }
+    if (core != NULL) {
+        free(specification_text(&core->record, actual));
+    }
+    if (strcmp(expected, actual) != 0) {
+        answer_error(exchange, ERR_REFUSED, NULL, "Read it again, and repeat your change.",
+                     "the specification of %s has changed since it was read", exchange->cluster);
+        return false;
+    }
+    return true;
+}
+
 static void add_difference(void *data, const char *path, const char *before, const char *after)
 {
     (void)json_array_append_new(
@@ -236,7 +289,11 @@ static const struct finding *find_obstacle(const struct core *core, const struct
 
 static void on_applied(void *ctx, int code, const char *text)
 {
-    struct exchange *exchange = ctx;
+    struct exchange *exchange = ctx, **at = &exchange->api->applying;
+    while (*at != exchange) {
+        at = &(*at)->next_applying;
+    }
+    *at = exchange->next_applying;
     if (code != ERR_OK) {
         answer_error(exchange, code, NULL, NULL, "%s", text);
         return;
@@ -250,6 +307,9 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     struct exchange *exchange = ctx;
     const struct api_source *source = &exchange->api->source;
     const struct core *core = source->cluster(source->data, exchange->cluster);
+    if (!meets_condition(exchange, core)) {
+        return;
+    }
     const struct finding *obstacle = find_obstacle(core, exchange->spec, findings, n);
     exchange->report = json_pack("{s:s, s:o, s:o, s:b}", "cluster", exchange->cluster, "changes",
                                  show_differences(core, exchange->spec), "findings",
@@ -271,6 +331,8 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     struct request request = {.kind = REQUEST_APPLY, .spec = *exchange->spec};
     (void)snprintf(request.cluster, sizeof request.cluster, "%s", exchange->cluster);
     (void)snprintf(request.operator_name, sizeof request.operator_name, "%s", exchange->call.caller);
+    exchange->next_applying = exchange->api->applying;
+    exchange->api->applying = exchange;
     source->request(source->data, &request, on_applied, exchange);
 }
 

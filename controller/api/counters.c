@@ -14,10 +14,12 @@ enum {
 
 static const uint64_t recovery_bounds_ms[BUCKETS] = {10, 25, 100, 250, 500, 1000, 2500, 10000, 60000, 600000};
 /* A re-clone is a hook too. */
-static const uint64_t hook_bounds_ms[BUCKETS] = {25, 100, 250, 1000, 2500, 10000, 60000, 600000, 3600000, 21600000};
+static const uint64_t hook_bounds_ms[BUCKETS] = {25,    100,   250,    1000,    2500,
+                                                 10000, 60000, 600000, 3600000, 21600000};
 
 /* Each phase is the work between two steps of a recovery. */
-static const char *const phase_names[PHASES] = {"freeze", "choose", "prepare", "promote", "reattach", "redirect"};
+static const char *const phase_names[PHASES] = {"freeze",  "choose",   "prepare",
+                                                "promote", "reattach", "redirect"};
 
 enum kind { KIND_FAILOVER, KIND_SWITCHOVER, KIND_NR };
 static const char *const kind_names[KIND_NR] = {"failover", "switchover"};
@@ -153,7 +155,8 @@ void counters_add(struct counters *counters, const struct entry *entry, const st
         cluster->recoveries[kind][recovery->accept_loss   ? OUTCOME_FORCED
                                   : recovery->rolled_back ? OUTCOME_ROLLED_BACK
                                                           : OUTCOME_COMPLETED]++;
-        observe(&cluster->durations[kind], recovery_bounds_ms, elapsed_ms(recovery->began_ms, entry->time_ms));
+        observe(&cluster->durations[kind], recovery_bounds_ms,
+                elapsed_ms(recovery->began_ms, entry->time_ms));
     }
 }
 
@@ -227,7 +230,8 @@ static void write_phases(FILE *out, const char *name, const struct cluster_count
 static struct series hook_series_of(const char *name, const struct cluster_counters *cluster,
                                     const struct hook_series *hook)
 {
-    return (struct series){name, cluster->cluster, {{"hook", hook->name}, {"event", hook_event_names[hook->event]}}};
+    return (struct series){
+        name, cluster->cluster, {{"hook", hook->name}, {"event", hook_event_names[hook->event]}}};
 }
 
 static void write_hook_durations(FILE *out, const char *name, const struct cluster_counters *cluster)
@@ -260,7 +264,8 @@ void counters_write(struct counters *counters, FILE *out, const struct core *con
          write_phases},
         {"pgregent_hook_duration_seconds", "histogram", "Duration of each recorded run of a hook.",
          write_hook_durations},
-        {"pgregent_hook_failures_total", "counter", "Recorded runs of a hook that failed.", write_hook_failures},
+        {"pgregent_hook_failures_total", "counter", "Recorded runs of a hook that failed.",
+         write_hook_failures},
     };
     /* A follower exports the hooks' series too, so that they exist when it takes over. */
     for (unsigned i = 0; i < n; i++) {

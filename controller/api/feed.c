@@ -63,14 +63,14 @@ char *feed_describe(const char *type, const struct record *record, int64_t time_
         record != NULL && record->primary < NODES_MAX ? &record->nodes[record->primary].spec : NULL;
     /* The event that closes a recovery still names it. */
     bool has_recovery = record != NULL && (record_is_recovering(record) || strcmp(type, "recovery") == 0);
-    json_t *json = json_pack("{s:s, s:o, s:s?, s:o, s:s?, s:s?, s:o, s:o, s:o}", "type", type, "time",
-                             show_time(time_ms), "cluster", record == NULL ? NULL : record->settings.cluster,
-                             "epoch", record == NULL ? json_null() : json_integer(record->epoch), "primary",
-                             primary == NULL ? NULL : primary->name, "host",
-                             primary == NULL ? NULL : primary->host, "port",
-                             primary == NULL ? json_null() : json_integer(primary->port), "recovery",
-                             has_recovery ? show_last_recovery(record) : json_null(), "what",
-                             fields_encode_text(what, strlen(what) + 1));
+    json_t *json =
+        json_pack("{s:s, s:o, s:s?, s:o, s:s?, s:s?, s:o, s:o, s:o}", "type", type, "time",
+                  show_time(time_ms), "cluster", record == NULL ? NULL : record->settings.cluster, "epoch",
+                  record == NULL ? json_null() : json_integer(record->epoch), "primary",
+                  primary == NULL ? NULL : primary->name, "host", primary == NULL ? NULL : primary->host,
+                  "port", primary == NULL ? json_null() : json_integer(primary->port), "recovery",
+                  has_recovery ? show_last_recovery(record) : json_null(), "what",
+                  fields_encode_text(what, strlen(what) + 1));
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return text;

@@ -15,7 +15,7 @@ struct feed_event {
 };
 
 struct feed {
-    uint64_t floor;   /* Every event with a higher index is in the ring. */
+    uint64_t floor; /* Every event with a higher index is in the ring. */
     unsigned first, n;
     struct feed_event ring[FEED_EVENTS_MAX];
     struct counters counters;

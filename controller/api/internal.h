@@ -8,6 +8,7 @@
 #include "controller/api/exposition.h"
 
 enum { CLUSTERS_SHOWN_MAX = 64 }; /* More than a daemon takes care of. */
+enum { REVISION_SIZE = 17 };
 
 struct api {
     struct api_source source;
@@ -15,6 +16,7 @@ struct api {
     unsigned n_open;       /* Exchanges, and the server: the last one frees this struct. */
     void (*closed)(void *data);
     uint64_t leader_seen_ms;
+    struct exchange *applying; /* List of the applies that have been requested and not answered. */
     struct stream stream;
     struct feed *own_feed; /* Empty, for a source without one. */
 };
@@ -28,6 +30,7 @@ struct exchange {
     char item[HOOK_NAME_SIZE]; /* likewise: a node, a hook, a recovery, a controller. */
     struct spec *spec;         /* Of `apply`, between its steps; */
     json_t *report;            /* likewise. */
+    struct exchange *next_applying;
     json_t *body;              /* Owns call.body if that was taken out of a JSON object. */
     api_answer_cb done;
     void *ctx;
@@ -168,6 +171,9 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
 
 /* The specification as it was last accepted, though a recovery may delay its effect. */
 void specification_in_force(const struct record *record, struct spec *ret_spec);
+
+/* Its text, for free(), and a hash of that. NULL, with an empty @ret_revision: out of memory. */
+char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE]);
 
 /* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
 json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);

@@ -50,7 +50,7 @@ const struct route routes[] = {
     {"POST", "/v1/check", ACCESS_OPERATOR, PLACE_LEADER, change_preflight, 0, "file",
      "Check the prerequisites of the specification in the body."},
     {"POST", "/v1/apply", ACCESS_OPERATOR, PLACE_LEADER, change_specification, 0,
-     "file dry_run force take_over", "Apply the specification in the body."},
+     "file dry_run force take_over if_revision", "Apply the specification in the body."},
     {"POST", CLUSTER "/forget", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FORGET, "release",
      "Stop managing a cluster."},
     {"POST", CLUSTER "/switchover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_SWITCHOVER,

@@ -94,7 +94,8 @@ void stream_tick(struct api *api)
 
 /* --- Writing */
 
-static void write_event(const struct subscription *subscription, FILE *out, const char *type, const char *data)
+static void write_event(const struct subscription *subscription, FILE *out, const char *type,
+                        const char *data)
 {
     (void)fprintf(out, "id: %s-%" PRIu64 "\nevent: %s\ndata: {\"id\":\"%s-%" PRIu64 "\",%s\n\n",
                   subscription->group, subscription->cursor, type, subscription->group, subscription->cursor,

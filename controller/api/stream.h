@@ -14,7 +14,8 @@
 enum {
     SUBSCRIBERS_MAX = 200,
     STREAM_TICK_MS = 1000,
-    STREAM_PATIENCE_TICKS = 5, /* For a heartbeat, a socket that takes nothing, a leader, and a lagging log. */
+    STREAM_PATIENCE_TICKS =
+        5, /* For a heartbeat, a socket that takes nothing, a leader, and a lagging log. */
     EVENT_ID_SIZE = 64,
     GROUP_PREFIX_SIZE = 9,
 };

@@ -6,7 +6,6 @@
 
 #include "base/clock.h"
 #include "controller/api/internal.h"
-#include "controller/config/specification.h"
 
 enum { RETRY_PROVES_MS = 10000 };
 
@@ -387,14 +386,9 @@ void view_specification(struct exchange *exchange)
     if (core == NULL) {
         return;
     }
-    struct spec *spec = calloc(1, sizeof *spec);
-    if (spec != NULL) {
-        specification_in_force(&core->record, spec);
-    }
-    char *text = spec == NULL ? NULL : spec_write(spec);
+    char revision[REVISION_SIZE], *text = specification_text(&core->record, revision);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:I, s:s}", "cluster", core->cluster, "version",
-                          (json_int_t)core->record.version, "specification", text == NULL ? "" : text));
+                json_pack("{s:s, s:I, s:s, s:s}", "cluster", core->cluster, "version",
+                          (json_int_t)core->record.version, "revision", revision, "specification", text));
     free(text);
-    free(spec);
 }

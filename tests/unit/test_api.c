@@ -589,6 +589,33 @@ static void test_apply_refuses_errors_that_it_may_cause(void **state)
     }
 }
 
+static void test_a_conditional_apply_loses_no_other(void **state)
+{
+    static const char text[] = "cluster: main\nnodes: [{name: pg1, host: a}, {name: pg2, host: b}]\n";
+    static const char other[] = "cluster: other\nnodes: [{name: pg1, host: a}, {name: pg2, host: b}]\n";
+    struct world *world = *state;
+    struct reply reply;
+    char request[64];
+    start_call(world, "viewer", "GET " CLUSTER "/spec", NULL, &reply);
+    (void)snprintf(request, sizeof request, "POST /v1/apply?if_revision=%s",
+                   json_string_value(json_object_get(reply.json, "revision")));
+    forget(&reply);
+    expect(world, "operator", "POST /v1/apply?if_revision=none", text, 409, "has changed since it was read");
+    expect(world, "operator", "POST /v1/apply?if_revision=none", other, 200, "");
+    world->core.record.version++;
+    expect(world, "operator", request, text, 200, "");
+
+    world->delays = true;
+    start_call(world, "operator", request, text, &reply);
+    expect(world, "operator", "POST /v1/apply", text, 409, "is being applied");
+    world_reply(world);
+    assert_int_equal(reply.status, 200);
+    forget(&reply);
+
+    world->core.record.nodes[PG2].spec.port++;
+    expect(world, "operator", request, text, 409, "has changed since it was read");
+}
+
 static void test_check_shows_what_was_found(void **state)
 {
     struct world *world = *state;
@@ -712,6 +739,7 @@ int main(void)
         TEST(test_only_existing_hooks_and_frontends_are_skipped),
         TEST(test_apply_says_what_changes_and_needs_what_is_missing),
         TEST(test_apply_refuses_errors_that_it_may_cause),
+        TEST(test_a_conditional_apply_loses_no_other),
         TEST(test_check_shows_what_was_found),
         TEST(test_controllers_are_added_and_removed),
         TEST(test_a_follower_asks_the_leader),

@@ -167,6 +167,18 @@ static void test_a_post_needs_no_body(void **state)
     assert_int_equal(world->request.kind, REQUEST_RESUME);
 }
 
+static void test_a_page_of_another_site_changes_nothing(void **state)
+{
+    struct world *world = *state;
+    static const char path[] = "/v1/clusters/main/resume";
+    char own[64];
+    assert_int_equal(fetch_with(world, "operator", "POST", path, "Origin: https://example.org", "").status, 403);
+    assert_int_equal(fetch_with(world, "operator", "POST", path, "Origin: null", "a=b").status, 403);
+    assert_int_equal(world->request.kind, REQUEST_NONE);
+    (void)snprintf(own, sizeof own, "Origin: https://%s", world->address);
+    assert_int_equal(fetch_with(world, "operator", "POST", path, own, "").status, 200);
+}
+
 #define SWITCHOVER "/v1/clusters/main/switchover"
 
 static void test_unsupported_requests_get_a_status(void **state)
@@ -423,6 +435,7 @@ int main(void)
         TEST(test_balancers_may_ask_without_a_body),
         TEST(test_a_specification_travels_whole),
         TEST(test_a_post_needs_no_body),
+        TEST(test_a_page_of_another_site_changes_nothing),
         TEST(test_unsupported_requests_get_a_status),
         TEST(test_no_argument_is_lost_on_the_way),
         TEST(test_peers_that_do_not_behave_lose_their_connection_and_nothing_else),
