@@ -32,6 +32,7 @@ static const struct argument_type types[] = {
     {"if_revision", ARGUMENT_TEXT, REVISION_SIZE - 1},
     {"keeps", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"lag", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
+    {"min_lsn", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"peer", ARGUMENT_TEXT, ADDRESS_MAX},
     {"reason", ARGUMENT_TEXT, TEXT_SIZE - 1},
     {"release", ARGUMENT_BOOLEAN, 0},

@@ -11,30 +11,30 @@
 #include <errno.h>
 #include <libwebsockets.h>
 #include <netdb.h>
-#include <netinet/tcp.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/epoll.h>
 #include <unistd.h>
 
 #include "base/address.h"
 #include "base/log.h"
 #include "base/tls.h"
 #include "controller/api/internal.h"
+#include "controller/api/subscriber.h"
 
 enum {
     BODY_MAX = 256 * 1024, /* A specification of 16 nodes has 4 KiB. */
     READ_SIZE = 20 * 1024, /* A whole TLS record: with libuv, the library may forget the rest of one. */
-    CONNECTIONS_MAX = 256, /* Many balancers; and far from the limit of open files. Subscribers come on top. */
+    /* Besides the subscribers: many balancers, and still far from the limit of open files. */
+    CONNECTIONS_MAX = 256,
     HEADERS_MAX = 16 * 1024,
     DISCARD_MAX = 16 << 20, /* Of the body of a refused request. */
-    TIMEOUT_S = 5,    /* For a handshake, the headers, each piece of a body, and for taking an answer. */
-    KEEPALIVE_S = 10, /* Between two calls. */
-    BACKLOG = 256, /* The subscribers of a controller that has died arrive all at once. */
-    STREAM_BUFFER = 32 * 1024, /* The kernel would otherwise hold megabytes for a subscriber that does not read. */
-    STREAM_UNACKNOWLEDGED_MS = 30000, /* Then the subscriber's host is gone. */
+    TIMEOUT_S = 5,      /* For a handshake, the headers, each piece of a body, and for taking an answer. */
+    KEEPALIVE_S = 10,   /* Between two calls. */
+    BACKLOG = 256,      /* The subscribers of a controller that has died arrive all at once. */
     CLOSING_ROUNDS = 3, /* See on_closing_round(). */
 };
 
@@ -45,6 +45,8 @@ struct server {
     SSL_CTX *tls; /* Of the vhost. */
     int listen_fd;
     uv_poll_t acceptable;
+    int subscribers_fd; /* An epoll set. */
+    uv_poll_t departures;
     uv_timer_t tick;
     uv_idle_t closing;
     unsigned rounds;
@@ -68,8 +70,7 @@ struct visit {
     size_t discarded;
     char *answer; /* LWS_PRE bytes of room, then the whole response. */
     size_t length;
-    struct subscription subscription;
-    bool is_stream; /* The answer is only the headers, and the subscription gives the rest. */
+    struct subscriber subscriber; /* Takes over if the call is a subscription. */
 };
 
 /* What libwebsockets keeps for us with each connection. */
@@ -152,7 +153,7 @@ static void leave(struct connection *connection)
     }
     connection->visit = NULL;
     visit->wsi = NULL;
-    stream_leave(&visit->subscription);
+    subscriber_release(&visit->subscriber);
     if (visit->is_answered || !visit->is_begun) {
         visit_free(visit);
     }
@@ -185,56 +186,6 @@ static void compose(struct visit *visit, int status, const char *body)
     visit->length = (size_t)length - LWS_PRE;
 }
 
-static void wake_stream(void *data)
-{
-    const struct visit *visit = data;
-    (void)lws_callback_on_writable(visit->wsi);
-}
-
-/* The library would first wait for the peer to take what it has buffered. */
-static void drop_stream(void *data)
-{
-    const struct visit *visit = data;
-    (void)shutdown(lws_get_socket_fd(visit->wsi), SHUT_RDWR);
-}
-
-static void begin_stream(struct visit *visit)
-{
-    static const int one = 1, buffer = STREAM_BUFFER, timeout_ms = STREAM_UNACKNOWLEDGED_MS;
-    int fd = lws_get_socket_fd(visit->wsi);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
-    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer, sizeof buffer);
-    visit->is_stream = true;
-    wake_stream(visit);
-}
-
-static int send_stream(struct visit *visit)
-{
-    char *text = NULL;
-    size_t length = 0;
-    FILE *out = open_memstream(&text, &length);
-    if (out == NULL) {
-        return -1;
-    }
-    (void)fprintf(out, "%*s", (int)LWS_PRE, "");
-    if (!visit->is_sent) {
-        visit->is_sent = true;
-        /* The library closes a connection that holds its parsed headers for minutes. */
-        (void)lws_http_mark_sse(visit->wsi);
-        (void)fputs("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-store\r\n"
-                    "X-Accel-Buffering: no\r\nConnection: close\r\n\r\n",
-                    out);
-    }
-    bool is_open = stream_write(&visit->subscription, out);
-    is_open = fclose(out) == 0 && is_open;
-    if (is_open && length > LWS_PRE) {
-        is_open = lws_write(visit->wsi, (unsigned char *)text + LWS_PRE, length - LWS_PRE, LWS_WRITE_HTTP) >= 0;
-    }
-    free(text);
-    return is_open ? 0 : -1;
-}
-
 static void on_answer(void *ctx, int status, const char *body)
 {
     struct visit *visit = ctx;
@@ -243,8 +194,8 @@ static void on_answer(void *ctx, int status, const char *body)
         visit_free(visit);
         return;
     }
-    if (visit->subscription.api != NULL) {
-        begin_stream(visit);
+    if (visit->subscriber.subscription.api != NULL) {
+        subscriber_start(&visit->subscriber);
         return;
     }
     compose(visit, status, body);
@@ -258,8 +209,6 @@ static int begin(struct visit *visit)
     lws_set_timeout(visit->wsi, NO_PENDING_TIMEOUT, 0);
     visit->is_begun = true;
     visit->call.body = visit->body;
-    visit->subscription = (struct subscription){.wake = wake_stream, .drop = drop_stream, .data = visit};
-    visit->call.subscription = strcmp(visit->call.method, "GET") == 0 ? &visit->subscription : NULL;
     api_handle(visit->api, &visit->call, on_answer, visit);
     return 0;
 }
@@ -273,8 +222,9 @@ __attribute__((format(printf, 3, 4))) static bool refuse(struct visit *visit, in
     va_start(args, format);
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    json_t *json = json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(status == 403 ? ERR_REJECTED : ERR_INVALID), "message", message,
-                             "node", "hint");
+    json_t *json =
+        json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(status == 403 ? ERR_REJECTED : ERR_INVALID),
+                  "message", message, "node", "hint");
     char *text = json_dumps(json, JSON_COMPACT);
     visit->is_refused = true;
     on_answer(visit, status, text == NULL ? "" : text);
@@ -392,7 +342,9 @@ static bool read_request(struct visit *visit)
 static int on_request(struct server *server, struct lws *wsi, struct connection *connection)
 {
     /* A request that is pipelined behind a stream can never be answered. */
-    struct visit *visit = connection->visit != NULL && connection->visit->is_stream ? NULL : calloc(1, sizeof *visit);
+    struct visit *visit = connection->visit != NULL && connection->visit->subscriber.is_streaming
+                              ? NULL
+                              : calloc(1, sizeof *visit);
     if (visit == NULL) {
         return -1;
     }
@@ -407,6 +359,9 @@ static int on_request(struct server *server, struct lws *wsi, struct connection 
         return -1;
     }
     identify(wsi, &visit->call);
+    subscriber_init(&visit->subscriber, wsi, server->subscribers_fd);
+    visit->call.subscription =
+        strcmp(visit->call.method, "GET") == 0 ? &visit->subscriber.subscription : NULL;
     if (visit->has_no_length || visit->wants_continue) { /* See on_writable(). */
         (void)lws_callback_on_writable(wsi);
     }
@@ -431,7 +386,7 @@ static int on_body(struct visit *visit, const void *bytes, size_t length)
 
 static int on_body_complete(struct visit *visit)
 {
-    if (visit == NULL || visit->is_sent || visit->is_stream) {
+    if (visit == NULL || visit->is_sent || visit->subscriber.is_streaming) {
         return -1;
     }
     visit->wants_continue = visit->is_discarding = false;
@@ -455,8 +410,8 @@ static int send_continue(struct visit *visit)
 static int on_writable(struct lws *wsi, struct connection *connection)
 {
     struct visit *visit = connection->visit;
-    if (visit != NULL && visit->is_stream) {
-        return send_stream(visit);
+    if (visit != NULL && visit->subscriber.is_streaming) {
+        return subscriber_send(&visit->subscriber);
     }
     if (visit != NULL && !visit->is_refused && visit->wants_continue) {
         return send_continue(visit);
@@ -547,6 +502,14 @@ static void on_tick(uv_timer_t *timer)
     stream_tick(server->api);
 }
 
+static void on_departures(uv_poll_t *poll, int status, int events)
+{
+    const struct server *server = poll->data;
+    (void)status;
+    (void)events;
+    subscribers_drop_departed(server->subscribers_fd);
+}
+
 static void on_library_log(int level, const char *line)
 {
     (void)level;
@@ -591,14 +554,23 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
         return error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
     }
     server->api = api;
+    server->subscribers_fd = epoll_create1(EPOLL_CLOEXEC);
+    if (server->subscribers_fd < 0) {
+        int reason = errno;
+        free(server);
+        return error_set(err, ERR_IO, "epoll_create1: %s", strerror(reason));
+    }
     int rv = open_listener(options->listen, &server->listen_fd, err);
     if (rv != ERR_OK) {
+        (void)close(server->subscribers_fd);
         free(server);
         return rv;
     }
     (void)uv_poll_init(loop, &server->acceptable, server->listen_fd);
     (void)uv_idle_init(loop, &server->closing);
     (void)uv_timer_init(loop, &server->tick);
+    (void)uv_poll_init(loop, &server->departures, server->subscribers_fd);
+    server->departures.data = server;
     server->tick.data = server;
     server->acceptable.data = server;
     server->closing.data = server;
@@ -612,6 +584,7 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
     }
     (void)uv_poll_start(&server->acceptable, UV_READABLE, on_acceptable);
     (void)uv_timer_start(&server->tick, on_tick, STREAM_TICK_MS, STREAM_TICK_MS);
+    (void)uv_poll_start(&server->departures, UV_READABLE, on_departures);
     *ret_server = server;
     return ERR_OK;
 }
@@ -619,6 +592,7 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
 static void on_closed(uv_handle_t *handle)
 {
     struct server *server = handle->data;
+    (void)close(server->subscribers_fd);
     if (server->closed != NULL) {
         server->closed(server->data);
     }
@@ -644,6 +618,7 @@ void server_close(struct server *server, void (*closed)(void *data), void *data)
     server->data = data;
     uv_close((uv_handle_t *)&server->acceptable, NULL);
     uv_close((uv_handle_t *)&server->tick, NULL);
+    uv_close((uv_handle_t *)&server->departures, NULL);
     (void)close(server->listen_fd);
     (void)uv_idle_start(&server->closing, on_closing_round);
 }

@@ -23,7 +23,7 @@ enum {
 struct api;
 
 struct subscription {
-    /* Set by the listener. Neither may end the subscription before it returns. */
+    /* Set by the listener. Neither may end another subscription. */
     void (*wake)(void *data); /* Call stream_write() when the socket is writable. */
     void (*drop)(void *data); /* Close the connection without writing. */
     void *data;

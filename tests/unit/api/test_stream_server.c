@@ -18,7 +18,7 @@
 
 #define SUBSCRIBE "GET /v1/events HTTP/1.1\r\nHost: c1\r\n"
 
-enum { DEADLINE_MS = 60000 };
+enum { DEADLINE_MS = 10000 };
 
 #define RUN_UNTIL(world, condition)                                                                          \
     for (uint64_t began_ms = clock_now_ms(); !(condition);) {                                                \
@@ -98,13 +98,30 @@ static void test_the_header_resumes_a_stream(void **state)
     assert_non_null(strstr(client.text, "\r\n\r\nid: 8bbf-102\nevent: notice\n"));
     feed_notice(world, "third");
     RUN_UNTIL(world, has_heard(&client, "third"))
-    /* It must not keep the loop busy with a request that cannot be answered. */
-    assert_true(SSL_write(client.tls, SUBSCRIBE "\r\n", (int)strlen(SUBSCRIBE "\r\n")) > 0);
-    RUN_UNTIL(world, world->api->stream.n_subscriptions == 0)
     hang_up(&client);
-    ask(world, context, &client, "HEAD /v1/events HTTP/1.1\r\nHost: c1\r\n\r\n", "200 OK");
+    SSL_CTX_free(context);
+}
+
+static void test_a_subscriber_that_leaves_or_talks_does_not_keep_the_loop_busy(void **state)
+{
+    struct world *world = *state;
+    SSL_CTX *context = load_certificate(world);
+    struct client leaves, talks, head;
+    ask(world, context, &head, "HEAD /v1/events HTTP/1.1\r\nHost: c1\r\n\r\n", "200 OK");
     assert_int_equal(world->api->stream.n_subscriptions, 0);
-    hang_up(&client);
+    ask(world, context, &leaves, SUBSCRIBE "\r\n", "event: state");
+    ask(world, context, &talks, SUBSCRIBE "\r\n" SUBSCRIBE "\r\n", "event: state");
+    assert_true(SSL_write(talks.tls, "more", 4) > 0);
+    hang_up(&leaves);
+    for (unsigned rounds = 0; world->api->stream.ticks < 2 || world->api->stream.n_subscriptions > 0;
+         rounds++) {
+        assert_true(rounds < 100);
+        (void)uv_run(&world->loop, UV_RUN_ONCE);
+    }
+    RUN_UNTIL(world, !has_heard(&talks, "anything") && !SSL_want_read(talks.tls))
+    assert_int_equal(world->api->stream.n_dropped, 0);
+    hang_up(&talks);
+    hang_up(&head);
     SSL_CTX_free(context);
 }
 
@@ -169,6 +186,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_the_header_resumes_a_stream),
+        TEST(test_a_subscriber_that_leaves_or_talks_does_not_keep_the_loop_busy),
         TEST(test_a_slow_subscriber_is_dropped_and_holds_up_no_other),
         TEST(test_subscribers_leave_room_for_operators),
     };
