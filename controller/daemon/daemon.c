@@ -9,6 +9,7 @@
 #include "controller/daemon/everywhere.h"
 #include "controller/daemon/formats.h"
 #include "controller/daemon/machine.h"
+#include "hooks/agent_call.h"
 
 enum {
     QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
@@ -477,6 +478,9 @@ static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct 
         return error_set(err, rv, "%s", error_text(rv));
     }
     rv = open_log(daemon, bootstrap, recover, err);
+    if (rv == ERR_OK) {
+        rv = agent_call_load_certificates(config->tls_ca, config->tls_cert, config->tls_key, err);
+    }
     if (rv != ERR_OK) {
         return rv;
     }
@@ -601,6 +605,7 @@ void daemon_reload(struct daemon *daemon)
                           NULL, &err) != ERR_OK ||
         raftlog_reload_certificates(daemon->membership.raftlog, config.tls_ca, config.tls_cert,
                                     config.tls_key, &err) != ERR_OK ||
+        agent_call_load_certificates(config.tls_ca, config.tls_cert, config.tls_key, &err) != ERR_OK ||
         api_reload_certificates(daemon->api, config.tls_ca, config.tls_cert, config.tls_key, &err) !=
             ERR_OK) {
         log_error(

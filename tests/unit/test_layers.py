@@ -15,7 +15,8 @@ LAYERS = [
     "controller/config controller/action controller/format1",
     "controller/steps controller/reconcile",
     "controller/check",
-    "controller/executor controller/api controller/slots controller/archive controller/reads controller/restart",
+    "controller/executor controller/api controller/slots controller/archive controller/reads controller/restart"
+    " controller/agents",
     "controller/daemon",
 ]
 # These use the product, and the product does not use them.
