@@ -13,3 +13,4 @@ const char *const promote_names[] = {"neutral", "prefer", "prefer-not", "never",
 const char *const method_names[] = {"any", "first", NULL};
 const char *const on_shortage_names[] = {"degrade", "block", NULL};
 const char *const failover_mode_names[] = {"automatic", "manual", NULL};
+const char *const slots_mode_names[] = {"auto", "off", NULL};

@@ -12,6 +12,7 @@ enum {
     HOST_SIZE = 128,
     PATH_SIZE_MAX = 192,
     FRONTENDS_MAX = 4,
+    IGNORED_SLOTS_MAX = 8,
     TEXT_SIZE = 256,
 };
 
@@ -19,12 +20,14 @@ enum promote { PROMOTE_NEUTRAL, PROMOTE_PREFER, PROMOTE_PREFER_NOT, PROMOTE_NEVE
 enum method { METHOD_ANY, METHOD_FIRST };
 enum on_shortage { ON_SHORTAGE_DEGRADE, ON_SHORTAGE_BLOCK };
 enum failover_mode { FAILOVER_AUTOMATIC, FAILOVER_MANUAL };
+enum slots_mode { SLOTS_AUTO, SLOTS_OFF };
 
 /* Their words, in both YAML files and JSON; terminated by NULL. */
 extern const char *const promote_names[];
 extern const char *const method_names[];
 extern const char *const on_shortage_names[];
 extern const char *const failover_mode_names[];
+extern const char *const slots_mode_names[];
 
 struct node_spec {
     char name[NAME_SIZE];
@@ -39,9 +42,12 @@ struct node_spec {
     char bin_dir[PATH_SIZE_MAX];
     char service[64];
     char ssh[HOST_SIZE];
+    uint32_t agent_port; /* 0: the default. */
     /* Where standbys connect to this node. Empty and 0 when not given: use the two functions below. */
     char replication_host[HOST_SIZE];
     uint32_t replication_port;
+    char replicate_from[NAME_SIZE]; /* The standby that it streams from while it can; empty: the primary. */
+    bool no_reads;                  /* Gets no readers while it is a standby. */
 };
 
 static inline const char *node_replication_host(const struct node_spec *node)
@@ -88,7 +94,41 @@ struct settings {
     uint64_t pause_deadline_ms;
     unsigned n_frontends;
     struct frontend_spec frontends[FRONTENDS_MAX];
+    /* A number below is 0 when not given, so that the specification still fits format 1. Use the functions. */
+    uint64_t reads_max_lag_bytes;
+    uint64_t reads_max_lag_ms;
+    uint64_t reads_hysteresis_ms;
+    enum slots_mode slots_mode;
+    uint64_t slots_max_wal_bytes;
+    uint64_t slots_idle_timeout_ms;
+    unsigned n_ignored_slots;
+    char ignored_slots[IGNORED_SLOTS_MAX][64]; /* Patterns; `*` matches any characters. */
 };
+
+static inline uint64_t settings_reads_max_lag_bytes(const struct settings *settings)
+{
+    return settings->reads_max_lag_bytes != 0 ? settings->reads_max_lag_bytes : settings->max_lag_bytes;
+}
+
+static inline uint64_t settings_reads_max_lag_ms(const struct settings *settings)
+{
+    return settings->reads_max_lag_ms != 0 ? settings->reads_max_lag_ms : 30000;
+}
+
+static inline uint64_t settings_reads_hysteresis_ms(const struct settings *settings)
+{
+    return settings->reads_hysteresis_ms != 0 ? settings->reads_hysteresis_ms : 3000;
+}
+
+static inline uint64_t settings_slots_max_wal_bytes(const struct settings *settings)
+{
+    return settings->slots_max_wal_bytes != 0 ? settings->slots_max_wal_bytes : UINT64_C(10) << 30;
+}
+
+static inline uint64_t settings_slots_idle_timeout_ms(const struct settings *settings)
+{
+    return settings->slots_idle_timeout_ms != 0 ? settings->slots_idle_timeout_ms : UINT64_C(30) * 60 * 1000;
+}
 
 struct spec {
     struct settings settings;

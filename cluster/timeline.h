@@ -2,6 +2,7 @@
 #ifndef CLUSTER_TIMELINE_H
 #define CLUSTER_TIMELINE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct timeline {
@@ -12,6 +13,7 @@ struct timeline {
                              (R10). */
     uint32_t node;        /* Who was promoted to it: a slot. */
     uint32_t epoch;       /* In which its promotion was recorded. */
+    bool is_adopted;      /* The cluster was adopted on it, so its nodes may have no stamp yet (R15). */
 };
 
 #endif

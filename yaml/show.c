@@ -16,11 +16,20 @@ static const void *at(const void *object, size_t offset)
     return (const char *)object + offset;
 }
 
+/* A key without a default leaves its member zero. */
+static bool is_omitted(const struct key *key, const void *object)
+{
+    const char *value = at(object, key->offset);
+    size_t zeros = 0;
+    while (zeros < key->type.size && value[zeros] == 0) {
+        zeros++;
+    }
+    return key->fallback != NULL && *key->fallback == '\0' && zeros == key->type.size;
+}
+
 static char *format_single(const struct key *key, const void *object, char *ret_text)
 {
-    /* A number without a default is 0 when it was not given. */
-    if (key->type.kind == VALUE_NUMBER && key->fallback != NULL && *key->fallback == '\0' &&
-        *(const uint32_t *)at(object, key->offset) == 0) {
+    if (is_omitted(key, object)) {
         *ret_text = '\0';
         return ret_text;
     }
@@ -68,6 +77,23 @@ static void write_text(FILE *out, const char *text)
     (void)fputc('"', out);
 }
 
+static bool is_list_of_values(const struct key *key)
+{
+    return key->shape == KEY_LIST && key->keys == NULL;
+}
+
+/* [barman, "debezium_*"] */
+static void write_values(FILE *out, const struct key *key, const void *object)
+{
+    char text[VALUE_TEXT_SIZE];
+    (void)fputc('[', out);
+    for (unsigned i = 0; i < count_elements(key, object); i++) {
+        (void)fputs(i == 0 ? "" : ", ", out);
+        write_text(out, value_format(&key->type, element_at(key, object, i), text, sizeof text));
+    }
+    (void)fputc(']', out);
+}
+
 /* {name: pg1, host: 10.0.1.1, host_ops: {ssh: pg1}} */
 static void write_map(FILE *out, const struct key *keys, const void *object)
 {
@@ -81,6 +107,8 @@ static void write_map(FILE *out, const struct key *keys, const void *object)
         separator = ", ";
         if (key->shape == KEY_MAP) {
             write_map(out, key->keys, object);
+        } else if (is_list_of_values(key)) {
+            write_values(out, key, object);
         } else {
             write_text(out, format_single(key, object, text));
         }
@@ -91,7 +119,10 @@ static void write_map(FILE *out, const struct key *keys, const void *object)
 static void write_key(FILE *out, const struct key *key, const void *object)
 {
     char text[VALUE_TEXT_SIZE];
-    if (key->shape == KEY_LIST) {
+    if (is_list_of_values(key)) {
+        (void)fputc(' ', out);
+        write_values(out, key, object);
+    } else if (key->shape == KEY_LIST) {
         for (unsigned i = 0; i < count_elements(key, object); i++) {
             (void)fputs("\n  - ", out);
             write_map(out, key->keys, element_at(key, object, i));
@@ -185,18 +216,34 @@ static void compare_lists(const struct comparison *c, const struct key *key, con
     }
 }
 
+/* A list of values differs as a whole. Empty text: it has no element. */
+static char *format_for_comparison(const struct key *key, const void *object, char *ret_text)
+{
+    if (!is_list_of_values(key)) {
+        return format_single(key, object, ret_text);
+    }
+    (void)memset(ret_text, 0, VALUE_TEXT_SIZE);
+    FILE *out = is_empty(key, object) ? NULL : fmemopen(ret_text, VALUE_TEXT_SIZE - 1, "w");
+    if (out != NULL) {
+        write_values(out, key, object);
+        (void)fclose(out);
+    }
+    return ret_text;
+}
+
 static void compare_maps(const struct comparison *c, const char *path)
 {
     for (const struct key *key = c->keys; key->name != NULL; key++) {
         char inner_path[PATH_TEXT_SIZE], before[VALUE_TEXT_SIZE], after[VALUE_TEXT_SIZE];
         (void)snprintf(inner_path, sizeof inner_path, "%s%s%s", path, *path == '\0' ? "" : ".", key->name);
-        if (key->shape == KEY_LIST) {
+        if (key->shape == KEY_LIST && !is_list_of_values(key)) {
             compare_lists(c, key, inner_path);
         } else if (key->shape == KEY_MAP) {
             struct comparison inner = *c;
             inner.keys = key->keys;
             compare_maps(&inner, inner_path);
-        } else if (strcmp(format_single(key, c->before, before), format_single(key, c->after, after)) != 0) {
+        } else if (strcmp(format_for_comparison(key, c->before, before),
+                          format_for_comparison(key, c->after, after)) != 0) {
             c->report(c->data, inner_path, before, after);
         }
     }

@@ -8,6 +8,7 @@
 
 #define SECOND_MS 1000
 #define HOUR_MS   (3600 * SECOND_MS)
+#define YEAR_MS   (UINT64_C(365) * 24 * 3600 * SECOND_MS)
 
 #define NO_PASSWORD "the password belongs in the controllers' passfile, not here"
 
@@ -146,6 +147,48 @@ static int check_frontend(const void *object, struct error *err)
     return has_password(last->dsn) ? error_set(err, ERR_INVALID, NO_PASSWORD) : check_dsn(last, err);
 }
 
+static const struct node_spec *find_node(const struct spec *spec, const char *name)
+{
+    for (const struct node_spec *node = spec->nodes; node < spec->nodes + spec->n_nodes; node++) {
+        if (strcmp(node->name, name) == 0) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
+/* Only once all nodes are read, since an upstream may come later in the list. */
+static int check_upstream(const struct spec *spec, const struct node_spec *node, const char *file,
+                          struct error *err)
+{
+    if (node->sync || node->promote != PROMOTE_NEVER) {
+        return error_set(err, ERR_INVALID,
+                         "%s: %s has replicate_from, so it needs \"sync: false\" and \"promote: never\"",
+                         file, node->name);
+    }
+    const struct node_spec *upstream = find_node(spec, node->replicate_from);
+    if (upstream == NULL) {
+        return error_set(err, ERR_INVALID, "%s: replicate_from of %s names %s, which is not among the nodes",
+                         file, node->name, node->replicate_from);
+    }
+    for (unsigned hops = 0; upstream != NULL && hops < spec->n_nodes; hops++) {
+        if (upstream == node) {
+            return error_set(err, ERR_INVALID, "%s: replicate_from leads from %s back to itself", file,
+                             node->name);
+        }
+        upstream = find_node(spec, upstream->replicate_from);
+    }
+    return ERR_OK;
+}
+
+static int check_slots(const void *object, struct error *err)
+{
+    enum { SEGMENT_BYTES = 16 << 20 };
+    return settings_slots_max_wal_bytes(&((const struct spec *)object)->settings) >= SEGMENT_BYTES
+               ? ERR_OK
+               : error_set(err, ERR_INVALID, "max_wal must be at least 16MB, the size of one WAL segment");
+}
+
 static int check_detection(const void *object, struct error *err)
 {
     const struct settings *settings = &((const struct spec *)object)->settings;
@@ -160,6 +203,7 @@ static const struct key host_ops_keys[] = {
     KEY("bin_dir", struct node_spec, bin_dir, TEXT, "", .is_remote_path = true),
     KEY("service", struct node_spec, service, TEXT, ""),
     KEY("ssh", struct node_spec, ssh, TEXT, ""),
+    KEY("agent_port", struct node_spec, agent_port, NUMBER, "", .least = 1, .most = 65535),
     KEYS_END,
 };
 static const struct key node_keys[] = {
@@ -172,6 +216,8 @@ static const struct key node_keys[] = {
     KEY("promote", struct node_spec, promote, WORD, "neutral", .words = promote_names),
     KEY("sync", struct node_spec, sync, BOOL, "true"),
     KEY("site", struct node_spec, site, NAME, ""),
+    KEY("replicate_from", struct node_spec, replicate_from, NAME, ""),
+    KEY("no_reads", struct node_spec, no_reads, BOOL, ""),
     {.name = "host_ops", .shape = KEY_MAP, .keys = host_ops_keys},
     KEYS_END,
 };
@@ -227,6 +273,21 @@ static const struct key switchover_keys[] = {
         .most = HOUR_MS),
     KEYS_END,
 };
+static const struct key reads_keys[] = {
+    KEY("max_lag", struct spec, settings.reads_max_lag_bytes, SIZE, "", .least = 1),
+    KEY("max_lag_time", struct spec, settings.reads_max_lag_ms, DURATION, "", .least = 100, .most = YEAR_MS),
+    KEY("hysteresis", struct spec, settings.reads_hysteresis_ms, DURATION, "", .least = 1, .most = HOUR_MS),
+    KEYS_END,
+};
+static const struct key slots_keys[] = {
+    KEY("mode", struct spec, settings.slots_mode, WORD, "", .words = slots_mode_names),
+    KEY("max_wal", struct spec, settings.slots_max_wal_bytes, SIZE, "", .least = 1),
+    KEY("idle_timeout", struct spec, settings.slots_idle_timeout_ms, DURATION, "", .least = SECOND_MS,
+        .most = YEAR_MS),
+    KEY_ARRAY("ignore", KEY_LIST, struct spec, settings.ignored_slots, settings.n_ignored_slots,
+              .type.kind = VALUE_TEXT),
+    KEYS_END,
+};
 static const struct key frontend_keys[] = {
     KEY("name", struct frontend_spec, name, NAME, NULL),
     KEY("dsn", struct frontend_spec, dsn, TEXT, NULL),
@@ -244,6 +305,8 @@ const struct key spec_keys[] = {
     {.name = "detection", .shape = KEY_MAP, .keys = detection_keys, .check = check_detection},
     {.name = "failover", .shape = KEY_MAP, .keys = failover_keys},
     {.name = "switchover", .shape = KEY_MAP, .keys = switchover_keys},
+    {.name = "reads", .shape = KEY_MAP, .keys = reads_keys},
+    {.name = "slots", .shape = KEY_MAP, .keys = slots_keys, .check = check_slots},
     KEY_ARRAY("frontends", KEY_LIST, struct spec, settings.frontends, settings.n_frontends,
               .keys = frontend_keys, .check = check_frontend),
     KEYS_END,
@@ -252,7 +315,12 @@ const struct key spec_keys[] = {
 int spec_parse(const char *text, size_t length, const char *name, struct spec *ret_spec, struct error *err)
 {
     (void)memset(ret_spec, 0, sizeof *ret_spec);
-    return keys_read(spec_keys, text, length, name, ret_spec, err);
+    int rv = keys_read(spec_keys, text, length, name, ret_spec, err);
+    for (unsigned i = 0; rv == ERR_OK && i < ret_spec->n_nodes; i++) {
+        const struct node_spec *node = &ret_spec->nodes[i];
+        rv = node->replicate_from[0] == '\0' ? ERR_OK : check_upstream(ret_spec, node, name, err);
+    }
+    return rv;
 }
 
 int spec_check(const struct spec *spec, struct error *err)

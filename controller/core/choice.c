@@ -135,13 +135,21 @@ static uint64_t rank(const struct core *core, uint32_t node, bool is_best)
            (uint64_t)(strcmp(spec->site, old->site) == 0) << 32 | spec->priority;
 }
 
+/* The logical failover slots that would survive its promotion. */
+static uint32_t count_ready_slots(const struct core *core, uint32_t node)
+{
+    const struct seen *seen = view_latest(core, node);
+    return seen != NULL && core->record.settings.slots_mode != SLOTS_OFF ? seen->observation.synced_slots : 0;
+}
+
 uint32_t choice_find_likely(const struct core *core, nodeset excluded)
 {
     nodeset standbys = view_standbys(core) & ~excluded, streaming = view_streaming(core);
     uint32_t likely = NO_NODE;
     uint64_t highest = 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        uint64_t its = rank(core, i, (streaming & NODE_BIT(i)) != 0);
+        bool streams = (streaming & NODE_BIT(i)) != 0;
+        uint64_t its = (uint64_t)(streams ? count_ready_slots(core, i) : 0) << 40 | rank(core, i, streams);
         if ((standbys & NODE_BIT(i)) != 0 && view_may_lead(core, i) && (likely == NO_NODE || its > highest)) {
             likely = i;
             highest = its;
@@ -153,6 +161,15 @@ uint32_t choice_find_likely(const struct core *core, nodeset excluded)
 uint32_t core_switchover_candidate(const struct core *core, nodeset excluded)
 {
     return core->record.adopted ? choice_find_likely(core, excluded | cooldown_nodes(core)) : NO_NODE;
+}
+
+/* Failover slots count only on a standby that could be promoted as it is, so no failover waits for their sake. */
+static uint32_t count_safe_slots(const struct core *core, uint32_t node)
+{
+    uint32_t count = count_ready_slots(core, node);
+    return count > 0 && (choice_holds_acknowledged(&core->record, node, NULL) || MUTANT("r5-slots-first"))
+               ? count
+               : 0;
 }
 
 /* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
@@ -172,6 +189,10 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     bool a_failed = cooldown_left_s(core, node) > 0, b_failed = cooldown_left_s(core, to) > 0;
     if (a_failed != b_failed) {
         return b_failed;
+    }
+    uint32_t a_slots = count_safe_slots(core, node), b_slots = count_safe_slots(core, to);
+    if (a_slots != b_slots) {
+        return a_slots > b_slots;
     }
     const struct position there = record->nodes[best].frozen;
     return rank(core, node, record_compare(record, a->frozen, there) == 0) >

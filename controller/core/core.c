@@ -21,6 +21,8 @@ static void forget_node(struct core *core, uint32_t node)
 {
     core->seen[node].at_ms = core->seen[node].held_ms = core->seen[node].held_since_ms = 0;
     core->hung_since_ms[node] = 0;
+    core->byte_lags[node] = core->time_lags[node] = (struct lag){.is_judged = false};
+    core->serving &= ~NODE_BIT(node);
     for (unsigned c = 0; c < CONTROLLERS_MAX; c++) {
         core->opinions[c][node].at_ms = 0;
     }
@@ -56,6 +58,10 @@ static void count_slots(struct core *core)
     while (core->n_slots > 0 && core->record.nodes[core->n_slots - 1].spec.name[0] == '\0') {
         core->n_slots--;
     }
+    core->cascading = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        core->cascading |= core->record.nodes[i].spec.replicate_from[0] != '\0' ? NODE_BIT(i) : 0;
+    }
 }
 
 /* Whatever comes first after a stall, before the next tick too, may be as old as that (R12). So it may be where this
@@ -79,6 +85,7 @@ static void note_streaming(struct core *core)
         core->gone_since_ms[i] = (streaming & NODE_BIT(i)) != 0 ? 0 : core->now_ms;
     }
     core->streaming = streaming;
+    readable_note_streaming(core);
 }
 
 static void note_hang(struct core *core, uint32_t node)
@@ -136,12 +143,13 @@ static void note_observation(struct core *core, const struct event *event)
             seen->held_since_ms = view_asked_ms(seen);
             seen->held = observation->position;
         }
+        readable_note_answer(core, node);
     }
     if (observation->answered && observation->verdict == VERDICT_UP) {
         core->reached_ms[node] = view_answered_ms(seen);
     }
-    if (node == record_acting_primary(&core->record)) {
-        view_senders(core, &core->attached, &core->late);
+    if (node == record_acting_primary(&core->record) || core->cascading != 0) {
+        view_note_senders(core);
     }
 }
 
@@ -183,6 +191,7 @@ static void forget_findings(struct core *core, bool is_new_recovery)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         task_reset(&core->tasks[COMMAND_FREEZE][i]);
         task_reset(&core->tasks[COMMAND_FOLLOW][i]);
+        task_reset(&core->tasks[COMMAND_CASCADE][i]);
         core->tasks[COMMAND_INSTALL][i].needs_clone &= !is_new_recovery;
     }
 }
@@ -197,6 +206,20 @@ static void forget_repairs(struct core *core, uint32_t node, bool had_duty)
     }
 }
 
+/* Frontends have to hear of that, even if the same standbys stay readable. */
+static bool changes_address(const struct record *record, const struct spec *spec)
+{
+    for (const struct node_spec *next = spec->nodes; next < spec->nodes + spec->n_nodes; next++) {
+        uint32_t node = record_find(record, next->name);
+        const struct node_spec *now = node == NO_NODE ? next : &record->nodes[node].spec;
+        if (strcmp(now->host, next->host) != 0 || now->port != next->port ||
+            strcmp(now->site, next->site) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void note_entry(struct core *core, const struct entry *entry)
 {
     struct record *record = &core->record;
@@ -205,9 +228,11 @@ static void note_entry(struct core *core, const struct entry *entry)
     uint64_t newest = record_newest_rule(record) == NULL ? 0 : record_newest_rule(record)->number;
     unsigned n_rules = record->n_rules;
     bool had_duty = entry->node < NODES_MAX && record->nodes[entry->node].duty != DUTY_NONE;
+    bool moves_node = entry->kind == ENTRY_SPEC && changes_address(record, &entry->spec);
     if (!record_apply(record, entry)) {
         return;
     }
+    core->address_changes += moves_node;
     if (entry->kind == ENTRY_DUTY && entry->duty != DUTY_NONE) {
         forget_repairs(core, entry->node, had_duty);
     }
@@ -232,7 +257,7 @@ static void note_entry(struct core *core, const struct entry *entry)
     if (entry->kind == ENTRY_PAUSE) {
         core->pause_since_ms = core->now_ms;
     }
-    view_senders(core, &core->attached, &core->late);
+    view_note_senders(core);
     const struct notice *last = record->n_notices == 0 ? NULL : &record->notices[record->n_notices - 1];
     if (last != NULL && last->version == record->version) {
         news_tell(core, "%s", last->text);
@@ -249,7 +274,7 @@ static void note_converted(struct core *core, const struct record *record)
     }
     core->record = *record;
     count_slots(core);
-    view_senders(core, &core->attached, &core->late);
+    view_note_senders(core);
     if (record->n_notices > 0 && record->notices[record->n_notices - 1].version == record->version) {
         news_tell(core, "%s", record->notices[record->n_notices - 1].text);
     }
@@ -336,51 +361,13 @@ static bool keep_still(struct core *core, struct commands *out)
     return task_propose(core, out, ENTRY_RESUME, &entry);
 }
 
-/* R15: R starts as what the primary enforces, which is nothing
- * we could rely on until our own first rule is proven. */
-static bool adopt(struct core *core, struct commands *out)
-{
-    if (core->record.adopted) {
-        return false;
-    }
-    if (core->record.settings.cluster[0] == '\0') {
-        return true; /* Not specified yet. */
-    }
-    struct command *command;
-    const struct task *task = task_run(core, out, COMMAND_SURVEY, NO_NODE, core->record.version, &command);
-    if (task->state != TASK_DONE) {
-        (void)wait_because(core, "adoption has started and is inspecting the nodes%s%.190s",
-                           colon_before(task->text), task->text);
-        return true;
-    }
-    const struct seen *primary = view_latest(core, core->survey.node);
-    if (primary == NULL || primary->observation.in_recovery) {
-        (void)wait_because(core, "adoption is waiting for the first health check of %s",
-                           view_name(core, core->survey.node));
-        return true;
-    }
-    struct entry *entry;
-    (void)task_propose(core, out, ENTRY_ADOPT, &entry);
-    entry->node = core->survey.node;
-    entry->position = primary->observation.position;
-    entry->epoch = (core->survey.epoch > core->record.epoch ? core->survey.epoch : core->record.epoch) + 1;
-    entry->system_identifier = core->survey.system_identifier;
-    nodeset trusted = MUTANT("r15-list-trusted") ? ~(nodeset)0 >> (32 - NODES_MAX) : 0;
-    rule_compose(core, entry->node, entry->epoch, trusted, trusted == 0 ? 0 : core->record.settings.acks,
-                 &entry->rule);
-    /* It may have been let go before, and something from then still be on its way. */
-    uint64_t given_out = core->record.rule_number;
-    entry->rule.number = (core->survey.rule_number > given_out ? core->survey.rule_number : given_out) + 1;
-    return true;
-}
-
 static const struct row first_rows[] = {
     {ROW_REQUEST, UINT32_MAX, request_continue, "carry out an operator's request"},
     {102, UINT32_MAX, request_end_release,
      "finish a recorded release: remove the stamps and stop managing (R1)"},
     {105, UINT32_MAX, news_notify, "run the notify hooks"},
     {110, UINT32_MAX, keep_still, "do nothing while paused or after a promotion outside pgregent"},
-    {120, UINT32_MAX, adopt, "adopt a new cluster (R15)"},
+    {120, UINT32_MAX, adoption_decide, "adopt a new cluster (R15)"},
     {0, 0, NULL, NULL},
 };
 static const struct row last_rows[] = {

@@ -30,8 +30,9 @@ enum {
     X(CHECKPOINT, "checkpoint") /* node: so that a clean stop, or a rewind from it, is short. */             \
     X(FORWARD, "forward")       /* node: stream from a standby up to position, then FREEZE again (R5). */    \
     X(RELEASE, "release")       /* node: let it go, with plain names, lists and settings. */                 \
-    X(SURVEY, "survey") /* A first specification: look at every node, then answer with an ADOPT entry. */    \
-    X(REPLY, "reply")   /* To an operator's request: code, text. */                                          \
+    X(SURVEY, "survey")   /* A first specification: look at every node, then answer with an ADOPT entry. */  \
+    X(CASCADE, "cascade") /* node: move it from the primary to the standby upstream, through a slot (R9). */ \
+    X(REPLY, "reply")     /* To an operator's request: code, text. */                                        \
     X(TRANSFER, "transfer") /* controller: make that one the leader. Like a reply it has no EVENT_DONE. */
 #define X(name, text) COMMAND_##name,
 enum command_kind { COMMAND_KIND_MAP(X) COMMAND_KIND_NR };
@@ -44,7 +45,7 @@ struct command {
     uint32_t epoch; /* A node that has seen a higher one refuses (R8). */
     uint64_t rule_number;
     uint32_t node;
-    uint32_t upstream;        /* FOLLOW, REJOIN */
+    uint32_t upstream;        /* FOLLOW, REJOIN, CASCADE */
     uint32_t controller;      /* TRANSFER: Raft id */
     struct position position; /* FORWARD: the goal. */
     struct rule rule;         /* INSTALL, PROVE, RELEASE */
@@ -70,12 +71,18 @@ struct commands {
     X(FAILOVER, "failover")     /* node (or empty); flag: accept data loss */                                \
     X(PAUSE, "pause")           /* text, duration_ms */                                                      \
     X(RESUME, "resume")                                                                                      \
-    X(REJOIN, "rejoin")         /* node */                                                                   \
-    X(RECLONE, "reclone")       /* node */                                                                   \
-    X(FENCE, "fence")           /* node */                                                                   \
-    X(UNFENCE, "unfence")       /* node */                                                                   \
-    X(DRAIN, "drain")           /* node; flag: false takes it back */                                        \
-    X(RETRY_HOOK, "retry-hook") /* text: name; event, or HOOK_NONE: what failed last */
+    X(REJOIN, "rejoin")                   /* node */                                                         \
+    X(RECLONE, "reclone")                 /* node */                                                         \
+    X(FENCE, "fence")                     /* node */                                                         \
+    X(UNFENCE, "unfence")                 /* node */                                                         \
+    X(DRAIN, "drain")                     /* node; flag: false takes it back */                              \
+    X(RETRY_HOOK, "retry-hook")           /* text: name; event, or HOOK_NONE: what failed last */            \
+    X(RESTART_PRIMARY, "restart-primary") /* duration_ms: how long it may take to start */                   \
+    X(RESTART_STEP, "restart-step")       /* restart: replaces the one with that version; text: a notice */  \
+    X(SCHEDULE, "schedule")               /* schedule: a new one, its failure, or none to cancel it */       \
+    /* Reconcilers take these, and the core refuses them. */                                                 \
+    X(RESTART, "restart") /* node, pending_only, cancels; flag: dry run; text: the confirmed plan */         \
+    X(ACKNOWLEDGE_GAP, "acknowledge-gap")
 #define X(name, text) REQUEST_##name,
 enum request_kind { REQUEST_KIND_MAP(X) REQUEST_KIND_NR };
 #undef X
@@ -94,6 +101,10 @@ struct request {
     uint64_t kept_lsn;        /* For a forced one: the price that was agreed to, as in a recovery; 0: any. */
     char skip_hooks[TEXT_SIZE]; /* For a switchover, as in a recovery. */
     struct spec spec;
+    bool pending_only;
+    bool cancels;
+    struct restart restart;
+    struct scheduled_switchover schedule; /* For a switchover: the one that is due; at_ms 0: none. */
 };
 
 #define EVENT_KIND_MAP(X)                                                                                    \
@@ -117,7 +128,23 @@ struct survey {
     uint64_t system_identifier;
     uint32_t epoch;       /* Highest in any stamp of this group; 0: none. */
     uint64_t rule_number; /* Likewise. */
+    uint64_t
+        first_rule_number; /* The lowest with which the primary, or a standby in its epoch, got its place; 0: none. */
 };
+
+/* What a node's configuration shows of an earlier adoption. */
+struct survey_node {
+    struct stamp stamp;        /* Empty if it has none, and in a free slot. */
+    char application_name[64]; /* In its primary_conninfo. */
+};
+
+/* Fills in the numbers of @survey, whose node is set. Returns the standbys that bar the adoption: their stamps are from before
+ * the primary's time, so they may be restored backups of an abandoned timeline. */
+nodeset survey_judge(const struct record *record, const struct survey_node nodes[NODES_MAX],
+                     struct survey *survey);
+
+/* May a release change a node with this stamp? It would hide a restored backup from the next adoption. */
+bool release_trusts_stamp(const struct record *record, const struct stamp *stamp);
 
 /* What a finished command tells besides its code. That is ERR_DAMAGED where FOLLOW finds that the primary has lost WAL (R4). */
 struct result {
@@ -194,6 +221,13 @@ struct seen {
     struct observation observation;
 };
 
+/* Whether a standby is over one limit for readers. */
+struct lag {
+    bool is_judged; /* false: the rest says nothing. */
+    bool is_late;
+    uint64_t turning_since_ms; /* Since then it has been on the other side; 0: it is not. */
+};
+
 struct core {
     char cluster[NAME_SIZE];
     bool leads;
@@ -212,8 +246,9 @@ struct core {
     uint64_t next_id;
     uint64_t proposal_id;     /* 0: none under way. */
     uint64_t accepted_id;     /* Of the last entry that changed the record. */
-    uint64_t counted_version; /* Of the record for which @n_slots holds. */
+    uint64_t counted_version; /* Of the record for which the next two hold. */
     uint32_t n_slots; /* No slot from here on has a node: most clusters have far fewer than there could be. */
+    nodeset cascading;  /* The nodes that are specified with replicate_from. */
     unsigned n_results; /* Hook results on their way into the ledger. */
     struct hook_result results[HOOKS_MAX + FRONTENDS_MAX];
     struct survey survey; /* Of the last look at a cluster that is not adopted. */
@@ -232,8 +267,12 @@ struct core {
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;                  /* Who streamed from the acting primary when it last answered, */
-    nodeset late;                      /* and had more than max_lag to replay. */
+    nodeset cascaded;                  /* and which of those through another standby. */
     nodeset streaming;                 /* Who does, as far as that is known at this moment. */
+    nodeset serving;            /* Those, and the ones that keep their readers between two upstreams. */
+    uint64_t primary_missed_ms; /* When there last was no settled primary that answered. */
+    uint32_t address_changes;   /* Specifications that gave a node another host, port or site. */
+    struct lag byte_lags[NODES_MAX], time_lags[NODES_MAX];
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
     uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */
@@ -279,12 +318,18 @@ char *standby_name_format(const struct record *record, uint32_t node, uint32_t e
                           size_t size);
 bool standby_name_matches(const struct record *record, uint32_t node, uint32_t epoch, const char *name);
 
+/* "pg4_e7_cascade": its name while it streams from another standby. No rule lists such a name. */
+char *cascade_name_format(const struct record *record, uint32_t node, uint32_t epoch, char *ret_text,
+                          size_t size);
+
 /* --- What status, explain and metrics show; pure like the rest. */
 
 struct node_status {
     enum verdict verdict;      /* Of the majority. */
     const struct seen *latest; /* The newest answer any controller had; NULL: none. */
-    bool streaming;            /* From the acting primary, under its present name. */
+    bool streaming;    /* From the acting primary, or from its replicate_from, under its present name. */
+    uint32_t upstream; /* Which of the two; NO_NODE: it does not stream. */
+    bool late;         /* Over a limit in `reads`, after the hysteresis. */
     bool readable;             /* So near that clients may read from it. */
     bool synchronous;          /* In the newest rule. */
 };

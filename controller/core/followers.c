@@ -43,7 +43,7 @@ static bool is_to_be_set_up_again(const struct core *core, uint32_t node)
 static bool is_locked_up(const struct core *core, uint32_t node)
 {
     if (view_is_streaming(core, node) || view_verdict(core, node) != VERDICT_DOWN ||
-        core_keeps_delay(core, node)) {
+        core_keeps_delay(core, node) || node == record_restarting(&core->record)) {
         return false; /* It is getting what it lacks; or it only keeps some of us out; or a rewind would end its delay. */
     }
     uint64_t longest_ms = 0;
@@ -95,7 +95,7 @@ static bool follow(struct core *core, struct commands *out)
         uint64_t gone_ms = core->gone_since_ms[i];
         bool is_due = record->recovery.step == STEP_PROMOTED || core->now_ms - gone_ms >= FOLLOW_AFTER_MS;
         if (!is_due || (gone_ms == 0 && !is_to_be_set_up_again(core, i)) || i == primary ||
-            !view_is_standby(core, i)) {
+            !view_is_standby(core, i) || cascade_is_moving(core, i)) {
             continue;
         }
         /* What it needs is recorded first: its new stamp may cover the evidence (R10). */
@@ -294,9 +294,9 @@ static bool announce_replicas(struct core *core, struct commands *out)
     }
     /* Once more after a switchover that skipped a hook, so that its frontend is corrected when it returns. */
     bool is_partial = record_is_recovering(&core->record) && core->record.recovery.skip_hooks[0] != '\0';
+    uint32_t occasion = (core->address_changes << 1 | is_partial) << NODES_MAX;
     (void)task_hooks(core, out, HOOK_REPLICAS,
-                     (uint64_t)core->record.committed_epoch << 32 | (uint64_t)is_partial << NODES_MAX |
-                         view_readable(core));
+                     (uint64_t)core->record.committed_epoch << 32 | occasion | readable_standbys(core));
     return false;
 }
 
@@ -373,6 +373,7 @@ const struct row follower_rows[] = {
     {620, WHEN_SERVING | WHEN_PROMOTED, assign_duty, "mark a diverged node for rewind or re-clone (R9, R10)"},
     {625, WHEN_SERVING, fence_strays, "fence every other node that could serve writes (R11)"},
     {630, WHEN_SERVING | WHEN_PROMOTED, rejoin, "rewind or re-clone a node (R11)"},
+    {635, WHEN_STEADY, cascade_attach, "move a standby from the primary to its replicate_from (R9)"},
     {640, WHEN_SERVING, announce_replicas, "tell the frontends which standbys can be read"},
     {642, WHEN_STEADY, run_hooks_again, "run a hook again at an operator's request"},
     {650, WHEN_SERVING, chase_unrevoked, "retire the rules that a forced failover left unblocked (R14)"},

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/mutant.h"
 #include "controller/core/core.h"
 
 /* Names, lists and stamps, in the words that are written on nodes. The list is put together anew for each answer
@@ -39,6 +40,15 @@ char *standby_name_format(const struct record *record, uint32_t node, uint32_t e
                           size_t size)
 {
     (void)put_name(ret_text, ret_text + size, record, node, epoch);
+    return ret_text;
+}
+
+char *cascade_name_format(const struct record *record, uint32_t node, uint32_t epoch, char *ret_text,
+                          size_t size)
+{
+    const char *end = ret_text + size;
+    (void)put(put_name(ret_text, end, record, node, epoch), end,
+              MUTANT("r9-cascade-keeps-name") ? "" : "_cascade");
     return ret_text;
 }
 

@@ -92,12 +92,10 @@ uint32_t view_better_placed(const struct core *core);
 /* Down by R12: a majority says so, and no standby hears from it (unless it hangs). */
 bool view_is_dead(const struct core *core, uint32_t node);
 
-/* Attached to the acting primary under their names of the present epoch, and streaming. */
+/* Attached to the acting primary under their names of the present epoch, or to a standby that is, and streaming. */
 nodeset view_streaming(const struct core *core);
-/* The same, whenever that was; and who of them is too far behind to be read from. */
-void view_senders(const struct core *core, nodeset *ret_attached, nodeset *ret_late);
-/* Whom clients may read from. If all are late, any of them: an old answer is better than none. */
-nodeset view_readable(const struct core *core);
+/* Updates core->attached and core->cascaded from the newest answers. */
+void view_note_senders(struct core *core);
 bool view_is_streaming(const struct core *core, uint32_t node);
 
 /* Is it a member of the specification? Asked for all slots by nearly every row, with every event. */
@@ -131,6 +129,35 @@ const char *view_name(const struct core *core, uint32_t node);
 /* May it be listed, or promoted, at all? */
 bool view_may_acknowledge(const struct core *core, uint32_t node);
 bool view_may_lead(const struct core *core, uint32_t node);
+
+/* --- adoption.c */
+
+bool adoption_decide(struct core *core, struct commands *out);
+
+/* --- readable.c: which standbys get readers. */
+
+/* @node streams, and has replayed up to @replay_lsn. */
+void readable_note_replay(struct core *core, uint32_t node, uint64_t replay_lsn);
+/* @node has answered. */
+void readable_note_answer(struct core *core, uint32_t node);
+/* After core->streaming was updated. */
+void readable_note_streaming(struct core *core);
+nodeset readable_standbys(const struct core *core);
+
+/* --- cascade.c: standbys that stream from another standby. */
+
+/* Adds those to core->attached and core->cascaded. */
+void cascade_note_senders(struct core *core);
+/* The node that its replicate_from names; NO_NODE: none. */
+uint32_t cascade_upstream(const struct core *core, uint32_t node);
+/* Is @node on its way from the primary to that one? */
+bool cascade_is_moving(const struct core *core, uint32_t node);
+bool cascade_attach(struct core *core, struct commands *out);
+
+/* --- maintenance.c */
+
+/* Does a rolling restart or a scheduled switchover stand against @request? */
+bool maintenance_bars(const struct core *core, const struct request *request, char *ret_why, size_t size);
 
 /* --- task.c: commands under way. */
 

@@ -39,11 +39,30 @@ static void describe_pause(const struct entry *entry, char *ret_text)
     (void)snprintf(ret_text, TEXT_SIZE, "paused by %s %s: %.145s", entry->operator_name, end, entry->text);
 }
 
+static void describe_schedule(const struct entry *entry, char *ret_text)
+{
+    const struct scheduled_switchover *schedule = &entry->schedule;
+    if (schedule->failure[0] != '\0') {
+        (void)snprintf(ret_text, TEXT_SIZE, "the scheduled switchover was not run: %.210s",
+                       schedule->failure);
+    } else if (schedule->at_ms == 0) {
+        (void)snprintf(ret_text, TEXT_SIZE, "the scheduled switchover was cancelled by %s",
+                       entry->operator_name);
+    } else {
+        uint64_t wait_ms =
+            schedule->at_ms > entry->time_ms ? (uint64_t)schedule->at_ms - (uint64_t)entry->time_ms : 0;
+        (void)snprintf(ret_text, TEXT_SIZE, "%s scheduled a switchover%s%s to start in %llu s",
+                       entry->operator_name, schedule->node[0] == '\0' ? "" : " to ", schedule->node,
+                       (unsigned long long)(wait_ms + 999) / 1000);
+    }
+}
+
 /* False: nothing that people should hear of. @acks: how many standbys commits waited for before. */
 static bool describe(const struct record *record, const struct entry *entry, uint32_t acks, char *ret_text)
 {
     const struct recovery *recovery = &record->recovery;
-    const char *node = name_of(record, entry->node), *kind = recovery_kind_names[recovery->kind];
+    const char *node = name_of(record, entry->node),
+               *kind = recovery->restarts ? "restart" : recovery_kind_names[recovery->kind];
     switch (entry->kind) {
     case ENTRY_SPEC:
         (void)snprintf(ret_text, TEXT_SIZE, "specification applied by %s", entry->operator_name);
@@ -63,10 +82,11 @@ static bool describe(const struct record *record, const struct entry *entry, uin
     case ENTRY_AGAIN:
         (void)snprintf(ret_text, TEXT_SIZE, "%s %s: %.200s", kind,
                        entry->flag ? "is trying to roll back" : "starts another attempt", entry->text);
-        return true;
+        return !entry->recovery.restarts;
     case ENTRY_CLOSED:
         (void)snprintf(ret_text, TEXT_SIZE, "%s %s: %s is the primary", kind,
-                       recovery->rolled_back ? "rolled back" : "finished", name_of(record, record->primary));
+                       recovery->rolled_back && !recovery->restarts ? "rolled back" : "finished",
+                       name_of(record, record->primary));
         return true;
     case ENTRY_DUTY:
         (void)snprintf(ret_text, TEXT_SIZE,
@@ -89,6 +109,8 @@ static bool describe(const struct record *record, const struct entry *entry, uin
                        entry->operator_name);
         return true;
     case ENTRY_FORGET: (void)snprintf(ret_text, TEXT_SIZE, "no longer managed"); return true;
+    case ENTRY_RESTART: (void)snprintf(ret_text, TEXT_SIZE, "%s", entry->text); return entry->text[0] != '\0';
+    case ENTRY_SCHEDULE: describe_schedule(entry, ret_text); return true;
     case ENTRY_NONE:
     case ENTRY_RELEASED:
     case ENTRY_PROVEN:

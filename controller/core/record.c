@@ -49,6 +49,12 @@ static bool apply(struct record *record, const struct entry *entry)
     case ENTRY_CHASED: return apply_chased(record, entry);
     case ENTRY_RELEASED: record->released = true; return true;
     case ENTRY_FORGET: record->forgotten = true; return true;
+    case ENTRY_RESTART:
+        record->restart = entry->restart;
+        record->restart.version++;
+        record->restart.time_ms = entry->time_ms;
+        return true;
+    case ENTRY_SCHEDULE: record->schedule = entry->schedule; return true;
     case ENTRY_NONE:
     case ENTRY_KIND_NR: break;
     }

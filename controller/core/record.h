@@ -15,6 +15,7 @@
 #include "cluster/observation.h"
 #include "cluster/spec.h"
 #include "cluster/timeline.h"
+#include "controller/core/maintenance.h"
 #include "controller/core/rule.h"
 
 enum {
@@ -29,7 +30,6 @@ enum {
     HOOKS_MAX = 16, /* Configured on one controller. */
     HOOK_OUTPUT_SIZE = 256,
     HOOK_NAME_SIZE = 2 * NAME_SIZE, /* "pgbouncer@c1" */
-    OPERATOR_SIZE = 64,
 };
 
 /* The steps of a recovery; each but the first is an entry, committed before its first action (R1). */
@@ -123,6 +123,8 @@ struct recovery {
     char candidate_name[NAME_SIZE];
     uint64_t deadline_ms;       /* Of a switchover, as the operator asked for; 0: as specified. */
     char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
+    /* A switchover that rolls back on purpose once the primary is halted. Cleared if it fails before that. */
+    bool restarts;
 };
 
 struct hook_result {
@@ -178,6 +180,8 @@ struct record {
     uint64_t pause_for_ms; /* 0: until `resume`. */
     char pause_operator[OPERATOR_SIZE];
     int64_t pause_time_ms; /* Wall clock: when the pause was set. 0: unknown, the snapshot is of format 1. */
+    struct restart restart;
+    struct scheduled_switchover schedule;
     bool released;  /* Lists and names are those of plain PostgreSQL, for good. The stamps are to go. */
     bool forgotten; /* No longer ours: whoever keeps this record drops it. */
     /* Last, for they are large, and never cleared: what lies behind each count says nothing. */
@@ -192,7 +196,7 @@ struct record {
 #define ENTRY_KIND_MAP(X)                                                                                    \
     X(NONE, "none")                                                                                          \
     X(SPEC, "spec")   /* spec */                                                                             \
-    X(ADOPT, "adopt") /* node, epoch, rule as enforced, position.timeline, system_identifier */              \
+    X(ADOPT, "adopt") /* node, epoch, rule as enforced, position, system_identifier, first_rule_number */    \
     X(RULE, "rule")   /* rule: joins those in force (R2 step 1); flag: standbys are to leave their slots */  \
     X(PROVEN, "proven") /* rule.number; frozen[]: what each standby has flushed. COMMITTED in a recovery. */ \
     X(BEGIN, "begin") /* recovery: kind, cause, wanted, operator, accept_loss, loss; duty: the primary's */  \
@@ -212,7 +216,9 @@ struct record {
     X(CHASED, "chased")     /* rule.number: an unrevoked rule is blocked now */                              \
     X(TIMELINE, "timeline") /* position.timeline: people have put the settled primary on it (R15) */         \
     X(RELEASED, "released")                                                                                  \
-    X(FORGET, "forget")
+    X(FORGET, "forget")                                                                                      \
+    X(RESTART, "restart")   /* restart; text: a notice */                                                    \
+    X(SCHEDULE, "schedule") /* schedule, operator */
 #define X(name, text) ENTRY_##name,
 enum entry_kind { ENTRY_KIND_MAP(X) ENTRY_KIND_NR };
 #undef X
@@ -232,6 +238,7 @@ struct entry {
     uint32_t parent; /* Timeline. */
     uint64_t system_identifier;
     uint64_t duration_ms;
+    uint64_t first_rule_number; /* Of the timeline that is adopted. */
     struct rule rule;
     char text[TEXT_SIZE];
     char operator_name[OPERATOR_SIZE];
@@ -241,6 +248,8 @@ struct entry {
     struct hook_result hooks[8];
     struct recovery recovery; /* ENTRY_BEGIN */
     struct spec spec;         /* ENTRY_SPEC */
+    struct restart restart;
+    struct scheduled_switchover schedule; /* Also in the ENTRY_BEGIN that carries it out. */
 };
 
 void record_init(struct record *record);
@@ -302,6 +311,9 @@ bool record_needs_slots(const struct record *record);
 /* Is it specified with `sync: false` and `promote: never`, named by no rule that may be in force, and not wanted by an operator?
  * Then no recovery needs what it holds. */
 bool record_is_bystander(const struct record *record, uint32_t node);
+
+/* The standby that a rolling restart has taken out of service; NO_NODE: none. */
+uint32_t record_restarting(const struct record *record);
 
 /* Nodes frozen in an epoch later than @epoch, whose freeze counts against rules of @epoch. */
 nodeset record_frozen_since(const struct record *record, uint32_t epoch);

@@ -78,7 +78,9 @@ bool apply_adopt(struct record *record, const struct entry *entry)
     record->epoch = record->committed_epoch = entry->epoch;
     record->system_identifier = entry->system_identifier;
     record->primary = entry->node;
-    history_append_settled(record, entry->position.timeline, record->recovery.rule_number);
+    record->chosen_rule_number = MUTANT("r15-old-stamps-count") ? 0 : entry->first_rule_number;
+    history_append_settled(record, entry->position.timeline, record->chosen_rule_number);
+    record->timelines[record->n_timelines - 1].is_adopted = true;
     record->rule_number = entry->rule.number;
     record->n_rules = 1;
     record->rules[0] = entry->rule;
@@ -91,7 +93,7 @@ bool apply_timeline(struct record *record, const struct entry *entry)
     if (!record->adopted || record_is_unsettled(record) || entry->position.timeline <= record->timeline) {
         return false;
     }
-    history_append_settled(record, entry->position.timeline, record->recovery.rule_number);
+    history_append_settled(record, entry->position.timeline, record->chosen_rule_number);
     /* All whom a rule names have followed. Who shows an older timeline from now on was restored, not left behind (R4, R5). */
     for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
         for (unsigned i = 0; i < rule->n_names; i++) {

@@ -32,6 +32,17 @@ bool record_is_bystander(const struct record *record, uint32_t node)
     return (named & NODE_BIT(node)) == 0 && !is_wanted && it->promoted_epoch == 0;
 }
 
+uint32_t record_restarting(const struct record *record)
+{
+    const struct restart *restart = &record->restart;
+    if (restart->phase < RESTART_LEAVING || restart->phase > RESTART_STARTING ||
+        restart->n_done >= restart->n_steps) {
+        return NO_NODE;
+    }
+    uint32_t node = record_find(record, restart->steps[restart->n_done].node);
+    return node == record_acting_primary(record) ? NO_NODE : node;
+}
+
 nodeset record_frozen_since(const struct record *record, uint32_t epoch)
 {
     nodeset frozen = 0;

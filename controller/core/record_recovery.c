@@ -53,6 +53,9 @@ bool apply_begin(struct record *record, const struct entry *entry)
     if (entry->duty != DUTY_NONE) {
         record_set_duty(record, &record->nodes[record->primary], entry->duty, entry->recovery.cause);
     }
+    if (entry->schedule.at_ms != 0 && !MUTANT("r1-schedule-outlives-its-run")) {
+        record->schedule = (struct scheduled_switchover){.at_ms = 0};
+    }
     new_epoch(record, entry);
     return true;
 }
@@ -75,6 +78,7 @@ bool apply_again(struct record *record, const struct entry *entry)
     empty_candidate_rule(record);
     record->recovery.wanted = entry->node;
     record->recovery.rolled_back = entry->flag;
+    record->recovery.restarts &= record->recovery.attempts > 1 || entry->recovery.restarts;
     /* The price was stated for what could be lost then, not for what is acknowledged since (R14). */
     if (record->recovery.accept_loss || entry->recovery.accept_loss) {
         record->recovery.kept_lsn = entry->recovery.kept_lsn;
@@ -230,6 +234,10 @@ static void settle(struct record *record, const struct entry *entry)
     /* From here on the flag states the outcome: a rollback can end on another node, and a later attempt on the old one. */
     record->recovery.rolled_back = record->recovery.kind == RECOVERY_SWITCHOVER &&
                                    record->recovery.candidate == record->recovery.old_primary;
+    if (schedule_is_pending(&record->schedule) && record->recovery.candidate != record->primary) {
+        (void)snprintf(record->schedule.failure, TEXT_SIZE, "%s became the primary in the meantime",
+                       record->recovery.candidate_name);
+    }
     record->primary = record->recovery.candidate;
     record->committed_epoch = record->recovery.epoch;
     record->timeline = record->recovery.timeline;

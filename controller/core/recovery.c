@@ -29,11 +29,16 @@ bool recovery_is_planned(const struct core *core)
 /* A planned move that failed leads back to the old primary, for as long as that was promised. */
 bool recovery_is_going_back(const struct core *core)
 {
+    const struct recovery *recovery = &core->record.recovery;
+    uint64_t limit_ms = core->record.settings.switchover_deadline_ms;
+    if (recovery->restarts && recovery->deadline_ms > limit_ms && !MUTANT("r6-slow-restart-fails-over")) {
+        limit_ms = recovery->deadline_ms;
+    }
     /* Unless it is gone, and nobody can start it. */
-    uint32_t old = core->record.recovery.old_primary;
-    return core->record.recovery.rolled_back &&
+    uint32_t old = recovery->old_primary;
+    return recovery->rolled_back &&
            !(view_is_dead(core, old) && core->tasks[COMMAND_LIFT][old].failures > 0) &&
-           core->now_ms - core->epoch_since_ms < core->record.settings.switchover_deadline_ms;
+           core->now_ms - core->epoch_since_ms < limit_ms;
 }
 
 bool recovery_again(struct core *core, struct commands *out, bool roll_back, const char *why)

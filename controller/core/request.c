@@ -76,17 +76,18 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
     return false;
 }
 
-static bool refuse_unknown_node(const struct core *core, struct commands *out, const struct request *request)
+static bool refuse_unknown_node(const struct core *core, struct commands *out, const struct request *request,
+                                const char *name)
 {
     return refuse(out, request,
-                  "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.",
-                  request->node, core->cluster);
+                  "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.", name,
+                  core->cluster);
 }
 
 static bool refuse_candidate(const struct core *core, struct commands *out, const struct request *request,
                              const struct node *node)
 {
-    const char *name = request->node;
+    const char *name = node->spec.name;
     if (node->drained) {
         return refuse(
             out, request,
@@ -183,6 +184,42 @@ static bool check_switchover(struct core *core, struct commands *out, const stru
     return true;
 }
 
+/* Do clients get held while the primary is stopped? */
+static bool is_planned(const struct request *request)
+{
+    return request->kind == REQUEST_SWITCHOVER || request->kind == REQUEST_RESTART_PRIMARY;
+}
+
+static bool begins_recovery(const struct request *request)
+{
+    return is_planned(request) || request->kind == REQUEST_FAILOVER;
+}
+
+static bool check_restart(struct core *core, struct commands *out, const struct request *request)
+{
+    const uint32_t primary = core->record.primary;
+    const char *handicap = view_is_up(core, primary) ? find_handicap(core, primary) : "does not answer";
+    return handicap == NULL || refuse(out, request, "the primary %s %s. HINT: Run \"pgregent check %s\".",
+                                      view_name(core, primary), handicap, core->cluster);
+}
+
+/* A scheduled switchover is checked in full when it is due. Until then only the choice of its target can be wrong. */
+static bool check_schedule(struct core *core, struct commands *out, const struct request *request)
+{
+    const char *name = request->schedule.node;
+    uint32_t wanted = record_find(&core->record, name);
+    if (!schedule_is_pending(&request->schedule) || name[0] == '\0') {
+        return true;
+    }
+    if (wanted == NO_NODE) {
+        return refuse_unknown_node(core, out, request, name);
+    }
+    if (wanted == core->record.primary) {
+        return refuse(out, request, "%s is already the primary", name);
+    }
+    return view_may_lead(core, wanted) || refuse_candidate(core, out, request, &core->record.nodes[wanted]);
+}
+
 static bool check_move(struct core *core, struct commands *out, const struct request *request)
 {
     const struct record *record = &core->record;
@@ -201,7 +238,7 @@ static bool check_move(struct core *core, struct commands *out, const struct req
                       core->reason);
     }
     if (request->node[0] != '\0' && wanted == NO_NODE) {
-        return refuse_unknown_node(core, out, request);
+        return refuse_unknown_node(core, out, request, request->node);
     }
     if (wanted != NO_NODE && !forced && !view_may_lead(core, wanted)) {
         return refuse_candidate(core, out, request, &record->nodes[wanted]);
@@ -214,7 +251,7 @@ static bool check_move(struct core *core, struct commands *out, const struct req
                       request->node);
     }
     /* PostgreSQL itself pauses one whose settings are too low for its primary's, and it ends when that is resumed. */
-    for (uint32_t i = 0; request->kind == REQUEST_SWITCHOVER && i < NODES_MAX; i++) {
+    for (uint32_t i = 0; is_planned(request) && i < NODES_MAX; i++) {
         const struct seen *seen = view_exists(core, i) && view_is_up(core, i) ? view_latest(core, i) : NULL;
         if (seen != NULL && seen->observation.replay_paused && !core_keeps_delay(core, i)) {
             return refuse(
@@ -227,6 +264,9 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     if (forced) {
         return check_forced(core, out, request, wanted);
     }
+    if (request->kind == REQUEST_RESTART_PRIMARY) {
+        return check_restart(core, out, request); /* It needs no candidate. */
+    }
     if (move_is_barred(core, view_standbys(core), why, sizeof why)) {
         return refuse(out, request, "%s", why);
     }
@@ -237,7 +277,7 @@ static bool check_node(struct core *core, struct commands *out, const struct req
 {
     uint32_t node = record_find(&core->record, request->node);
     if (node == NO_NODE) {
-        return refuse_unknown_node(core, out, request);
+        return refuse_unknown_node(core, out, request, request->node);
     }
     bool takes_back = request->kind == REQUEST_UNFENCE || (request->kind == REQUEST_DRAIN && !request->flag);
     if (node == record_acting_primary(&core->record) && !takes_back) {
@@ -299,7 +339,7 @@ static bool check_release(struct core *core, struct commands *out, const struct 
 
 static bool is_acceptable(struct core *core, struct commands *out, const struct request *request)
 {
-    bool is_move = request->kind == REQUEST_SWITCHOVER || request->kind == REQUEST_FAILOVER;
+    char why[TEXT_SIZE];
     if (core->record.released) {
         return refuse(
             out, request,
@@ -315,14 +355,19 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
                       "--skip-hook is not supported by every controller. HINT: Upgrade the older ones; "
                       "\"pgregent controller list\" shows their versions.");
     }
-    if (core->record.paused && is_move) {
+    if (core->record.paused && begins_recovery(request)) {
         return refuse(out, request, "the cluster is paused. HINT: Run \"pgregent resume %s\" first.",
                       core->cluster);
+    }
+    if (maintenance_bars(core, request, why, sizeof why)) {
+        return refuse(out, request, "%s", why);
     }
     switch (request->kind) {
     case REQUEST_APPLY: return check_spec(core, out, request);
     case REQUEST_SWITCHOVER:
+    case REQUEST_RESTART_PRIMARY:
     case REQUEST_FAILOVER: return check_move(core, out, request);
+    case REQUEST_SCHEDULE: return check_schedule(core, out, request);
     case REQUEST_REJOIN:
     case REQUEST_RECLONE:
     case REQUEST_FENCE:
@@ -331,7 +376,10 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     case REQUEST_FORGET: return check_release(core, out, request);
     case REQUEST_PAUSE:
     case REQUEST_RESUME:
+    case REQUEST_RESTART_STEP:
     case REQUEST_RETRY_HOOK: return true;
+    case REQUEST_RESTART:
+    case REQUEST_ACKNOWLEDGE_GAP:
     case REQUEST_NONE:
     case REQUEST_KIND_NR: break;
     }
@@ -495,7 +543,7 @@ static bool release(struct core *core, struct commands *out)
 /* For the end of the answer, by which time the record has no names any more. */
 static void note_stamps_left(struct core *core)
 {
-    char names[TEXT_SIZE / 2];
+    char names[TEXT_SIZE / 3];
     nodeset left = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         left |= view_exists(core, i) && core->tasks[COMMAND_RELEASE][i].state != TASK_DONE ? NODE_BIT(i) : 0;
@@ -504,12 +552,12 @@ static void note_stamps_left(struct core *core)
         (void)snprintf(
             core->waiting.text, sizeof core->waiting.text,
             "; pgregent.stamp may still be set on %s: run ALTER SYSTEM RESET pgregent.stamp there, "
-            "and reload",
+            "and reload, unless it was restored from a backup",
             view_names(core, left, names, sizeof names));
     }
 }
 
-/* A node that fails now keeps its stamp, which is in the way of nobody but another group of controllers (R15). */
+/* A node that fails now keeps its stamp, which the next adoption objects to (R15). */
 bool request_end_release(struct core *core, struct commands *out)
 {
     struct entry *entry;
@@ -524,11 +572,12 @@ bool request_end_release(struct core *core, struct commands *out)
 
 static void describe_move(struct core *core, const struct request *request, struct recovery *recovery)
 {
-    bool planned = request->kind == REQUEST_SWITCHOVER;
+    bool planned = is_planned(request);
+    recovery->restarts = request->kind == REQUEST_RESTART_PRIMARY;
     recovery->kind = planned ? RECOVERY_SWITCHOVER : RECOVERY_FAILOVER;
     recovery->wanted = record_find(&core->record, request->node);
     /* Otherwise a node that has just failed could win by being frozen first. */
-    if (planned && recovery->wanted == NO_NODE && cooldown_nodes(core) != 0) {
+    if (request->kind == REQUEST_SWITCHOVER && recovery->wanted == NO_NODE && cooldown_nodes(core) != 0) {
         recovery->wanted = core_switchover_candidate(core, 0);
     }
     recovery->accept_loss = !planned && request->flag;
@@ -536,7 +585,8 @@ static void describe_move(struct core *core, const struct request *request, stru
     (void)snprintf(recovery->skip_hooks, TEXT_SIZE, "%s", planned ? request->skip_hooks : "");
     view_testify(core, recovery);
     (void)snprintf(recovery->operator_name, OPERATOR_SIZE, "%s", request->operator_name);
-    (void)snprintf(recovery->cause, TEXT_SIZE, "requested by %s", request->operator_name);
+    (void)snprintf(recovery->cause, TEXT_SIZE, "%srequested by %s", recovery->restarts ? "restart " : "",
+                   request->operator_name);
     if (recovery->accept_loss) {
         recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }
@@ -576,10 +626,13 @@ static bool propose_hook_again(struct core *core, struct commands *out, const st
 bool request_continue(struct core *core, struct commands *out)
 {
     static const enum entry_kind entry_of[REQUEST_KIND_NR] = {
-        [REQUEST_APPLY] = ENTRY_SPEC,     [REQUEST_FORGET] = ENTRY_FORGET, [REQUEST_SWITCHOVER] = ENTRY_BEGIN,
-        [REQUEST_FAILOVER] = ENTRY_BEGIN, [REQUEST_PAUSE] = ENTRY_PAUSE,   [REQUEST_RESUME] = ENTRY_RESUME,
-        [REQUEST_REJOIN] = ENTRY_DUTY,    [REQUEST_RECLONE] = ENTRY_DUTY,  [REQUEST_FENCE] = ENTRY_FENCE,
-        [REQUEST_UNFENCE] = ENTRY_FENCE,  [REQUEST_DRAIN] = ENTRY_DRAIN,
+        [REQUEST_APPLY] = ENTRY_SPEC,           [REQUEST_FORGET] = ENTRY_FORGET,
+        [REQUEST_SWITCHOVER] = ENTRY_BEGIN,     [REQUEST_FAILOVER] = ENTRY_BEGIN,
+        [REQUEST_PAUSE] = ENTRY_PAUSE,          [REQUEST_RESUME] = ENTRY_RESUME,
+        [REQUEST_REJOIN] = ENTRY_DUTY,          [REQUEST_RECLONE] = ENTRY_DUTY,
+        [REQUEST_FENCE] = ENTRY_FENCE,          [REQUEST_UNFENCE] = ENTRY_FENCE,
+        [REQUEST_DRAIN] = ENTRY_DRAIN,          [REQUEST_RESTART_PRIMARY] = ENTRY_BEGIN,
+        [REQUEST_RESTART_STEP] = ENTRY_RESTART, [REQUEST_SCHEDULE] = ENTRY_SCHEDULE,
     };
     const struct request *request = &core->waiting;
     if (request->id == 0 || core->waiting_entry_id != 0) {
@@ -589,13 +642,13 @@ bool request_continue(struct core *core, struct commands *out)
     if (!is_releasing(core) && !is_still_acceptable(core, out)) {
         return false;
     }
-    if (request->kind == REQUEST_SWITCHOVER && !switchover_is_prepared(core, out)) {
+    if (is_planned(request) && !switchover_is_prepared(core, out)) {
         return false;
     }
     if (entry_of[request->kind] == ENTRY_BEGIN && !veto_is_answered(core, out)) {
         return false;
     }
-    if (request->kind == REQUEST_SWITCHOVER && request->flag) {
+    if (is_planned(request) && request->flag) {
         return end_dry_run(core, out);
     }
     if (core->record.released) {
@@ -629,6 +682,12 @@ bool request_continue(struct core *core, struct commands *out)
                                                         : DUTY_REJOIN;
         if (request->kind == REQUEST_APPLY) {
             entry->spec = request->spec;
+        } else if (request->kind == REQUEST_RESTART_STEP) {
+            entry->restart = request->restart;
+        }
+        entry->schedule = request->schedule;
+        if (request->kind == REQUEST_SCHEDULE && schedule_is_pending(&request->schedule)) {
+            (void)memcpy(entry->schedule.operator_name, request->operator_name, OPERATOR_SIZE);
         }
         (void)snprintf(entry->text, sizeof entry->text, "%s", request->text);
         (void)snprintf(entry->operator_name, sizeof entry->operator_name, "%s", request->operator_name);
@@ -647,7 +706,7 @@ void request_entry_ended(struct core *core, struct commands *out, int code)
         return;
     }
     if (core->accepted_id == core->waiting_entry_id) {
-        bool is_move = core->waiting.kind == REQUEST_SWITCHOVER || core->waiting.kind == REQUEST_FAILOVER;
+        bool is_move = begins_recovery(&core->waiting);
         bool is_left = core->waiting.kind == REQUEST_PAUSE && record_is_unsettled(&core->record);
         char warning[TEXT_SIZE];
         task_reply(

@@ -29,8 +29,11 @@ static const struct field node_spec_fields[] = {
     FIELD_TEXT(struct node_spec, bin_dir),
     FIELD_TEXT(struct node_spec, service),
     FIELD_TEXT(struct node_spec, ssh),
+    FIELD_U32(struct node_spec, agent_port, .since = 2),
     FIELD_TEXT(struct node_spec, replication_host, .since = 2),
     FIELD_U32(struct node_spec, replication_port, .since = 2),
+    FIELD_TEXT(struct node_spec, replicate_from, .since = 2),
+    FIELD_BOOL(struct node_spec, no_reads, .since = 2),
     FIELD_END,
 };
 const struct schema node_spec_schema = SCHEMA("node_spec", struct node_spec, node_spec_fields);
@@ -71,6 +74,13 @@ static const struct field settings_fields[] = {
     FIELD_U64(struct settings, switchover_deadline_ms),
     FIELD_U64(struct settings, pause_deadline_ms),
     FIELD_STRUCTS(struct settings, frontends, n_frontends, frontend_spec_schema),
+    FIELD_U64(struct settings, reads_max_lag_bytes, .since = 2),
+    FIELD_U64(struct settings, reads_max_lag_ms, .since = 2),
+    FIELD_U64(struct settings, reads_hysteresis_ms, .since = 2),
+    FIELD_ENUM(struct settings, slots_mode, slots_mode_names, .since = 2),
+    FIELD_U64(struct settings, slots_max_wal_bytes, .since = 2),
+    FIELD_U64(struct settings, slots_idle_timeout_ms, .since = 2),
+    FIELD_ARRAY(struct settings, ignored_slots, n_ignored_slots, TEXT, .since = 2),
     FIELD_END,
 };
 const struct schema settings_schema = SCHEMA("settings", struct settings, settings_fields);
@@ -96,6 +106,45 @@ static const struct field rule_fields[] = {
     FIELD_END,
 };
 const struct schema rule_schema = SCHEMA("rule", struct rule, rule_fields);
+
+/* --- maintenance.h */
+
+static const struct field restart_step_fields[] = {
+    FIELD_TEXT(struct restart_step, node),
+    FIELD_BOOL(struct restart_step, holds),
+    FIELD_END,
+};
+const struct schema restart_step_schema = SCHEMA("restart_step", struct restart_step, restart_step_fields);
+
+static const struct field restart_fields[] = {
+    FIELD_U64(struct restart, id),
+    FIELD_U64(struct restart, version),
+    FIELD_ENUM(struct restart, phase, restart_phase_names),
+    FIELD_STRUCTS(struct restart, steps, n_steps, restart_step_schema),
+    FIELD_U32(struct restart, n_done, .limit = 2 * NODES_MAX + 1),
+    FIELD_TEXT(struct restart, primary),
+    FIELD_TEXT(struct restart, operator_name),
+    FIELD_U64(struct restart, recovery_id),
+    FIELD_U64(struct restart, started_us),
+    FIELD_TEXT(struct restart, held_node),
+    FIELD_TEXT(struct restart, held),
+    FIELD_BOOL(struct restart, is_cancelled),
+    FIELD_TEXT(struct restart, failure),
+    FIELD_I64(struct restart, time_ms),
+    FIELD_END,
+};
+const struct schema restart_schema = SCHEMA("restart", struct restart, restart_fields);
+
+static const struct field schedule_fields[] = {
+    FIELD_I64(struct scheduled_switchover, at_ms),
+    FIELD_TEXT(struct scheduled_switchover, node),
+    FIELD_TEXT(struct scheduled_switchover, operator_name),
+    FIELD_U64(struct scheduled_switchover, deadline_ms),
+    FIELD_TEXT(struct scheduled_switchover, skip_hooks),
+    FIELD_TEXT(struct scheduled_switchover, failure),
+    FIELD_END,
+};
+const struct schema schedule_schema = SCHEMA("schedule", struct scheduled_switchover, schedule_fields);
 
 /* --- record.h */
 
@@ -161,6 +210,7 @@ static const struct field recovery_fields[] = {
     FIELD_TEXT(struct recovery, candidate_name),
     FIELD_U64(struct recovery, deadline_ms),
     FIELD_TEXT(struct recovery, skip_hooks, .since = 2),
+    FIELD_BOOL(struct recovery, restarts, .since = 2),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
@@ -172,6 +222,7 @@ static const struct field timeline_fields[] = {
     FIELD_U64(struct timeline, rule_number),
     FIELD_NODE(struct timeline, node),
     FIELD_U32(struct timeline, epoch),
+    FIELD_BOOL(struct timeline, is_adopted, .since = 2),
     FIELD_END,
 };
 const struct schema timeline_schema = SCHEMA("timeline", struct timeline, timeline_fields);
@@ -218,6 +269,8 @@ static const struct field record_fields[] = {
     FIELD_U64(struct record, pause_for_ms),
     FIELD_TEXT(struct record, pause_operator, .since = 2),
     FIELD_I64(struct record, pause_time_ms, .since = 2),
+    FIELD_STRUCT(struct record, restart, restart_schema, .since = 2),
+    FIELD_STRUCT(struct record, schedule, schedule_schema, .since = 2),
     FIELD_BOOL(struct record, released),
     FIELD_BOOL(struct record, forgotten),
     FIELD_STRUCTS(struct record, history, n_history, recovery_schema),
@@ -228,7 +281,8 @@ static const struct field record_fields[] = {
 const struct schema record_schema = SCHEMA("record", struct record, record_fields);
 
 static const struct field entry_fields[] = {
-    FIELD_ENUM(struct entry, kind, entry_names),
+    FIELD_ENUM(struct entry, kind, entry_names,
+               FIELD_VALUES_SINCE([ENTRY_RESTART] = 2, [ENTRY_SCHEDULE] = 2)),
     FIELD_TEXT(struct entry, cluster),
     FIELD_U64(struct entry, id),
     FIELD_U64(struct entry, version),
@@ -242,6 +296,7 @@ static const struct field entry_fields[] = {
     FIELD_U32(struct entry, parent),
     FIELD_U64(struct entry, system_identifier),
     FIELD_U64(struct entry, duration_ms),
+    FIELD_U64(struct entry, first_rule_number, .since = 2),
     FIELD_STRUCT(struct entry, rule, rule_schema),
     FIELD_TEXT(struct entry, text),
     FIELD_TEXT(struct entry, operator_name),
@@ -249,6 +304,8 @@ static const struct field entry_fields[] = {
     FIELD_STRUCTS(struct entry, hooks, n_hooks, hook_result_schema),
     FIELD_STRUCT(struct entry, recovery, recovery_schema),
     FIELD_STRUCT(struct entry, spec, spec_schema),
+    FIELD_STRUCT(struct entry, restart, restart_schema, .since = 2),
+    FIELD_STRUCT(struct entry, schedule, schedule_schema, .since = 2),
     FIELD_END,
 };
 const struct schema entry_schema = SCHEMA("entry", struct entry, entry_fields);
@@ -284,8 +341,12 @@ static const struct field observation_fields[] = {
     FIELD_BOOL(struct observation, receiver_has_slot),
     FIELD_BOOL(struct observation, replay_paused),
     FIELD_U64(struct observation, apply_delay_ms, .since = 2),
+    FIELD_BOOL(struct observation, replay_lag_known, .since = 2),
+    FIELD_U64(struct observation, replay_lag_ms, .since = 2),
+    FIELD_U32(struct observation, synced_slots, .since = 2),
     FIELD_TEXT(struct observation, stamp),
     FIELD_BOOL(struct observation, settings_damaged),
+    FIELD_TEXT(struct observation, pending_restart, .since = 2),
     FIELD_STRUCTS(struct observation, senders, n_senders, sender_schema),
     FIELD_TEXT(struct observation, sync_names),
     FIELD_END,
@@ -294,7 +355,10 @@ const struct schema observation_schema = SCHEMA("observation", struct observatio
 
 static const struct field request_fields[] = {
     FIELD_U64(struct request, id),
-    FIELD_ENUM(struct request, kind, request_names),
+    FIELD_ENUM(
+        struct request, kind, request_names,
+        FIELD_VALUES_SINCE([REQUEST_RESTART_PRIMARY] = 2, [REQUEST_RESTART_STEP] = 2, [REQUEST_SCHEDULE] = 2,
+                           [REQUEST_RESTART] = 2, [REQUEST_ACKNOWLEDGE_GAP] = 2)),
     FIELD_TEXT(struct request, cluster),
     FIELD_TEXT(struct request, node),
     FIELD_TEXT(struct request, operator_name),
@@ -306,6 +370,10 @@ static const struct field request_fields[] = {
     FIELD_LSN(struct request, kept_lsn),
     FIELD_TEXT(struct request, skip_hooks, .since = 2),
     FIELD_STRUCT(struct request, spec, spec_schema),
+    FIELD_BOOL(struct request, pending_only, .since = 2),
+    FIELD_BOOL(struct request, cancels, .since = 2),
+    FIELD_STRUCT(struct request, restart, restart_schema, .since = 2),
+    FIELD_STRUCT(struct request, schedule, schedule_schema, .since = 2),
     FIELD_END,
 };
 const struct schema request_schema = SCHEMA("request", struct request, request_fields);
@@ -315,6 +383,7 @@ static const struct field survey_fields[] = {
     FIELD_U64(struct survey, system_identifier),
     FIELD_U32(struct survey, epoch),
     FIELD_U64(struct survey, rule_number),
+    FIELD_U64(struct survey, first_rule_number),
     FIELD_END,
 };
 static const struct schema survey_schema = SCHEMA("survey", struct survey, survey_fields);

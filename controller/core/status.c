@@ -13,7 +13,12 @@ void core_node_status(const struct core *core, uint32_t node, struct node_status
     ret_status->verdict = view_verdict(core, node);
     ret_status->latest = view_latest(core, node);
     ret_status->streaming = view_is_streaming(core, node);
-    ret_status->readable = (view_readable(core) & NODE_BIT(node)) != 0;
+    ret_status->upstream = !ret_status->streaming                   ? NO_NODE
+                           : (core->cascaded & NODE_BIT(node)) != 0 ? cascade_upstream(core, node)
+                                                                    : record_acting_primary(&core->record);
+    ret_status->late = ((view_streaming(core) | core->serving) & NODE_BIT(node)) != 0 &&
+                       (core->byte_lags[node].is_late || core->time_lags[node].is_late);
+    ret_status->readable = (readable_standbys(core) & NODE_BIT(node)) != 0;
     ret_status->synchronous = rule != NULL && (rule_members(rule) & NODE_BIT(node)) != 0;
 }
 

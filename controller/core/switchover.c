@@ -52,6 +52,11 @@ static bool halt_old_primary(struct core *core, struct commands *out)
                        view_name(core, recovery->old_primary), task->text);
         return recovery_again(core, out, true, why);
     }
+    if (task->state == TASK_DONE && recovery->restarts) {
+        (void)recovery_again(core, out, true, "the primary was stopped for a restart");
+        out->entry.recovery.restarts = true;
+        return true;
+    }
     return task->state != TASK_DONE &&
            wait_because(core, "waiting for the old primary %s to stop accepting writes",
                         view_name(core, recovery->old_primary));

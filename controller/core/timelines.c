@@ -44,6 +44,10 @@ uint64_t record_first_rule(const struct record *record, uint32_t timeline)
 
 bool record_trusts_stamp(const struct record *record, uint64_t rule_number, uint32_t timeline)
 {
+    const struct timeline *oldest = record->timelines;
+    if (rule_number == 0 && record->n_timelines > 0 && oldest->is_adopted && timeline <= oldest->number) {
+        return true; /* Nothing is known against a node that was never given a place (R15). */
+    }
     return rule_number >= record_first_rule(record, timeline) || MUTANT("r10-any-stamp");
 }
 

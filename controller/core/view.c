@@ -110,7 +110,7 @@ uint32_t view_better_placed(const struct core *core)
     return 0;
 }
 
-/* Is it under its name of an earlier epoch? Then it streams from the primary of before, or from one of its standbys. So may one
+/* Is it under its name of an earlier epoch, or for cascading? Then it streams from the primary of before, or from a standby. So may one
  * without a name that is to be repaired, fenced or delayed: nobody has pointed it at the primary. */
 static bool follows_another(const struct core *core, uint32_t node, const char *name)
 {
@@ -207,40 +207,24 @@ nodeset view_streaming(const struct core *core)
     return is_stale ? 0 : core->attached;
 }
 
-void view_senders(const struct core *core, nodeset *ret_attached, nodeset *ret_late)
+void view_note_senders(struct core *core)
 {
     uint32_t primary = record_acting_primary(&core->record);
     const struct rule *rule = record_newest_rule(&core->record);
     const struct seen *seen = primary < NODES_MAX && rule != NULL ? view_latest(core, primary) : NULL;
-    nodeset attached = 0, late = 0;
+    core->attached = core->cascaded = 0;
     for (unsigned s = 0; seen != NULL && s < seen->observation.n_senders; s++) {
         const struct sender *sender = &seen->observation.senders[s];
         for (uint32_t i = 0; sender->streaming && i < core->n_slots; i++) {
-            bool is_it = i != primary && view_exists(core, i) &&
-                         (standby_name_matches(&core->record, i, rule->epoch, sender->name) ||
-                          is_delayed_under(core, i, sender->name));
-            /* Who was late has to get well ahead of the limit, or it would come and go. */
-            uint64_t limit = core->record.settings.max_lag_bytes >> ((core->late & NODE_BIT(i)) != 0);
-            attached |= is_it ? NODE_BIT(i) : 0;
-            late |= is_it && seen->observation.position.lsn > sender->replay_lsn + limit ? NODE_BIT(i) : 0;
+            if (i != primary && view_exists(core, i) &&
+                (standby_name_matches(&core->record, i, rule->epoch, sender->name) ||
+                 is_delayed_under(core, i, sender->name))) {
+                core->attached |= NODE_BIT(i);
+                readable_note_replay(core, i, sender->replay_lsn);
+            }
         }
     }
-    *ret_attached = attached;
-    *ret_late = late;
-}
-
-nodeset view_readable(const struct core *core)
-{
-    nodeset readable = view_streaming(core);
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        const struct node *node = &core->record.nodes[i];
-        if ((readable & NODE_BIT(i)) != 0) {
-            enum verdict verdict = view_verdict(core, i);
-            bool is_well = verdict != VERDICT_DOWN && verdict != VERDICT_HUNG;
-            readable &= is_well && !node->fenced && node->duty == DUTY_NONE ? readable : ~NODE_BIT(i);
-        }
-    }
-    return (readable & ~core->late) != 0 ? readable & ~core->late : readable;
+    cascade_note_senders(core);
 }
 
 bool view_is_streaming(const struct core *core, uint32_t node)
@@ -303,7 +287,8 @@ uint32_t view_usurper(const struct core *core)
 bool view_may_acknowledge(const struct core *core, uint32_t node)
 {
     const struct node *it = &core->record.nodes[node];
-    return view_exists(core, node) && it->spec.sync && !it->drained && !it->fenced && it->duty == DUTY_NONE;
+    return view_exists(core, node) && it->spec.sync && !it->drained && !it->fenced && it->duty == DUTY_NONE &&
+           node != record_restarting(&core->record);
 }
 
 bool view_may_lead(const struct core *core, uint32_t node)

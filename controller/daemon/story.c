@@ -94,7 +94,10 @@ static void tell_begin(const struct core *core)
 static void tell_again(const struct core *core, const struct entry *entry)
 {
     const struct recovery *recovery = &core->record.recovery;
-    if (recovery->rolled_back) {
+    if (entry->recovery.restarts) {
+        tell(core, LOG_LEVEL_INFO, "primary.restarting", recovery->old_primary,
+             "primary %s was stopped and is being started again", recovery->old_primary_name);
+    } else if (recovery->rolled_back) {
         tell(core, LOG_LEVEL_WARNING, STEP_EVENT(recovery, "rollback"), recovery->old_primary,
              "rolling the %s back to primary %s: %s", recovery_kind_names[recovery->kind],
              recovery->old_primary_name, entry->text);
@@ -180,7 +183,10 @@ static void tell_closed(const struct story *story, const struct core *core)
     bool is_planned = recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1;
     bool is_lossy = !is_planned && may_lose_commits(story, recovery);
     const char *nothing_lost = "; no acknowledged commit was lost";
-    if (recovery->candidate == recovery->old_primary) {
+    if (recovery->candidate == recovery->old_primary && recovery->restarts) {
+        tell(core, LOG_LEVEL_INFO, "primary.restarted", recovery->candidate, "primary %s was restarted %s",
+             primary, took);
+    } else if (recovery->candidate == recovery->old_primary) {
         tell(core, LOG_LEVEL_WARNING, STEP_EVENT(recovery, "rolled_back"), recovery->candidate,
              "%s was rolled back %s: %s is still the primary%s", kind, took, primary,
              is_lossy ? "" : nothing_lost);
@@ -295,6 +301,15 @@ static void tell_pause(const struct core *core, const struct entry *entry)
          entry->text[0] == '\0' ? "no reason given" : entry->text);
 }
 
+/* Logs the notice that the last entry has left in the record, if it has left one. */
+static void tell_notice(const struct core *core, const char *event)
+{
+    const struct record *record = &core->record;
+    if (record->n_notices > 0 && record->notices[record->n_notices - 1].version == record->version) {
+        tell(core, LOG_LEVEL_INFO, event, NO_NODE, "%s", record->notices[record->n_notices - 1].text);
+    }
+}
+
 static void tell_entry(struct story *story, const struct core *core, const struct entry *entry)
 {
     const char *node = name_of(core, entry->node);
@@ -308,6 +323,8 @@ static void tell_entry(struct story *story, const struct core *core, const struc
     case ENTRY_RULE: tell_rule(story, core, entry); break;
     case ENTRY_DUTY: tell_duty(story, core, entry); break;
     case ENTRY_PAUSE: tell_pause(core, entry); break;
+    case ENTRY_RESTART: tell_notice(core, "cluster.restart"); break;
+    case ENTRY_SCHEDULE: tell_notice(core, "switchover.schedule"); break;
     case ENTRY_PROVEN:
         if (story->step == STEP_PROMOTED) {
             tell_settled(core);
@@ -374,6 +391,7 @@ static const char *describe(enum command_kind kind)
     case COMMAND_REJOIN: return "rewind or re-clone";
     case COMMAND_CHECKPOINT: return "run CHECKPOINT on";
     case COMMAND_FORWARD: return "stream the missing WAL to";
+    case COMMAND_CASCADE: return "start cascading replication to";
     case COMMAND_RELEASE: return "remove pgregent's settings from";
     default: return "check";
     }

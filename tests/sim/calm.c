@@ -59,6 +59,9 @@ static void tidy_up(struct world *world)
         operator_see_addresses(world);
         (void)operator_ask(world, REQUEST_APPLY, NOBODY, false);
     }
+    if (world->truth.restart.phase != RESTART_NONE) {
+        (void)operator_ask(world, REQUEST_RESTART_STEP, NOBODY, false);
+    }
     for (unsigned i = 0; i < world->options.servers; i++) {
         if (world->truth.nodes[i].drained) {
             (void)operator_ask(world, REQUEST_DRAIN, i, false);
@@ -292,14 +295,15 @@ static bool is_timeline_off_record(const struct world *world)
 }
 
 /* Somebody did what controllers must not answer for: changed servers, forced a failover, wanted no acknowledgements,
- * or upgraded them after a candidate was chosen and before it was settled.
+ * upgraded them after a candidate was chosen and before it was settled, or let a cluster go and left an old stamp in it.
  * That a server is gone for good is no such thing (L2). */
 static bool needs_people(const struct world *world)
 {
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
            is_lost_after_demotion(world) || is_old_primary_fenced_off(world) ||
-           is_timeline_off_record(world) || world->was_converted_unsettled;
+           is_timeline_off_record(world) || world->was_converted_unsettled ||
+           (!world->truth.adopted && world->distrusted != 0);
 }
 
 static bool is_serving(const struct server *server)
@@ -307,11 +311,11 @@ static bool is_serving(const struct server *server)
     return server->up && !server->in_recovery && server->disk.identifier == SYSTEM_IDENTIFIER;
 }
 
-/* No hook touches a server that is not of this cluster. */
+/* No hook touches a server that is not of this cluster, or that bars its adoption. */
 static void clone_by_hand(struct world *world, unsigned at, unsigned from)
 {
     struct server *server = &world->servers[at];
-    if (server->disk.identifier != SYSTEM_IDENTIFIER) {
+    if (server->disk.identifier != SYSTEM_IDENTIFIER || (world->distrusted & NODE_BIT(at)) != 0) {
         files_clone_by_hand(world, at, from);
         server->stopped = false;
         (void)postgres_start(world, at);
@@ -336,7 +340,8 @@ static void help(struct world *world, unsigned *tries)
     bool serves = is_serving(&world->servers[primary]);
     for (unsigned i = 0; i < world->options.servers && serves; i++) {
         if (i != primary && !world_is_gone(world, i) &&
-            (!postgres_receives(&world->servers[i], primary) || record->nodes[i].duty != DUTY_NONE)) {
+            (!postgres_receives(&world->servers[i], primary) || record->nodes[i].duty != DUTY_NONE ||
+             (world->distrusted & NODE_BIT(i)) != 0)) {
             clone_by_hand(world, i, primary);
             (void)(record->adopted && !record_is_unsettled(record) &&
                    operator_ask(world, REQUEST_RECLONE, i, false));
@@ -361,9 +366,13 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
     const struct node *node = &record->nodes[at];
     const struct rule *rule = record_newest_rule(record);
     const struct server *server = &world->servers[at];
-    if (!server->up || !postgres_receives(server, record->primary) ||
+    uint32_t named = record_find(record, node->spec.replicate_from);
+    bool cascades = named != NO_NODE && named != record->primary && !world_is_gone(world, named) &&
+                    !core_keeps_delay(&world->controllers[world->raft.leader].core, named);
+    if (!server->up || !postgres_receives(server, cascades ? named : record->primary) ||
         server->disk.len != world->servers[record->primary].disk.flushed ||
-        postgres_find_sender(&world->servers[record->primary], at, record->committed_epoch, false) == NULL) {
+        (!cascades && postgres_find_sender(&world->servers[record->primary], at, record->committed_epoch,
+                                           false) == NULL)) {
         return "a standby does not stream";
     }
     if (node->duty != DUTY_NONE || node->promoted_epoch != 0) {
@@ -398,6 +407,9 @@ static const char *unrest(const struct world *world)
     }
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
+    }
+    if (record->restart.phase != RESTART_NONE) {
+        return "a rolling restart is open";
     }
     unsigned possible = 0, with_slot = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {

@@ -327,7 +327,7 @@ void check_entry(struct world *world, const struct entry *entry)
     const struct recovery *recovery = &record->recovery;
     struct ledger *ledger = &world->ledger;
     if (!record_is_unsettled(record)) {
-        world->settled_rule_number = recovery->rule_number;
+        world->settled_rule_number = record->chosen_rule_number;
     }
     check_history(world);
     if (entry->kind == ENTRY_ADOPT) {

@@ -27,6 +27,7 @@ bool command_is_in_line(const struct run *run)
     case COMMAND_PROMOTE:
     case COMMAND_FOLLOW:
     case COMMAND_FORWARD:
+    case COMMAND_CASCADE:
     case COMMAND_RELEASE:
     case COMMAND_HOOKS: return true;
     case COMMAND_NONE:
@@ -301,9 +302,9 @@ static int follow(struct world *world, struct run *run, struct server *server)
         for (unsigned i = 0; i < SENDERS; i++) { /* All its own slots go, and who streams through them. */
             server->senders[i].pid = server->senders[i].has_slot ? 0 : server->senders[i].pid;
         }
-        server->slots = server->used_slots = 0;
+        server->slots = server->used_slots = server->cascade_slots = 0;
         if (postgres_receives(server, run->command.upstream) &&
-            server->disk.file.upstream == run->command.upstream &&
+            server->disk.file.upstream == run->command.upstream && server->disk.file.name.server != NOWHERE &&
             server->disk.file.name.epoch == run->command.epoch && server->disk.file.has_slot == needs_slot) {
             run->step = 7; /* Its settings are written again, no more. */
         }
@@ -343,6 +344,43 @@ static int follow(struct world *world, struct run *run, struct server *server)
         (void)write_place(world, run, server);
         return write_following(world, run, server, run->command.epoch, needs_slot);
     case 9: return postgres_can_store(world, server) && postgres_reload(server) ? GO_ON : LOOK_AGAIN;
+    default: return postgres_receives(server, run->command.upstream) ? ERR_OK : LOOK_AGAIN;
+    }
+}
+
+/* R9: from the primary, where it was verified, to a standby that was verified too. Other files there would lack the slot. */
+static int cascade(struct world *world, const struct run *run, struct server *server)
+{
+    struct server *upstream = &world->servers[run->command.upstream];
+    const struct record *record = run->record;
+    struct settings_file *file = &server->disk.file;
+    struct stamp stamp;
+    switch (run->step) {
+    case 1:
+        return postgres_receives(server, record->primary) && file->upstream == record->primary &&
+                       file->name.epoch == run->command.epoch
+                   ? GO_ON
+                   : command_fail(ERR_REFUSED, "it does not stream from the primary");
+    case 2:
+        if (!upstream->up || upstream->paused || upstream->deaf) {
+            return command_fail(ERR_UNREACHABLE, "its upstream does not answer");
+        }
+        (void)stamp_parse(upstream->loaded.stamp, &stamp);
+        if (!upstream->in_recovery || identify(upstream) != GO_ON || stamp.epoch != run->command.epoch ||
+            record_find(record, stamp.node) != run->command.upstream ||
+            !record_trusts_stamp(record, stamp.rule_number, record->timeline)) {
+            return command_fail(ERR_REFUSED, "its upstream is not a verified standby");
+        }
+        upstream->cascade_slots |= (uint8_t)NODE_BIT(run->server);
+        return GO_ON;
+    case 3:
+        file->upstream = (uint8_t)run->command.upstream;
+        file->has_slot = true;
+        file->name = (struct label){.server = NOWHERE, .epoch = run->command.epoch};
+        (void)cascade_name_format(record, run->server, run->command.epoch, file->name.text,
+                                  sizeof file->name.text);
+        return GO_ON;
+    case 4: return postgres_can_store(world, server) && postgres_reload(server) ? GO_ON : LOOK_AGAIN;
     default: return postgres_receives(server, run->command.upstream) ? ERR_OK : LOOK_AGAIN;
     }
 }
@@ -748,8 +786,12 @@ static int release(struct world *world, struct run *run, struct server *server)
         return give_up("the cluster has been forgotten");
     }
     struct rule rule = run->command.rule;
+    const struct stamp stamp = {.epoch = file->stamp_epoch, .rule_number = file->stamp_rule};
     switch (run->step) {
     case 1:
+        if (!release_trusts_stamp(record, &stamp)) {
+            return command_fail(ERR_REFUSED, "its stamp is from before the primary's timeline");
+        }
         rule.epoch = 0;
         write_list(world, file,
                    run->server == run->command.upstream ? add_list(world, record, &rule)
@@ -760,6 +802,7 @@ static int release(struct world *world, struct run *run, struct server *server)
         (void)snprintf(file->name.text, sizeof file->name.text, "pg%u", run->server + 1U);
         file->has_slot = file->closed = file->read_only = file->impatient = false;
         server->fenced = 0;
+        server->cascade_slots = 0;
         if (record->released) {
             file->stamp_epoch = 0;
             file->stamp_rule = 0;
@@ -772,8 +815,10 @@ static int release(struct world *world, struct run *run, struct server *server)
     }
 }
 
-static int survey(const struct world *world)
+static int survey(struct world *world, const struct run *run)
 {
+    static struct survey_node nodes[NODES_MAX];
+    (void)memset(nodes, 0, SERVERS_MAX * sizeof nodes[0]);
     command_result.survey = (struct survey){.node = NO_NODE, .system_identifier = SYSTEM_IDENTIFIER};
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
@@ -785,14 +830,19 @@ static int survey(const struct world *world)
         }
         const struct settings_file *file = &server->disk.file;
         struct survey *survey = &command_result.survey;
-        survey->epoch = file->stamp_epoch > survey->epoch ? file->stamp_epoch : survey->epoch;
-        survey->rule_number = file->stamp_rule > survey->rule_number ? file->stamp_rule : survey->rule_number;
+        nodes[i].stamp = (struct stamp){.epoch = file->stamp_epoch, .rule_number = file->stamp_rule};
+        (void)snprintf(nodes[i].application_name, sizeof nodes[i].application_name, "%s",
+                       file->upstream < SERVERS_MAX ? file->name.text : "");
         if (!server->in_recovery && survey->node != NO_NODE) {
             return command_fail(ERR_REFUSED, "there are two primaries");
         }
         command_result.survey.node = server->in_recovery ? command_result.survey.node : i;
     }
-    return command_result.survey.node == NO_NODE ? command_fail(ERR_REFUSED, "there is no primary") : ERR_OK;
+    if (command_result.survey.node == NO_NODE) {
+        return command_fail(ERR_REFUSED, "there is no primary");
+    }
+    world->distrusted = survey_judge(run->record, nodes, &command_result.survey);
+    return world->distrusted != 0 ? command_fail(ERR_REFUSED, "a standby has a stamp from before") : ERR_OK;
 }
 
 /* The server is down: some commands have means for that. */
@@ -845,10 +895,11 @@ int command_step(struct world *world, struct run *run)
     case COMMAND_INSTALL: return install(world, run, server);
     case COMMAND_PROMOTE: return promote(run, server);
     case COMMAND_FOLLOW: return follow(world, run, server);
+    case COMMAND_CASCADE: return cascade(world, run, server);
     case COMMAND_PROVE: return prove(world, run, server);
     case COMMAND_REJOIN: return rejoin(world, run, server);
     case COMMAND_HOOKS: return hooks(world, run);
-    case COMMAND_SURVEY: return survey(world);
+    case COMMAND_SURVEY: return survey(world, run);
     case COMMAND_CHECKPOINT: return run->step == 0 ? checkpoint(world, run->server) : ERR_OK;
     case COMMAND_RELEASE: return release(world, run, server);
     case COMMAND_PROPOSE:

@@ -22,7 +22,7 @@ static void put_in_place(struct world *world, unsigned at, const struct files *f
     (void)memcpy(&server->disk, files, size);
     server->replaced = ++world->last_pid;
     server->replayed = server->disk.len;
-    server->slots = server->used_slots = 0;
+    server->slots = server->used_slots = server->cascade_slots = 0;
     server->fenced = 0;
 }
 
@@ -133,14 +133,25 @@ bool files_have_diverged(const struct files *files, const struct files *from)
     return len > from->len || memcmp(files->wal, from->wal, len * sizeof files->wal[0]) != 0;
 }
 
-/* With the record goes what tells a timeline that was given up from one of the same number (docs/operations.md). */
+/* Outside the promise (docs/protocol.md): they have diverged from the primary, its history files do not show that, and they
+ * have no place in their stamp. Only the record tells them from good files. */
+static bool need_the_record(const struct world *world, const struct files *files)
+{
+    const struct server *primary = &world->servers[world->truth.primary % SERVERS_MAX];
+    unsigned end;
+    if (!world->truth.adopted || files->file.stamp_rule != 0 || !files_have_diverged(files, &primary->disk)) {
+        return false;
+    }
+    return (postgres_leads_on(primary, files, &end) && postgres_whole(files, files->len) <= end) ||
+           files_stay_diverged(files, primary);
+}
+
 void files_discard_backups(struct world *world)
 {
-    const struct files *primary = &world->servers[world->truth.primary % SERVERS_MAX].disk;
-    for (unsigned i = 0; i < world->options.servers; i++) {
-        struct files *backup = &world->servers[i].backup;
-        world->servers[i].suspect.identifier = 0;
-        backup->len = world->truth.adopted && files_have_diverged(backup, primary) ? 0 : backup->len;
+    for (struct server *server = world->servers; server < world->servers + world->options.servers; server++) {
+        server->suspect.identifier =
+            need_the_record(world, &server->suspect) ? 0 : server->suspect.identifier;
+        server->backup.len = need_the_record(world, &server->backup) ? 0 : server->backup.len;
     }
 }
 
@@ -165,6 +176,7 @@ bool files_restore(struct world *world, unsigned at)
     struct server *server = &world->servers[at];
     if ((world->options.hands & 1) == 0 || !may_lose(world, at) || server->backup.len == 0 ||
         undoes_freeze(world, &server->backup) ||
+        (operator_lets_go(world) && need_the_record(world, &server->backup)) ||
         (!server->backup.standby_file && (operator_lets_go(world) || is_being_copied(world, at)))) {
         return false;
     }
@@ -233,6 +245,6 @@ void files_init(struct server *server, unsigned at, uint64_t identifier, piece f
     disk->file = (struct settings_file){
         .list = LIST_EMPTY, .upstream = NOBODY, .name = {.server = (uint8_t)at}, .stamp = "none"};
     (void)snprintf(disk->file.name.text, sizeof disk->file.name.text, "pg%u", at + 1);
-    server->slots = server->used_slots = 0;
+    server->slots = server->used_slots = server->cascade_slots = 0;
     server->fenced = 0;
 }

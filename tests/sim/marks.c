@@ -27,7 +27,8 @@ static unsigned print_all(const struct marks *marks, bool reached)
     for (unsigned move = 0; move_name(move) != NULL; move++) {
         n += print("move", move_name(move), marks->moves[move], reached);
     }
-    for (unsigned kind = REQUEST_NONE + 1; kind < REQUEST_KIND_NR; kind++) {
+    for (unsigned kind = REQUEST_NONE + 1; kind < REQUEST_RESTART;
+         kind++) { /* The rest is for reconcilers. */
         n += print("refused", request_names[kind], marks->refusals[kind], reached);
     }
     for (unsigned kind = COMMAND_PROPOSE + 1; kind < COMMAND_REPLY; kind++) {

@@ -77,6 +77,9 @@ static void fill_spec(const struct options *wanted, unsigned without, struct spe
         node->sync = !is_aside(wanted, i);
         node->priority = wanted->prefer >> i & 1;
         node->promote = promote_of(wanted, i);
+        if (world_cascades(wanted, i) && !node->sync && node->promote == PROMOTE_NEVER && i - 1 != without) {
+            (void)snprintf(node->replicate_from, sizeof node->replicate_from, "pg%u", i);
+        }
     }
 }
 
@@ -175,6 +178,23 @@ bool operator_lets_go(const struct world *world)
            raft_is_pending(world, ENTRY_FORGET);
 }
 
+/* What controller/restart/ would send. Some of it is outdated, as after a change of leader. */
+static void fill_maintenance(const struct world *world, unsigned node, struct request *request)
+{
+    const struct record *record = &world->truth;
+    request->schedule.at_ms = 0;
+    if (request->kind == REQUEST_SWITCHOVER && schedule_is_pending(&record->schedule)) {
+        request->schedule = record->schedule;
+    } else if (request->kind == REQUEST_SCHEDULE && node > 0) { /* For pg1 they cancel. */
+        request->schedule = (struct scheduled_switchover){.at_ms = (int64_t)world->now_ms + 1000};
+        (void)memcpy(request->schedule.node, request->node, NAME_SIZE);
+    } else if (request->kind == REQUEST_RESTART_STEP) { /* It takes a node out of service, or ends. */
+        request->restart = (struct restart){.version = record->restart.version + (node == 0), .n_steps = 1};
+        request->restart.phase = record->restart.phase == RESTART_NONE ? RESTART_STOPPING : RESTART_NONE;
+        (void)memcpy(request->restart.steps[0].node, request->node, NAME_SIZE);
+    }
+}
+
 bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bool flag)
 {
     static struct request request;
@@ -183,7 +203,8 @@ bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bo
     }
     request.kind = kind;
     (void)snprintf(request.node, sizeof request.node, node < world->options.servers ? "pg%u" : "", node + 1);
-    request.duration_ms = kind == REQUEST_PAUSE ? 500 : 0;
+    request.duration_ms = kind == REQUEST_PAUSE ? 500 : kind == REQUEST_RESTART_PRIMARY ? 4000 : 0;
+    fill_maintenance(world, node, &request);
     request.flag = flag;
     request.event = kind == REQUEST_RETRY_HOOK && flag ? HOOK_SWITCH : HOOK_NONE;
     (void)snprintf(request.text, sizeof request.text, "hook");

@@ -240,14 +240,15 @@ void postgres_admit(struct server *server, unsigned standby, uint32_t epoch)
 }
 
 /* Without a slot it may have two walsenders for a while, and PostgreSQL counts both (R9). */
-static bool may_attach(const struct server *upstream, unsigned at)
+static bool may_attach(const struct server *upstream, unsigned at, bool cascades)
 {
     const struct walsender *sender = upstream->senders;
     while (sender < upstream->senders + SENDERS &&
            (sender->pid == 0 || sender->standby != at || !sender->has_slot)) {
         sender++;
     }
-    return (upstream->slots >> at & 1) != 0 && sender == upstream->senders + SENDERS;
+    return ((cascades ? upstream->cascade_slots : upstream->slots) >> at & 1) != 0 &&
+           sender == upstream->senders + SENDERS;
 }
 
 bool postgres_leads_on(const struct server *upstream, const struct files *standby, unsigned *ret_end)
@@ -309,10 +310,11 @@ bool postgres_connect(struct world *world, unsigned at)
     }
     struct server *upstream = &world->servers[server->upstream];
     struct walsender *sender = find_sender(upstream, 0);
+    const bool cascades = server->name.server == NOWHERE;
     unsigned end;
     if (!is_alive(upstream) || upstream->deaf || upstream->loaded.closed || /* Before PostgreSQL 15. */
         !network_open(world, HOST_OF(at), HOST_OF(server->upstream)) || sender == NULL ||
-        (server->has_slot && !may_attach(upstream, at)) ||
+        (server->has_slot && !may_attach(upstream, at, cascades)) ||
         upstream->disk.identifier != server->disk.identifier ||
         !postgres_leads_on(upstream, &server->disk, &end) || leads_astray(world, server)) {
         return false;
@@ -337,7 +339,7 @@ bool postgres_connect(struct world *world, unsigned at)
     server->asked = server->disk.history.parts[part_at(&server->disk.history, server->disk.len)].timeline;
     server->waits = false;
     server->heard_ms = world->now_ms;
-    upstream->used_slots = (uint8_t)(upstream->used_slots | (server->has_slot ? 1U << at : 0));
+    upstream->used_slots = (uint8_t)(upstream->used_slots | (server->has_slot && !cascades ? 1U << at : 0));
     return true;
 }
 

@@ -46,7 +46,7 @@ static void fill_answer(const struct world *world, const struct server *server, 
     (void)memcpy(seen->receiver_name, server->name.text, sizeof server->name.text);
     seen->replay_paused = server->replay_paused;
     /* Only the setting is simulated, and it matters only with `sync: false` and `promote: never`. */
-    seen->apply_delay_ms = 3600000;
+    seen->apply_delay_ms = world_cascades(&world->options, (unsigned)(server - world->servers)) ? 0 : 3600000;
     (void)memcpy(seen->sync_names, world->lists[server->loaded.list].text, LIST_TEXT);
     (void)memcpy(seen->stamp, server->loaded.stamp, sizeof server->loaded.stamp);
     fill_senders(world, server, seen);
@@ -101,7 +101,8 @@ static void question(const struct world *world, struct probe *probe, const struc
         write_something(world, probe, server);
         fill_answer(world, server, &probe->observation);
         probe->answered_ms = world->now_ms;
-        probe->epoch = server->name.epoch;
+        probe->epoch =
+            server->name.server == NOWHERE ? UINT32_MAX : server->name.epoch; /* It hears a standby. */
     }
 }
 

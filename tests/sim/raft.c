@@ -34,7 +34,10 @@ static void copy_entry(struct entry *to, const struct entry *from)
         to->recovery = from->recovery;
     } else if (from->kind == ENTRY_SPEC) {
         to->spec = from->spec;
+    } else if (from->kind == ENTRY_RESTART) {
+        to->restart = from->restart;
     }
+    to->schedule = from->schedule;
 }
 
 /* To a leader that is none any more this is no different from success, until raft_tell(). */

@@ -36,7 +36,7 @@ static bool counts(const struct world *world, unsigned primary, unsigned at)
 
 void rules_check_command(struct world *world, unsigned by, const struct command *command)
 {
-    if (command->kind == COMMAND_FREEZE &&
+    if (command->kind == COMMAND_FREEZE && !world_cascades(&world->options, command->node) &&
         record_is_bystander(&world->controllers[by].core.record, command->node)) {
         check_failed(world, "R3: pg%u is delayed and no rule needs it, but it is to be frozen",
                      command->node + 1);
@@ -48,6 +48,10 @@ void rules_check_command(struct world *world, unsigned by, const struct command 
     if (command->kind == COMMAND_REJOIN && counts(world, command->upstream, command->node)) {
         check_failed(world, "R11: pg%u is to be mended while commits on pg%u may wait for it",
                      command->node + 1, command->upstream + 1);
+    }
+    if (command->kind == COMMAND_CASCADE && counts(world, world->truth.primary, command->node)) {
+        check_failed(world, "R9: pg%u is to leave the primary while commits may wait for it",
+                     command->node + 1);
     }
     const struct node *node = &world->truth.nodes[command->node];
     if (command->kind == COMMAND_FOLLOW && node->promoted_epoch != 0 && node->duty != DUTY_RECLONE) {

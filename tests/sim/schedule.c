@@ -19,6 +19,7 @@ enum { ACCIDENT_TRIES = 16 }; /* Most that are drawn cannot happen. */
     X(never)                                                                                                 \
     X(prefer)                                                                                                \
     X(aside)                                                                                                 \
+    X(cascade)                                                                                               \
     X(moved) X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands)
 
 /* "servers=3 acks=1" */
@@ -92,6 +93,12 @@ static void draw_options(uint64_t *random, struct options *options)
     options->sequel = random_below(random, SEQUEL_NR);
     if (options->aside != 0 && random_below(random, 2) == 0) { /* Delayed standbys: see probe.c. */
         options->never |= options->aside;
+    }
+    options->cascade = 0;
+    if (has_spare && options->servers > 2 && random_below(random, 8) == 0) {
+        options->cascade = random_below(random, 1U << options->servers) & ~3U;
+        options->aside |= options->cascade;
+        options->never |= options->cascade;
     }
 }
 

@@ -68,6 +68,8 @@ struct options {
     uint32_t never;     /* promote: never; one bit for each server. */
     uint32_t prefer;    /* promote: prefer, and a priority. */
     uint32_t aside;     /* sync: false */
+    uint32_t
+        cascade; /* replicate_from the server before it, while it is both of these; else it is delayed. */
     uint32_t moved;     /* Under another address. */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
     uint32_t fence;     /* No failover without the `fence` hook. */
@@ -99,7 +101,7 @@ struct timeline_history {
 
 /* An application_name: "pg2_e7", by the epoch in it. */
 struct label {
-    uint8_t server;
+    uint8_t server; /* NOWHERE: a name for cascading, which is in no list. */
     uint32_t epoch;
     char text[24];
 };
@@ -193,6 +195,7 @@ struct server {
     struct label name;
     bool has_slot;
     uint8_t slots, used_slots; /* One bit for each standby; a slot admits one walsender at a time. */
+    uint8_t cascade_slots;     /* Likewise, for those that it serves as a standby. */
     uint32_t receiver;         /* pid of the walsender at @upstream that it streams from; 0: none. */
     uint8_t receives_from;
     uint32_t asked; /* The timeline that the receiver was asked for. */
@@ -364,6 +367,7 @@ struct world {
     bool was_converted_unsettled;   /* That was between a choice and the end of its recovery. */
     uint64_t
         settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
+    nodeset distrusted;      /* By the last survey, for their stamps. */
     nodeset cloned;          /* By hooks, since somebody last cleared this. */
     piece last_piece;
     uint32_t last_pid;
@@ -384,6 +388,11 @@ void world_init(struct world *world, const struct options *options);
 static inline bool world_is_gone(const struct world *world, unsigned at)
 {
     return at < SERVERS_MAX && (world->gone & NODE_BIT(at)) != 0;
+}
+
+static inline bool world_cascades(const struct options *options, unsigned at)
+{
+    return at > 0 && at < SERVERS_MAX && (options->cascade >> at & 1) != 0;
 }
 
 /* Would enough be left without so many servers for commits to go on? */
@@ -480,7 +489,7 @@ bool files_stay_diverged(const struct files *files, const struct server *source)
 bool files_back_up(struct world *world, unsigned at);
 /* Do they hold a record that @from has not? */
 bool files_have_diverged(const struct files *files, const struct files *from);
-/* The cluster is forgotten. */
+/* The cluster is forgotten: so are the backups that no later adoption could tell from good ones. */
 void files_discard_backups(struct world *world);
 bool files_restore(struct world *world, unsigned at);
 bool files_rebuild(struct world *world, unsigned at, unsigned from);

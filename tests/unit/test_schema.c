@@ -123,6 +123,9 @@ static void check_no_gap(const struct schema *schema)
     X(frontend_spec)                                                                                         \
     X(settings)                                                                                              \
     X(rule)                                                                                                  \
+    X(restart_step)                                                                                          \
+    X(restart)                                                                                               \
+    X(schedule)                                                                                              \
     X(record)                                                                                                \
     X(node)                                                                                                  \
     X(frozen)                                                                                                \
