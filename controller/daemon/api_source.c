@@ -232,6 +232,7 @@ static bool forward(void *data, const struct api_call *call, api_answer_cb done,
 struct api_source api_source_of(struct api_parts *parts)
 {
     return (struct api_source){.data = parts,
+                               .feed = parts->clusters->feed,
                                .clusters = list_clusters,
                                .cluster = find_cluster,
                                .raft = get_raft,

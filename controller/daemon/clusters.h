@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "controller/api/feed.h"
 #include "controller/config/config.h"
 #include "controller/core/core.h"
 #include "controller/daemon/journal.h"
@@ -21,6 +22,7 @@ struct clusters {
     const struct membership *membership;
     const struct config *config;
     struct journal journal;
+    struct feed *feed; /* Events and counters for the API; may be NULL. */
     void *data;
     /* @core has taken in an event; @commands may be empty. Not called while the controller stops. */
     void (*obey)(void *data, const struct core *core, struct commands *commands);

@@ -477,6 +477,7 @@ static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct 
     if (rv != ERR_OK) {
         return error_set(err, rv, "%s", error_text(rv));
     }
+    daemon->clusters.feed = feed_new();
     rv = open_log(daemon, bootstrap, recover, err);
     if (rv == ERR_OK) {
         rv = agent_call_load_certificates(config->tls_ca, config->tls_cert, config->tls_key, err);
@@ -537,6 +538,8 @@ static void on_api_closed(void *api_parts)
 {
     struct daemon *daemon = (void *)((char *)api_parts - offsetof(struct daemon, api_parts));
     daemon->api = NULL;
+    feed_free(daemon->clusters.feed);
+    daemon->clusters.feed = NULL;
     uv_stop(daemon->loop);
 }
 

@@ -113,6 +113,7 @@ static void apply_entry(struct clusters *clusters, uint64_t index, const json_t 
         return;
     }
     uint64_t version = core->record.version;
+    const struct feed_mark before = feed_mark(&core->record);
     if (!is_format1(clusters)) {
         clusters_feed(clusters, core, &(struct event){.kind = EVENT_APPLIED, .entry = entry});
     } else if (format1_apply(clusters_format1(core), json)) {
@@ -131,6 +132,7 @@ static void apply_entry(struct clusters *clusters, uint64_t index, const json_t 
         return;
     }
     log_entry(core, entry);
+    feed_add(clusters->feed, index, entry, &before, &core->record, core->leads);
     if (core->leads) {
         char name[64];
         (void)snprintf(name, sizeof name, "applied.%s", entry_names[entry->kind]);
@@ -262,4 +264,5 @@ void machine_restore(struct clusters *clusters, uint64_t index, const void *byte
         }
     }
     json_decref(all);
+    feed_restore(clusters->feed, index);
 }

@@ -9,7 +9,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # Lowest first. Directories on one line do not include each other.
 LAYERS = [
     "base",
-    "cluster yaml raftlog",
+    "cluster yaml raftlog web",
     "health hooks agent setup controller/core",
     "cli",
     "controller/config controller/action controller/format1",
