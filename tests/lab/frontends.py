@@ -14,7 +14,7 @@ import shutil
 
 import psycopg2
 
-from lab import postgres
+from lab import loopback, postgres
 from lab.hosts import wait_for
 
 SCRIPTS = pathlib.Path(__file__).resolve().parents[2] / "hooks/scripts"
@@ -23,7 +23,7 @@ POOLER = """
 [databases]
 %include {databases}
 [pgbouncer]
-listen_addr = *
+listen_addr = {address}
 listen_port = {port}
 unix_socket_dir = {directory}
 auth_type = scram-sha-256
@@ -43,10 +43,10 @@ defaults
     timeout client 1h
     timeout server 1h
 listen write
-    bind :{port}
+    bind {address}:{port}
     server primary {primary} check inter 500ms
 listen read
-    bind :{read_port}
+    bind {address}:{read_port}
 """
 
 
@@ -86,7 +86,7 @@ class PgBouncer(Frontend):
     certificate file, PgBouncer requires TLS to the servers and verifies them. @settings go into [pgbouncer].
     """
 
-    port = 6432
+    port = loopback.port(6432)
 
     def __init__(self, host, primary, *standbys, owner=None, server_ca=None, **settings):
         super().__init__(host)
@@ -95,7 +95,7 @@ class PgBouncer(Frontend):
         self.databases.parent.mkdir(exist_ok=True)
         entries = {"app": [primary], "app_ro": standbys}
         self.databases.write_text("".join(
-            f"{name} = host={','.join(server.address for server in servers)} port={postgres.PORT} dbname=app\n"
+            f"{name} = host={','.join(server.address for server in servers)} port={servers[0].port} dbname=app\n"
             for name, servers in entries.items() if servers))
         if owner:
             shutil.chown(self.databases.parent, owner, owner)
@@ -103,7 +103,8 @@ class PgBouncer(Frontend):
         if server_ca:
             settings = {"server_tls_sslmode": "verify-ca", "server_tls_ca_file": server_ca, **settings}
         self.config = host.directory / "pgbouncer.ini"
-        self.config.write_text(POOLER.format(port=self.port, directory=host.directory, databases=self.databases) +
+        self.config.write_text(POOLER.format(address=host.listen_address, port=self.port,
+                                             directory=host.directory, databases=self.databases) +
                                "".join(f"{name} = {value}\n" for name, value in settings.items()))
         users = host.directory / "users.txt"
         users.write_text("".join(f'"{role}" "{postgres.password(role)}"\n' for role in postgres.ROLES))
@@ -146,16 +147,17 @@ class PgBouncer(Frontend):
 class HAProxy(Frontend):
     """`port` leads to the primary, `read_port` to the standbys in turn."""
 
-    port = 5000
-    read_port = 5001
+    port = loopback.port(5000)
+    read_port = loopback.port(5001)
 
     def __init__(self, host, primary, *standbys):
         super().__init__(host)
         self.config = host.directory / "haproxy.cfg"
-        servers = (f"    server standby{number} {standby.address}:{postgres.PORT} check inter 500ms\n"
+        servers = (f"    server standby{number} {standby.address}:{standby.port} check inter 500ms\n"
                    for number, standby in enumerate(standbys, 1))
-        self.config.write_text(BALANCER.format(port=self.port, read_port=self.read_port, directory=host.directory,
-                                               primary=f"{primary.address}:{postgres.PORT}") + "".join(servers))
+        self.config.write_text(BALANCER.format(address=host.listen_address, port=self.port, read_port=self.read_port,
+                                               directory=host.directory,
+                                               primary=f"{primary.address}:{primary.port}") + "".join(servers))
         self.start()
 
     def start(self):
