@@ -220,6 +220,20 @@ int run_resume(struct cli *cli)
     return change(cli, target, "%s is resumed: pgregent acts on it again", cli->arguments[0]);
 }
 
+int run_archive_acknowledge(struct cli *cli)
+{
+    const char *cluster = cli->arguments[0];
+    char target[256];
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s/archive/acknowledge", cluster);
+    int exit_code = confirm(cli,
+                            "pgregent will stop reporting the gap in the WAL archive of %s. Base backups from "
+                            "before the gap cannot be recovered past it.",
+                            cluster);
+    return exit_code == EXIT_DONE
+               ? change(cli, target, "the gap in the WAL archive of %s is no longer reported", cluster)
+               : exit_code;
+}
+
 /* Each text follows the name of the node. */
 static const struct node_verb {
     const char *verb;

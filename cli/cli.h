@@ -4,6 +4,7 @@
 #define CLI_CLI_H
 
 #include <jansson.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -83,6 +84,7 @@ struct cli {
     uint64_t timeout_ms; /* For one answer; 0: as long as it may take. */
     void *curl;          /* client.c */
     unsigned endpoint;   /* The one that answered last. */
+    const atomic_bool *is_cancelled; /* Another thread can end the calls with it; NULL: none does. */
 };
 
 /* settings.c: EXIT_DONE, or EXIT_USAGE after a message. */
@@ -92,6 +94,8 @@ int settings_load(struct cli *cli);
 
 struct reply {
     int exit_code;
+    int status;         /* HTTP; 0: no controller answered. */
+    bool may_be_done;   /* A change was sent, and no answer came. */
     json_t *json;       /* Owned; NULL unless the answer was JSON. */
     char message[1152]; /* What went wrong: "10.0.0.11:7432: connection refused" */
     char hint[256];     /* What to do about it; may be empty. */
@@ -100,6 +104,15 @@ struct reply {
 /* Ask the controllers in turn until one answers. @body NULL: GET, else POST. What may have been done is not
  * asked for again elsewhere. */
 void client_call(struct cli *cli, const char *target, const char *body, struct reply *ret_reply);
+
+/* Gets the next piece of a stream. false: close it. */
+typedef bool (*stream_cb)(void *data, const char *bytes, size_t length);
+/* Like a GET, but passes on the body as it comes. EXIT_DONE: a controller began to send it, and it has ended or
+ * gone silent; the next call then starts with another controller. */
+void client_stream(struct cli *cli, const char *target, stream_cb cb, void *data, struct reply *ret_reply);
+
+/* Call it before the first thread starts. Each thread needs its own struct cli. */
+void client_prepare_threads(void);
 void client_close(struct cli *cli);
 void reply_release(struct reply *reply);
 
@@ -211,5 +224,7 @@ int run_resume(struct cli *cli);
 int run_node(struct cli *cli);
 int run_controller(struct cli *cli);
 int run_tls(struct cli *cli);
+int run_ui(struct cli *cli);
+int run_archive_acknowledge(struct cli *cli);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/file.h"
 #include "base/units.h"
 #include "cli/cli.h"
@@ -13,11 +14,18 @@ enum {
     CONNECT_TIMEOUT_MS = 2000, /* Then the next controller is asked. */
     LOOK_TIMEOUT_MS = 10000,
     CHANGE_TIMEOUT_MS = 100000, /* The leader may need a minute, for a checkpoint before a switchover. */
+    SILENCE_MAX_MS = 15000,     /* Of a stream, which has a heartbeat every 5 s. */
     FILE_LABEL_MAX = 191,
     ANSWER_MAX = 16 << 20,
 };
 
+/* One answer. */
 struct buffer {
+    const struct cli *cli;
+    stream_cb pass_on; /* NULL: the body is collected. That of a refusal always is. */
+    void *data;
+    bool has_streamed;
+    uint64_t heard_ms;
     char *bytes;
     size_t length;
 };
@@ -25,6 +33,14 @@ struct buffer {
 static size_t on_bytes(char *bytes, size_t size, size_t n, void *data)
 {
     struct buffer *buffer = data;
+    long status = 0;
+    (void)curl_easy_getinfo(buffer->cli->curl, CURLINFO_RESPONSE_CODE, &status);
+    if (buffer->pass_on != NULL && status == 200) {
+        buffer->has_streamed = true;
+        bool is_wanted = buffer->pass_on(buffer->data, bytes, size * n);
+        buffer->heard_ms = clock_now_ms();
+        return is_wanted ? size * n : 0;
+    }
     char *larger =
         buffer->length + size * n > ANSWER_MAX ? NULL : realloc(buffer->bytes, buffer->length + size * n + 1);
     if (larger == NULL) {
@@ -37,6 +53,20 @@ static size_t on_bytes(char *bytes, size_t size, size_t n, void *data)
     return size * n;
 }
 
+static bool is_cancelled(const struct cli *cli)
+{
+    return cli->is_cancelled != NULL && *cli->is_cancelled;
+}
+
+/* libcurl calls this at least once a second. Anything but 0 ends the transfer. */
+static int on_progress(void *data, curl_off_t to_get, curl_off_t got, curl_off_t to_send, curl_off_t sent)
+{
+    const struct buffer *buffer = data;
+    (void)to_get, (void)got, (void)to_send, (void)sent;
+    return is_cancelled(buffer->cli) ||
+           (buffer->pass_on != NULL && clock_now_ms() - buffer->heard_ms > SILENCE_MAX_MS);
+}
+
 static CURL *open_curl(struct cli *cli)
 {
     CURL *curl = cli->curl == NULL ? curl_easy_init() : cli->curl;
@@ -47,6 +77,8 @@ static CURL *open_curl(struct cli *cli)
         (void)curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
         (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS);
         (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_bytes);
+        (void)curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+        (void)curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
         (void)curl_easy_setopt(curl, CURLOPT_CAINFO, *cli->ca == '\0' ? NULL : cli->ca);
         (void)curl_easy_setopt(curl, CURLOPT_SSLCERT, *cli->cert == '\0' ? NULL : cli->cert);
         (void)curl_easy_setopt(curl, CURLOPT_SSLKEY, *cli->key == '\0' ? NULL : cli->key);
@@ -75,6 +107,7 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
                         struct reply *ret_reply)
 {
     ret_reply->exit_code = exit_code_of(status);
+    ret_reply->status = (int)status;
     ret_reply->json = buffer->bytes == NULL ? NULL : json_loadb(buffer->bytes, buffer->length, 0, NULL);
     if (status == 200 && ret_reply->json == NULL) {
         ret_reply->exit_code = EXIT_UNKNOWN;
@@ -123,10 +156,11 @@ static const char *suggest_remedy(CURLcode code, bool may_be_done)
 }
 
 /* true: nothing was asked, or nothing was done: the next controller may know more. */
-static bool call_endpoint(struct cli *cli, const char *target, const char *body, struct reply *ret_reply)
+static bool call_endpoint(struct cli *cli, const char *target, const char *body, stream_cb pass_on,
+                          void *data, struct reply *ret_reply)
 {
     CURL *curl = open_curl(cli);
-    struct buffer buffer = {0};
+    struct buffer buffer = {.cli = cli, .pass_on = pass_on, .data = data, .heard_ms = clock_now_ms()};
     char url[2048], reason[CURL_ERROR_SIZE] = "";
     const char *endpoint = cli->endpoints[cli->endpoint];
     long status = 0;
@@ -134,28 +168,38 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
     (void)snprintf(url, sizeof url, "https://%s%s", endpoint, target);
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS,
-                           cli->timeout_ms != 0 ? (long)cli->timeout_ms
-                           : body == NULL       ? (long)LOOK_TIMEOUT_MS
-                                                : (long)CHANGE_TIMEOUT_MS);
+                           pass_on != NULL        ? 0L
+                           : cli->timeout_ms != 0 ? (long)cli->timeout_ms
+                           : body == NULL         ? (long)LOOK_TIMEOUT_MS
+                                                  : (long)CHANGE_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, reason);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, &buffer);
+    (void)curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &buffer);
     if (body != NULL) {
         (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS, body);
     }
     CURLcode code = curl_easy_perform(curl);
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     (void)curl_easy_getinfo(curl, CURLINFO_PRETRANSFER_TIME_T, &connected_us);
+    if (buffer.has_streamed) {
+        *ret_reply = (struct reply){.exit_code = EXIT_DONE, .status = 200};
+        cli->endpoint = (cli->endpoint + 1) % cli->n_endpoints;
+        return false;
+    }
     if (code == CURLE_OK) {
         take_answer(cli, status, &buffer, ret_reply);
     } else {
         ret_reply->exit_code = EXIT_UNKNOWN;
+        ret_reply->may_be_done = body != NULL && connected_us > 0;
         (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: %s", endpoint,
-                       *reason == '\0' ? curl_easy_strerror(code) : reason);
+                       code == CURLE_ABORTED_BY_CALLBACK ? "no answer"
+                       : *reason == '\0'                 ? curl_easy_strerror(code)
+                                                         : reason);
         (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s",
-                       suggest_remedy(code, body != NULL && connected_us > 0));
+                       suggest_remedy(code, ret_reply->may_be_done));
     }
     free(buffer.bytes);
-    return code == CURLE_OK ? status == 503 : body == NULL || connected_us == 0;
+    return !is_cancelled(cli) && (code == CURLE_OK ? status == 503 : !ret_reply->may_be_done);
 }
 
 /* It is cut off, or was removed from the group and has not heard of it: what it shows may be old. */
@@ -165,7 +209,8 @@ static bool knows_no_leader(const struct reply *reply)
            *text_of(reply->json, "leader") == '\0';
 }
 
-void client_call(struct cli *cli, const char *target, const char *body, struct reply *ret_reply)
+static void call_in_turn(struct cli *cli, const char *target, const char *body, stream_cb pass_on, void *data,
+                         struct reply *ret_reply)
 {
     struct reply old = {0}; /* Better than none. */
     *ret_reply = (struct reply){.exit_code = EXIT_USAGE};
@@ -179,7 +224,7 @@ void client_call(struct cli *cli, const char *target, const char *body, struct r
     for (unsigned i = 0; i < cli->n_endpoints; i++) {
         reply_release(ret_reply);
         *ret_reply = (struct reply){0};
-        if (!call_endpoint(cli, target, body, ret_reply)) {
+        if (!call_endpoint(cli, target, body, pass_on, data, ret_reply)) {
             if (body != NULL || !knows_no_leader(ret_reply)) {
                 reply_release(&old);
                 return;
@@ -194,6 +239,22 @@ void client_call(struct cli *cli, const char *target, const char *body, struct r
         reply_release(ret_reply);
         *ret_reply = old;
     }
+}
+
+void client_call(struct cli *cli, const char *target, const char *body, struct reply *ret_reply)
+{
+    call_in_turn(cli, target, body, NULL, NULL, ret_reply);
+}
+
+void client_stream(struct cli *cli, const char *target, stream_cb cb, void *data, struct reply *ret_reply)
+{
+    call_in_turn(cli, target, NULL, cb, data, ret_reply);
+}
+
+void client_prepare_threads(void)
+{
+    (void)curl_global_init(CURL_GLOBAL_DEFAULT);
+    json_object_seed(0);
 }
 
 void reply_release(struct reply *reply)

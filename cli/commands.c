@@ -31,8 +31,20 @@ const struct command operation_commands[] = {
     {.name = "events",
      .arguments = "[CLUSTER]",
      .most = 1,
+     .options = OPTIONS(USE(FOLLOW)),
      .run = run_events,
-     .summary = "list recent events and hook runs, oldest first"},
+     .summary = "list recent events and hook runs, oldest first",
+     .more =
+         "--follow prints the present state, then each event. If its controller fails, it resumes on another\n"
+         "one, and says so if events were missed. With --json, each event is one line."},
+    {.name = "ui",
+     .arguments = "",
+     .options = OPTIONS(USE(PORT), USE(NO_BROWSER)),
+     .run = run_ui,
+     .summary = "show the clusters in a web browser",
+     .more = "Serves the page on 127.0.0.1 until interrupted, and makes its requests with your certificate.\n"
+             "Prints an address with a secret token, and opens it if the terminal is on a desktop.\n"
+             "From another machine, forward the port with ssh -L."},
     {.name = "switchover",
      .arguments = "CLUSTER",
      .least = 1,
@@ -94,6 +106,15 @@ const struct command operation_commands[] = {
      .more =
          "run    run a hook for switch, resume, replicas or notify (\"pgregent check\" runs the check hooks)\n"
          "retry  run a failed hook again"},
+    {.name = "archive acknowledge",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(YES)),
+     .run = run_archive_acknowledge,
+     .summary = "stop reporting a gap in the WAL archive",
+     .more =
+         "Run it after a new base backup, or after closing the gap by hand. Asks for confirmation on a terminal."},
     {.name = "check",
      .arguments = "CLUSTER | -f FILE",
      .most = 1,

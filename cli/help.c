@@ -34,7 +34,7 @@ static void show_overview(void)
     const struct command *command;
     (void)printf("Usage: pgregent COMMAND [ARGUMENT...] [OPTION...]\n\nCommands:\n");
     for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
-        (void)printf("  %-11s  %s\n", command->name, command->summary);
+        (void)printf("  %-19s  %s\n", command->name, command->summary);
     }
     (void)printf("\nRun \"pgregent COMMAND --help\" for details.\n\nOptions of all commands:\n");
     for (enum option_id id = 0; id < GLOBAL_OPTIONS; id++) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cli/follow.h"
 
 static int64_t took_ms(const json_t *recovery)
 {
@@ -257,6 +258,9 @@ static void show_events(const struct cli *cli, const json_t *events)
 
 int run_events(struct cli *cli)
 {
+    if (cli->options[OPTION_FOLLOW] != NULL) {
+        return follow_events(cli);
+    }
     json_t *events = json_array(), *clusters = NULL;
     const json_t *cluster;
     size_t i;

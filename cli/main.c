@@ -181,6 +181,16 @@ int main(int argc, char **argv)
     }
     int n_words;
     const struct command *command = find_command(argv + optind, &n_words);
+    for (unsigned i = 0; command == NULL && command_at(i) != NULL; i++) {
+        const struct command *longer = command_at(i);
+        size_t length = strlen(argv[optind]);
+        if (strncmp(longer->name, argv[optind], length) == 0 && longer->name[length] == ' ') {
+            if (!asks_help) {
+                return complain(EXIT_USAGE, "usage: pgregent %s %s", longer->name, longer->arguments);
+            }
+            command = longer;
+        }
+    }
     if (command == NULL) {
         return complain(EXIT_USAGE,
                         "there is no command \"%s\"\nHINT: Run \"pgregent help\" to list the commands.",

@@ -1,11 +1,12 @@
 curl = dependency('libcurl')
 
 # What reads the answers of a controller: tests/fuzz has these, too.
-cli_commands = files('change.c', 'client.c', 'confirm.c', 'history.c', 'move.c', 'output.c', 'show.c', 'status.c',
-  'table.c', 'wait.c')
+cli_commands = files('change.c', 'client.c', 'confirm.c', 'follow.c', 'history.c', 'move.c', 'output.c',
+  'show.c', 'status.c', 'table.c', 'wait.c')
 
 # setup/meson.build lists the files of the set-up commands.
 pgregent = executable('pgregent', cli_commands, 'commands.c', 'help.c', 'main.c', 'settings.c', 'setup_commands.c',
-  'tls.c', get_variable('setup_cli_sources', []),
+  'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c', get_variable('setup_cli_sources', []),
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
-  include_directories: root, dependencies: [curl, jansson, keys_dep, net_dep, setup_dep], install: true)
+  dependencies: [curl, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
+  include_directories: root, install: true)
