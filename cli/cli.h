@@ -51,6 +51,7 @@ enum exit_code {
     X(API, "api", "HOST:PORT", "with add: the controller's HTTPS address")                                   \
     X(CONTROLLERS, "controllers", "NAME=ADDRESS,...", "controllers to create certificates for")              \
     X(GROUP, "group", "ID", "create a new CA for this existing group")                                       \
+    X(AGENTS, "agents", "CLUSTER/NODE,...", "nodes whose agents need certificates")                          \
     X(VERBOSE, "verbose", "", "also list the checks that passed (short: -v)")                                \
     X(WAIT, "wait", "", "wait until the servers have caught up with the change")                             \
     X(YES, "yes", "", "do not ask for confirmation (short: -y)")                                             \
@@ -198,6 +199,8 @@ void suggest_wait(const struct cli *cli, const char *cluster);
 void show_remark(const json_t *answer);
 void show_readiness(const json_t *answer);
 void show_problem(FILE *out, const json_t *problem);
+/* "pg3: clone: copying, 1.2 GB of 4.0 GB (30%), 50.0 MB/s, 56 s left", if @node reports any. */
+void show_progress(FILE *out, const json_t *node);
 void say_loss(FILE *out, const char *loss);
 bool controller_is_up(const json_t *controller);
 bool primary_is_up(const json_t *cluster);
@@ -205,6 +208,13 @@ bool primary_is_up(const json_t *cluster);
 /* The prerequisites that are not met, with their fixes, and a summary; with --verbose, all of them. */
 void show_findings(const struct cli *cli, const json_t *answer);
 bool has_errors(const json_t *findings);
+
+/* --- schedule.c */
+
+/* @target asks for the same switchover now. */
+int schedule_switchover(struct cli *cli, const char *target);
+/* --cancel. @command: "switchover" or "restart". */
+int cancel_planned_work(struct cli *cli, const char *command);
 
 /* --- Commands */
 
@@ -219,6 +229,7 @@ int run_apply(struct cli *cli);
 int run_forget(struct cli *cli);
 int run_switchover(struct cli *cli);
 int run_failover(struct cli *cli);
+int run_restart(struct cli *cli);
 int run_pause(struct cli *cli);
 int run_resume(struct cli *cli);
 int run_node(struct cli *cli);

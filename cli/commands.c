@@ -49,13 +49,29 @@ const struct command operation_commands[] = {
      .arguments = "CLUSTER",
      .least = 1,
      .most = 1,
-     .options = OPTIONS(USE(TO), USE(DEADLINE), USE(DRY_RUN), USE(SKIP_HOOK), USE(WAIT), USE(YES)),
+     .options = OPTIONS(USE(TO), USE(AT), USE(CANCEL), USE(DEADLINE), USE(DRY_RUN), USE(SKIP_HOOK), USE(WAIT),
+                        USE(YES)),
      .run = run_switchover,
      .summary = "move the primary to a standby, without losing commits",
      .more =
          "Returns when the new primary accepts writes; with --wait, when the old one is a standby too.\n"
          "If a step fails or the deadline passes before the promotion, pgregent rolls back to the old primary and\n"
-         "exits with 1. Asks for confirmation on a terminal."},
+         "exits with 1. Asks for confirmation on a terminal.\n"
+         "--at takes local time unless you give a zone. The switchover is checked when it is due, and dropped if it is\n"
+         "refused, over a minute late, or the primary has changed."},
+    {.name = "restart",
+     .arguments = "CLUSTER",
+     .least = 1,
+     .most = 1,
+     .options = OPTIONS(USE(PENDING), USE(NODE), USE(DRY_RUN),
+                        USE_AS(CANCEL, "stop after the node that is being restarted"), USE(YES)),
+     .run = run_restart,
+     .summary = "restart the servers one at a time, in a safe order",
+     .more =
+         "Shows its plan, and asks for confirmation on a terminal. Standbys go first, unless a limit such as\n"
+         "max_connections falls. The primary is restarted in place, while the poolers hold its clients.\n"
+         "The leader does the work: if you interrupt the command, run it again to follow the rest.\n"
+         "Exits with 1 if a server does not come back. No further server is restarted then."},
     {.name = "failover",
      .arguments = "CLUSTER",
      .least = 1,
@@ -160,7 +176,7 @@ const struct command operation_commands[] = {
      .arguments = "init DIR",
      .least = 2,
      .most = 2,
-     .options = OPTIONS(USE(CONTROLLERS), USE(GROUP)),
+     .options = OPTIONS(USE(CONTROLLERS), USE(AGENTS), USE(GROUP)),
      .run = run_tls,
      .summary = "create a CA and certificates",
      .more =

@@ -13,6 +13,12 @@ static int64_t took_ms(const json_t *recovery)
     return number_of(json_array_get(steps, json_array_size(steps) - 1), "after_ms");
 }
 
+/* A restart of the primary is recorded as a switchover that turns back. */
+static const char *kind_of(const json_t *recovery)
+{
+    return is_set(recovery, "restart") ? "restart" : text_of(recovery, "kind");
+}
+
 static void show_hooks(const json_t *hooks, const char *before)
 {
     struct table *table = table_new("HOOK EVENT EPOCH NODE STATE ATTEMPTS EXIT TOOK TIME OUTPUT");
@@ -50,7 +56,7 @@ static void show_recovery(const json_t *recovery)
                  {"skip_hooks", "skipped hooks"}};
     const json_t *item;
     size_t i;
-    say("%s %lld, epoch %lld: %s%s\n", text_of(recovery, "kind"), (long long)number_of(recovery, "id"),
+    say("%s %lld, epoch %lld: %s%s\n", kind_of(recovery), (long long)number_of(recovery, "id"),
         (long long)number_of(recovery, "epoch"), text_of(recovery, "step"),
         json_is_true(json_object_get(recovery, "rolled_back")) ? ", rolled back" : "");
     for (i = 0; i < sizeof lines / sizeof lines[0]; i++) {
@@ -116,7 +122,7 @@ int run_history(struct cli *cli)
     json_array_foreach(answer, i, item)
     {
         table_add(table, "%lld", (long long)number_of(item, "id"));
-        table_add(table, "%s", text_of(item, "kind"));
+        table_add(table, "%s", kind_of(item));
         table_add(table, "%lld", (long long)number_of(item, "epoch"));
         table_add(table, "%s", text_of(item, "old_primary"));
         table_add(table, "%s", text_of(item, "new_primary"));
@@ -204,7 +210,7 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
     {
         json_array_foreach(json_object_get(item, "steps"), j, step)
         {
-            add_event(events, json_object_get(step, "time"), cluster, "%s %lld %s", text_of(item, "kind"),
+            add_event(events, json_object_get(step, "time"), cluster, "%s %lld %s", kind_of(item),
                       (long long)number_of(item, "id"), text_of(step, "step"));
         }
     }

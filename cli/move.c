@@ -265,7 +265,10 @@ int run_switchover(struct cli *cli)
 {
     const char *to = cli->options[OPTION_TO];
     char target[1024];
-    if (cli->options[OPTION_DRY_RUN] == NULL &&
+    if (cli->options[OPTION_CANCEL] != NULL) {
+        return cancel_planned_work(cli, "switchover");
+    }
+    if (cli->options[OPTION_DRY_RUN] == NULL && cli->options[OPTION_AT] == NULL &&
         confirm(cli,
                 "This moves the primary of %s to %s. Open transactions on the current primary are aborted.",
                 cli->arguments[0], to == NULL ? "the best standby" : to) != EXIT_DONE) {
@@ -276,7 +279,7 @@ int run_switchover(struct cli *cli)
     target_add_duration(target, sizeof target, "deadline", cli->options[OPTION_DEADLINE]);
     target_add(target, sizeof target, "dry_run", cli->options[OPTION_DRY_RUN] == NULL ? NULL : "true");
     target_add(target, sizeof target, "skip_hooks", *cli->skipped_hooks == '\0' ? NULL : cli->skipped_hooks);
-    return move(cli, target);
+    return cli->options[OPTION_AT] != NULL ? schedule_switchover(cli, target) : move(cli, target);
 }
 
 bool primary_is_up(const json_t *cluster)

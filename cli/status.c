@@ -173,7 +173,8 @@ static void format_lag(const json_t *node, char *ret_text, size_t size)
     *ret_text = '\0';
     /* The last answer of a node that is down says nothing about its lag. */
     if (json_is_integer(lag) && strcmp(text_of(node, "role"), "primary") != 0 && is_set(node, "reachable")) {
-        (void)snprintf(ret_text, size, "%llu%s", amount, units[unit]);
+        double seconds = json_number_value(json_object_get(node, "lag_seconds"));
+        (void)snprintf(ret_text, size, seconds >= 1 ? "%llu%s, %.0fs" : "%llu%s", amount, units[unit], seconds);
     }
 }
 
@@ -187,7 +188,50 @@ static const char *describe_state(const json_t *node)
     if (strcmp(duty, "rejoin") == 0) {
         return is_running ? "rewinding" : "needs a rewind";
     }
-    return is_set(node, "streaming") && is_set(node, "reachable") ? "streaming" : "";
+    bool streams = is_set(node, "streaming") && is_set(node, "reachable");
+    if (json_array_size(json_object_get(node, "pending_restart")) > 0) {
+        return streams ? "streaming, pending restart" : "pending restart";
+    }
+    return streams ? "streaming" : "";
+}
+
+static void say_size(FILE *out, const char *before, int64_t bytes)
+{
+    static const char *const units[] = {"kB", "MB", "GB", "TB"};
+    double amount = (double)bytes / 1024;
+    size_t unit = 0;
+    for (; amount >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) {
+        amount /= 1024;
+    }
+    say_in(out, COLOR_NONE, "%s%.1f %s", before, amount, units[unit]);
+}
+
+void show_progress(FILE *out, const json_t *node)
+{
+    const json_t *progress = json_object_get(node, "progress");
+    const char *phase = text_of(progress, "phase");
+    const int64_t bytes = number_of(progress, "bytes"), total = number_of(progress, "total_bytes");
+    const long long left_s = number_of(progress, "remaining_seconds");
+    if (!json_is_object(progress)) {
+        return;
+    }
+    say_in(out, COLOR_NONE, "%s: %s: %s", text_of(node, "name"), text_of(progress, "operation"),
+           strcmp(phase, "checkpoint") == 0 ? "waiting for a checkpoint on the primary" : phase);
+    if (bytes > 0) {
+        say_size(out, ", ", bytes);
+    }
+    if (bytes > 0 && total >= bytes) {
+        say_size(out, " of ", total);
+        say_in(out, COLOR_NONE, " (%d%%)", (int)(100.0 * (double)bytes / (double)total));
+    }
+    if (number_of(progress, "bytes_per_second") > 0) {
+        say_size(out, ", ", number_of(progress, "bytes_per_second"));
+        say_in(out, COLOR_NONE, "/s");
+    }
+    if (left_s > 0) {
+        say_in(out, COLOR_NONE, ", %lld %s left", left_s < 120 ? left_s : left_s / 60, left_s < 120 ? "s" : "min");
+    }
+    say_in(out, COLOR_NONE, "\n");
 }
 
 static void show_nodes(const json_t *nodes)
@@ -217,6 +261,11 @@ static void show_nodes(const json_t *nodes)
                   why);
     }
     table_print(table, "\n");
+    json_array_foreach(nodes, i, node)
+    {
+        say("%s", json_is_object(json_object_get(node, "progress")) ? "\n" : "");
+        show_progress(stdout, node);
+    }
 }
 
 /* An older controller does not list these as problems. */
@@ -324,6 +373,8 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
     } else if (*reason != '\0' && !json_is_false(json_object_get(explanation, "waiting"))) {
         say("waiting: ");
         say_lines(stdout, reason, true);
+    } else if (strcmp(text_of(json_object_get(cluster, "restart"), "state"), "running") == 0) {
+        say("restarting the servers one at a time\n");
     } else if (is_repairing) {
         say("repairing a node, which rejoins as a standby afterwards\n");
     } else if (*reason != '\0') {

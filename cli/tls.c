@@ -8,13 +8,15 @@
 int run_tls(struct cli *cli)
 {
     const char *directory = cli->arguments[1], *controllers = cli->options[OPTION_CONTROLLERS];
-    const char *group = cli->options[OPTION_GROUP];
+    const char *group = cli->options[OPTION_GROUP], *agents = cli->options[OPTION_AGENTS];
     struct error err = {0};
-    if (strcmp(cli->arguments[0], "init") != 0 || controllers == NULL) {
-        return complain(EXIT_USAGE, "usage: pgregent tls init DIR --controllers NAME=ADDRESS,...");
+    if (strcmp(cli->arguments[0], "init") != 0 || (controllers == NULL && agents == NULL)) {
+        return complain(EXIT_USAGE,
+                        "usage: pgregent tls init DIR --controllers NAME=ADDRESS,... [--agents CLUSTER/NODE,...]");
     }
-    if ((group != NULL && certificates_make_ca(directory, group, &err) != ERR_OK) ||
-        certificates_init(directory, controllers, &err) != ERR_OK) {
+    if (((group != NULL || controllers == NULL) && certificates_make_ca(directory, group, &err) != ERR_OK) ||
+        (controllers != NULL && certificates_init(directory, controllers, &err) != ERR_OK) ||
+        (agents != NULL && certificates_issue_agents(directory, agents, &err) != ERR_OK)) {
         return complain(err.code == ERR_INVALID   ? EXIT_USAGE
                         : err.code == ERR_REFUSED ? EXIT_REFUSED
                                                   : EXIT_FAILED,

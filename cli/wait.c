@@ -12,6 +12,7 @@ enum {
     SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
     STALL_MAX_MS = 60000,
     ERROR_MAX_MS = 10000, /* Time for a few retries. */
+    PROGRESS_EVERY_MS = 5000,
 };
 
 enum progress {
@@ -111,6 +112,20 @@ static bool tell_problems(const struct wait *wait, const json_t *cluster)
     return has_error;
 }
 
+/* Each new phase of a clone or rewind, and a line every few seconds within it. */
+static void tell_progress(const struct wait *wait, const json_t *node)
+{
+    const json_t *progress = json_object_get(node, "progress");
+    char key[256];
+    (void)snprintf(key, sizeof key, "%s %s %s", text_of(node, "name"), text_of(progress, "operation"),
+                   text_of(progress, "phase"));
+    const int64_t now_ms = (int64_t)clock_now_ms();
+    if (progress != NULL && now_ms >= number_of(wait->told, key)) {
+        (void)json_object_set_new(wait->told, key, json_integer(now_ms + PROGRESS_EVERY_MS));
+        show_progress(stderr, node);
+    }
+}
+
 static enum progress judge_cluster(const struct wait *wait, const json_t *cluster)
 {
     const json_t *recovery = json_object_get(cluster, "recovery"), *node;
@@ -127,6 +142,20 @@ static enum progress judge_cluster(const struct wait *wait, const json_t *cluste
     }
     if (tell_problems(wait, cluster)) {
         progress = worse(progress, PROGRESS_ERROR);
+    }
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        if (wait->subject == NULL || strcmp(text_of(node, "name"), wait->subject) == 0) {
+            tell_progress(wait, node);
+        }
+    }
+    const json_t *restart = json_object_get(cluster, "restart");
+    if (wait->subject == NULL && strcmp(text_of(restart, "state"), "running") == 0) {
+        (void)is_new(wait, "restart"); /* Only the failure of one that was seen running ends the wait. */
+        progress = *text_of(cluster, "leader") == '\0' ? progress : worse(progress, PROGRESS_RUNNING);
+    } else if (json_object_get(wait->told, "restart") != NULL && *text_of(restart, "failure") != '\0') {
+        say_problem(stderr, "error", "the rolling restart stopped", text_of(restart, "failure"), "");
+        return PROGRESS_FAILED;
     }
     bool is_paused = strcmp(text_of(cluster, "phase"), "paused") == 0;
     if (is_paused && progress != PROGRESS_RUNNING &&
