@@ -4,6 +4,7 @@
 #include <libwebsockets.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 
 #include "base/memory.h"
 #include "cli/ui_guard.h"
@@ -23,14 +24,17 @@ struct ui_server {
     struct lws_context *context;
     struct proxy *proxy;
     const char *token;
+    struct visit *waiting; /* Those that have a call. */
 };
 
 /* Kept by libwebsockets with each connection. */
 struct visit {
+    struct visit *next;
+    struct lws *wsi;
     char target[TARGET_SIZE];
     char body[BODY_MAX + 1];
     size_t length, expected; /* Of the body. */
-    bool is_post, is_stream, is_begun, has_sent_head;
+    bool is_post, is_stream, is_begun, has_sent_head, has_left;
     struct ui_refusal refusal;
     struct proxy_call *call; /* NULL: a file or a refusal. */
 };
@@ -120,6 +124,10 @@ static void begin(struct ui_server *server, struct lws *wsi, struct visit *visit
             proxy_start(server->proxy, visit->target, visit->is_post ? visit->body : NULL, visit->is_stream);
         if (visit->call == NULL) {
             visit->refusal = (struct ui_refusal){503, "too many requests are under way"};
+        } else {
+            visit->wsi = wsi;
+            visit->next = server->waiting;
+            server->waiting = visit;
         }
     }
     lws_set_timeout(wsi, NO_PENDING_TIMEOUT, 0); /* The proxy has its own time limits. */
@@ -168,6 +176,9 @@ static bool send_news(struct lws *wsi, struct visit *visit)
     bool is_open = true, streams = visit->is_stream && news.status == 200;
     if (news.status != 0 && !visit->has_sent_head) {
         visit->has_sent_head = true;
+        if (streams) {
+            (void)lws_http_mark_sse(wsi); /* Or the library closes the connection after some minutes. */
+        }
         is_open = send_head(wsi, news.status, streams ? "text/event-stream" : "application/json",
                             streams ? SIZE_MAX : news.length);
     }
@@ -179,7 +190,7 @@ static bool send_news(struct lws *wsi, struct visit *visit)
 static bool send_answer(struct lws *wsi, struct visit *visit)
 {
     if (visit->call != NULL) {
-        return send_news(wsi, visit);
+        return !visit->has_left && send_news(wsi, visit);
     }
     if (visit->refusal.status != 0) {
         char *text = proxy_format_error("REFUSED", visit->refusal.message,
@@ -219,6 +230,11 @@ static int on_visit_event(struct ui_server *server, struct lws *wsi, struct visi
     case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
     case LWS_CALLBACK_CLOSED_HTTP:
         if (visit->call != NULL) {
+            struct visit **link = &server->waiting;
+            while (*link != visit) {
+                link = &(*link)->next;
+            }
+            *link = visit->next;
             proxy_drop(visit->call);
         }
         *visit = (struct visit){0};
@@ -277,6 +293,16 @@ int ui_server_port(const struct ui_server *server)
 
 bool ui_server_serve(struct ui_server *server)
 {
+    /* libwebsockets 4.1 reads nothing while it owes an answer. It would miss that a browser has left, and spin. */
+    for (struct visit *visit = server->waiting; visit != NULL; visit = visit->next) {
+        char byte;
+        int fd = lws_get_socket_fd(visit->wsi);
+        if (!visit->has_left && recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0) {
+            visit->has_left = true;
+            (void)shutdown(fd, SHUT_RDWR);
+            (void)lws_callback_on_writable(visit->wsi);
+        }
+    }
     return lws_service(server->context, 0) >= 0;
 }
 

@@ -160,7 +160,7 @@ static void report_restart(const struct core *core, const char *waits_for, struc
 static void report_schedule(const struct core *core, struct reconciler_report *report)
 {
     const struct scheduled_switchover *schedule = &core->record.schedule;
-    const bool is_pending = schedule->at_ms != 0 && schedule->failure[0] == '\0';
+    const bool is_pending = schedule_is_pending(schedule);
     char at[CLOCK_TEXT_SIZE], message[TEXT_SIZE], hint[TEXT_SIZE];
     (void)clock_format(schedule->at_ms, at, sizeof at);
     report_gauge(report, "pgregent_switchover_scheduled_timestamp_seconds",
