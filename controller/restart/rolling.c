@@ -402,7 +402,8 @@ static void tick_phase(const struct turn *turn)
         return;
     case RESTART_STARTING: tick_starting(turn); return;
     case RESTART_RETURNING: tick_returning(turn); return;
-    default: return;
+    case RESTART_NONE:
+    case RESTART_PHASE_NR: return;
     }
 }
 
