@@ -36,6 +36,7 @@ struct reconciler_host {
 
 /* Every function is optional. @self is what open() returned. */
 struct reconciler {
+    const char *name; /* `switchover --skip-hook NAME` overrides bars_switchover(). May be NULL. */
     void *(*open)(const struct reconciler_host *host);
     /* For each cluster, every TICK_MS, on every controller. Only act if core->leads. */
     void (*tick)(void *self, const struct core *core);
