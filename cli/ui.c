@@ -1,6 +1,8 @@
 /* `pgregent ui`: serves the web page on loopback, and makes its API calls with the command line's certificate. */
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <netinet/in.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
@@ -93,6 +95,26 @@ static int read_port(const char *text, int *ret_port)
     return EXIT_DONE;
 }
 
+/* libwebsockets does not say why it cannot listen. */
+static int try_port(int port)
+{
+    const struct sockaddr_in address = {
+        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int one = 1, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_free = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) == 0 &&
+                   bind(fd, (const struct sockaddr *)&address, sizeof address) == 0;
+    const char *why = strerror(errno);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is_free
+               ? EXIT_DONE
+               : complain(
+                     EXIT_FAILED,
+                     "could not listen on 127.0.0.1:%d: %s\nHINT: Choose another --port, or omit it to get a free one.",
+                     port, why);
+}
+
 /* The page is of use in an outage too, so only missing settings are an error. */
 static int try_controllers(struct cli *cli)
 {
@@ -125,6 +147,7 @@ int run_ui(struct cli *cli)
     char token[2 * TOKEN_BYTES + 1], url[128], launcher[PATH_MAX] = "";
     int port = 0, exit_code = read_port(cli->options[OPTION_PORT], &port);
     (void)signal(SIGPIPE, SIG_IGN);
+    exit_code = exit_code == EXIT_DONE ? try_port(port) : exit_code;
     exit_code = exit_code == EXIT_DONE ? try_controllers(cli) : exit_code;
     if (exit_code != EXIT_DONE) {
         return exit_code;
@@ -134,10 +157,7 @@ int run_ui(struct cli *cli)
     }
     server = ui_server_new(cli, port, token);
     if (server == NULL) {
-        return complain(
-            EXIT_FAILED,
-            "could not listen on 127.0.0.1:%d\nHINT: Choose another --port, or omit it to get a free one.",
-            port);
+        return complain(EXIT_FAILED, "could not start the web server on 127.0.0.1:%d", port);
     }
     handle_signals(on_signal);
     (void)snprintf(url, sizeof url, "http://127.0.0.1:%d/#token=%s", ui_server_port(server), token);

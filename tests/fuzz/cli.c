@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
+#include "cli/follow.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Each command of `pgregent` asks a controller that answers with the lines of the input, one after the other. A line with
@@ -54,7 +55,8 @@ static size_t line_length(const char *line)
 CURLcode __wrap_curl_easy_perform(CURL *curl);
 CURLcode __wrap_curl_easy_perform(CURL *curl)
 {
-    static const char last[] = "{\"step\": \"closed\"}"; /* A move is watched until it hears that. */
+    /* A switchover or a restart is watched until it hears that. */
+    static const char last[] = "{\"step\": \"closed\", \"leader\": \"c1\", \"restart\": {\"id\": 9223372036854775807}}";
     (void)curl;
     const char *line = answers == answers_end ? last : answers;
     size_t length = line == last ? strlen(last) : line_length(line);
@@ -79,7 +81,21 @@ static const struct {
     {run_status, "main"},     {run_explain, "main"},  {run_history, "main"},    {run_events, NULL},
     {run_hooks, "main"},      {run_spec, "main"},     {run_check, NULL},        {run_apply, NULL},
     {run_switchover, "main"}, {run_failover, "main"}, {run_controller, "list"}, {run_forget, "main"},
+    {run_restart, "main"},
 };
+
+/* The whole input as an event stream. Where it is cut into pieces must not matter. */
+static void read_events(const uint8_t *bytes, size_t length)
+{
+    static struct follower whole, pieces;
+    const struct cli cli = {.output = length % 8 == 0 ? OUTPUT_JSON : OUTPUT_TEXT};
+    whole = pieces = (struct follower){.cli = &cli};
+    (void)follower_read(&whole, (const char *)bytes, length);
+    for (size_t i = 0; i < length; i += 7) {
+        (void)follower_read(&pieces, (const char *)bytes + i, length - i < 7 ? length - i : 7);
+    }
+    assert(strcmp(whole.last_id, pieces.last_id) == 0 && strchr(whole.last_id, '\n') == NULL);
+}
 
 void fuzz_cli(const uint8_t *bytes, size_t length)
 {
@@ -110,5 +126,9 @@ void fuzz_cli(const uint8_t *bytes, size_t length)
         assert(exit_code >= EXIT_DONE && exit_code <= EXIT_UNKNOWN);
         assert(exit_code != EXIT_DONE || first != NULL || length == 0); /* Scripts believe it. */
     }
+    stdout = stderr = nowhere;
+    read_events(bytes, length);
+    stdout = out;
+    stderr = err;
     json_decref(first);
 }

@@ -1,0 +1,6 @@
+foreach name : ['plan', 'schedule', 'timestamp']
+  test('restart_' + name, executable('test_' + name, 'test_' + name + '.c', dependencies: [restart_dep, cmocka]),
+    suite: 'unit')
+endforeach
+test('follow', executable('test_follow', 'test_follow.c', objects: pgregent.extract_objects('client.c', 'follow.c',
+  'output.c', 'table.c'), dependencies: [base_dep, cmocka, curl]), suite: 'unit')

@@ -1,0 +1,86 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "base/clock.h"
+#include "base/timestamp.h"
+
+/* In Central Europe. @expected: UTC, or what is wrong. */
+static void expect(const char *now, const char *text, const char *expected)
+{
+    static const char *const faults[] = {[TIMESTAMP_INVALID] = "invalid",
+                                         [TIMESTAMP_SKIPPED] = "skipped",
+                                         [TIMESTAMP_AMBIGUOUS] = "ambiguous"};
+    char formatted[CLOCK_TEXT_SIZE];
+    int64_t now_ms, at_ms;
+    assert_true(timestamp_parse(now, &now_ms));
+    enum timestamp_result result = timestamp_resolve(text, now_ms, &at_ms);
+    const char *got =
+        result == TIMESTAMP_OK ? clock_format(at_ms, formatted, sizeof formatted) : faults[result];
+    if (strcmp(got, expected) != 0) {
+        fail_msg("\"%s\": %s, not %s", text, got, expected);
+    }
+}
+
+static void test_forms(void **state)
+{
+    static const char *const cases[][2] = {
+        {"2027-01-31T02:30:00Z", "2027-01-31T02:30:00.000Z"},
+        {"2027-01-31t02:30:05.12345z", "2027-01-31T02:30:05.123Z"},
+        {"2027-01-31 02:30:00+01", "2027-01-31T01:30:00.000Z"},
+        {"2027-01-31 02:30 -0330", "2027-01-31T06:00:00.000Z"},
+        {"2027-01-31T02:30+05:45", "2027-01-30T20:45:00.000Z"},
+        {"2028-02-29 02:30 UTC", "2028-02-29T02:30:00.000Z"},
+        {"2027-01-31 02:30", "2027-01-31T01:30:00.000Z"},
+        {"2027-07-31 02:30", "2027-07-31T00:30:00.000Z"},
+        {"13:01", "2026-12-31T12:01:00.000Z"},
+        {"13:00", "2027-01-01T12:00:00.000Z"},
+        {"2:30", "2027-01-01T01:30:00.000Z"},
+        {"00:30+13:00", "2027-01-01T11:30:00.000Z"},
+        {"+1h30m", "2026-12-31T13:30:00.000Z"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        expect("2026-12-31T12:00Z", cases[i][0], cases[i][1]);
+    }
+}
+
+static void test_nonsense_is_refused(void **state)
+{
+    static const char *const cases[] = {
+        "",          "tomorrow", "2027-01-31", "2027-02-29 02:30", "2027-00-10 02:30",  "2027-03-00 02:30",
+        "24:00",     "02:60",    "02:3",       "02:305",           "02:30:00.",         "02:30 pm",
+        "02:30 CET", "02:30+1",  "02:30+01:",  "02:30 ",           "1969-12-31 23:59Z", "9999-12-31 23:59-01",
+        "+5",        "+",        "-1h",        "+9999999d"};
+    int64_t at_ms;
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        expect("2026-12-31T12:00Z", cases[i], "invalid");
+    }
+    assert_false(timestamp_parse("2027-01-31 02:30", &at_ms));
+    assert_false(timestamp_parse("02:30Z", &at_ms));
+}
+
+static void test_a_clock_change_is_not_guessed(void **state)
+{
+    (void)state;
+    expect("2027-03-27T20:00Z", "02:30", "skipped");
+    expect("2027-03-27T20:00Z", "03:00", "2027-03-28T01:00:00.000Z");
+    expect("2027-03-28T20:00Z", "02:30", "2027-03-29T00:30:00.000Z");
+    expect("2027-10-30T20:00Z", "2027-10-31 02:30", "ambiguous");
+    expect("2027-10-30T20:00Z", "02:30+02:00", "2027-10-31T00:30:00.000Z");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forms),
+                                       cmocka_unit_test(test_nonsense_is_refused),
+                                       cmocka_unit_test(test_a_clock_change_is_not_guessed)};
+    (void)setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
