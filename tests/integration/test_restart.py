@@ -1,5 +1,6 @@
 """`pgregent restart` and `switchover --at`, with clients that write and read through PgBouncer."""
 import contextlib
+import re
 import shlex
 import subprocess
 import threading
@@ -36,6 +37,11 @@ class Site:
 
     def started(self):
         return [server.value("SELECT pg_postmaster_start_time()") for server in self.servers]
+
+    def logs(self):
+        """Of all servers, whoever started them."""
+        return "".join(path.read_text(errors="replace") for server in self.servers
+                       for path in [server.host.directory / "postgres.log", *server.host.storage.glob("*/server.log")])
 
     def restart(self, *options, expect=0):
         """What the command prints, without the waits, which depend on the machine."""
@@ -80,7 +86,8 @@ class Site:
         assert reads and not [operation for operation in [*writes, *reads] if operation.kind != "ok" or operation.warning]
         status = self.group.status()
         assert status["primary"] == before
-        assert not [member.name for member in self.group if " acks=0" in member.log.partition("restart.step")[2]]
+        lists = re.findall(r'parameter "synchronous_standby_names" changed to "(.*)"', self.logs())
+        assert lists and all("ANY 1" in names for names in lists)
         verdict = check(writes, *[server for server in self.servers if server.name == before])
         assert verdict.sound, verdict
 
@@ -169,7 +176,7 @@ rolling restart of main:
     for server in site.servers:
         written = (server.data / "postgresql.auto.conf").read_text()
         assert "max_connections = '200'" in written and "max_prepared_transactions" not in written
-        assert "insufficient parameter" not in (server.host.directory / "postgres.log").read_text()
+    assert "is a lower setting" not in site.logs()
 
 
 def test_clients_go_on_if_the_leader_dies_while_the_primary_is_down(site):
