@@ -38,7 +38,7 @@ nodeset survey_judge(const struct record *record, const struct survey_node nodes
         uint64_t its = nodes[i].stamp.rule_number;
         distrusted |= its != 0 && (first == 0 || its < first) ? NODE_BIT(i) : 0;
     }
-    return distrusted;
+    return MUTANT("r15-old-stamps-count") ? 0 : distrusted;
 }
 
 bool release_trusts_stamp(const struct record *record, const struct stamp *stamp)

@@ -3,8 +3,8 @@
  * Three PostgreSQL nodes, of which one standby has to acknowledge each commit, and the leader of the controllers.
  * What the leader records is one step, as Raft makes it; what it does to a node may happen later, when it is
  * deposed already. Every node may be suspected at any time, and a dead one is one that takes no more steps. Left to
- * others: how the leader comes to suspect a node (R12), rules with more than one acknowledgement, and the steps of
- * a fence and of a rewind (R11).
+ * others: how the leader comes to suspect a node (R12), rules with more than one acknowledgement, the steps of
+ * a fence and of a rewind (R11), cascading standbys, which no rule names (R9), and a second adoption (R15).
  *
  * Epochs and rules take their numbers from one counter. tools/model.py sets the bounds, and `without`: the line of
  * this table that is left out. Then the model has to fail; the first word says with which of the bounds. */

@@ -71,7 +71,17 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         return ERR_REFUSED;
     }
     switch ((int)command->kind) {
-    case COMMAND_SURVEY: ret_result->survey = (struct survey){.node = PG1, .system_identifier = 7}; break;
+    case COMMAND_SURVEY:
+        ret_result->survey = w->survey;
+        ret_result->survey.node = PG1;
+        ret_result->survey.system_identifier = 7;
+        break;
+    case COMMAND_CASCADE:
+        server->follows = command->upstream;
+        server->has_slot = true;
+        cascade_name_format(&w->core.record, command->node, command->epoch, server->name,
+                            sizeof server->name);
+        break;
     case COMMAND_FREEZE:
         server->follows = NO_NODE;
         ret_result->position = server->position;
@@ -200,6 +210,9 @@ static void observe(struct world *w)
                                     .system_identifier = s->is_foreign ? 8 : 7,
                                     .replay_paused = s->replay_paused,
                                     .apply_delay_ms = s->apply_delay_ms,
+                                    .replay_lag_known = s->replay_lag_ms != 0,
+                                    .replay_lag_ms = s->replay_lag_ms,
+                                    .synced_slots = s->synced_slots,
                                     .settings_damaged = s->settings_damaged,
                                     .receiver_silent_ms = s->silent_ms,
                                     .in_recovery = s->in_recovery,
@@ -309,6 +322,14 @@ struct world *new_world(void)
     return w;
 }
 
+void submit(struct world *w, struct request request)
+{
+    request.id = 4;
+    (void)snprintf(request.operator_name, sizeof request.operator_name, "ann");
+    w->reply_code = -1;
+    feed(w, &(struct event){.kind = EVENT_REQUEST, .request = &request});
+}
+
 void apply(struct world *w, struct spec spec)
 {
     struct request request = {.id = 3, .kind = REQUEST_APPLY, .spec = spec};
@@ -346,6 +367,27 @@ void expect_not_ready(const struct world *w, const char *words)
     char why[TEXT_SIZE];
     assert_false(core_failover_ready(&w->core, why, sizeof why));
     expect_words(why, words);
+}
+
+void expect_news(const struct world *w, const char *words)
+{
+    expect_words(w->told, words);
+}
+
+struct node_status status_of(const struct world *w, uint32_t node)
+{
+    struct node_status status;
+    core_node_status(&w->core, node, &status);
+    return status;
+}
+
+void expect_readable(const struct world *w, nodeset expected)
+{
+    nodeset readable = 0;
+    for (uint32_t i = 0; i < w->n_servers; i++) {
+        readable |= status_of(w, i).readable ? NODE_BIT(i) : 0;
+    }
+    assert_int_equal(readable, expected);
 }
 
 /* --- In the middle of a failover. */

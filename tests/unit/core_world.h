@@ -31,6 +31,8 @@ struct server {
     bool is_foreign;        /* It belongs to another database cluster. */
     bool replay_paused;
     uint64_t apply_delay_ms;
+    uint64_t replay_lag_ms; /* 0: not known. */
+    uint32_t synced_slots;
     bool settings_damaged;
     bool is_catching_up;        /* Connected, and not streaming yet. */
     uint64_t silent_ms;         /* Since it heard from its upstream. */
@@ -52,6 +54,7 @@ struct world {
     int reply_code;
     char reply[TEXT_SIZE];
     bool counts_holders;       /* A marker needs as many standbys as its rule says. */
+    struct survey survey;      /* Its numbers. */
     enum command_kind stuck;   /* Commands of this kind never end. */
     enum command_kind failing; /* Those of this one fail. */
     enum hook_event slow;      /* Its hooks never end. */
@@ -71,6 +74,8 @@ void feed(struct world *w, const struct event *event);
 void pass(struct world *w, uint64_t ms);
 void lead(struct world *w, uint64_t term);
 void ask(struct world *w, enum request_kind kind, const char *node, bool flag);
+/* From ann, with an id. */
+void submit(struct world *w, struct request request);
 void apply(struct world *w, struct spec spec);
 void ask_hook_again(struct world *w);
 /* The controller that leads starts anew, from a snapshot of its record. */
@@ -82,6 +87,9 @@ void take_over(struct world *w);
 void expect_reason(const struct world *w, const char *words);
 void expect_refusal(const struct world *w, const char *words);
 void expect_not_ready(const struct world *w, const char *words);
+void expect_news(const struct world *w, const char *words);
+void expect_readable(const struct world *w, nodeset expected);
+struct node_status status_of(const struct world *w, uint32_t node);
 
 /* --- In the middle of a failover: a record as of new_world_of(), in which pg1 is lost. */
 

@@ -8,9 +8,12 @@ test('units', executable('test_units', 'test_units.c', dependencies: [base_dep, 
 test('log', executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 core_world = static_library('core_world', 'core_world.c', 'entries.c', dependencies: [core_dep, cmocka])
 foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
-  'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back']
+  'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back', 'core_adoption', 'core_cascade', 'core_maintenance',
+  'core_readable', 'core_slots']
   test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit')
 endforeach
+test('convert_golden', executable('test_convert_golden', 'test_convert_golden.c', 'daemon/golden.c',
+  c_args: '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir()), dependencies: [core_schema_dep, cmocka]), suite: 'unit')
 test('daemon', executable('test_daemon', 'test_daemon.c', dependencies: [daemon_dep, cmocka],
   link_args: ['-Wl,--wrap=log_line', '-Wl,--wrap=raftlog_submit']), suite: 'unit')
 test('peers', executable('test_peers', 'test_peers.c', dependencies: [daemon_dep, cmocka],

@@ -114,7 +114,7 @@ static void test_config_names_line_key_and_what_was_expected(void **state)
          ":2: name: c2 is not one of the controllers in this file"},
         {LEAST "colour: red\n",
          ":7: unknown key \"colour\", expected one of controllers, name, data_dir, peer, api, "
-         "raft, log, hooks, postgres, tls"},
+         "raft, log, hooks, agents, postgres, tls"},
         {LEAST "log: {level: info}\nname: c2\n", ":8: \"name\" is given twice, first in line 1"},
         {LEAST "log: {level: info, level: debug}\n", ":7: log: \"level\" is given twice, first in line 7"},
         {LEAST "log: {level: loud}\n",
@@ -277,6 +277,41 @@ static void test_specification_shows_differences(void **state)
               "durability.acks: 1 -> 2\n");
 }
 
+static void test_specification_writes_and_compares_keys_without_a_default(void **state)
+{
+    (void)state;
+    struct spec before, after, back;
+    char changes[1024] = "";
+    parse("cluster: main\nnodes: [{name: a, host: a}, {name: b, host: b, sync: no, promote: never}]\n",
+          &before);
+    parse("cluster: main\nnodes: [{name: a, host: a, no_reads: yes, host_ops: {agent_port: 7000}},\n"
+          "  {name: b, host: b, sync: no, promote: never, replicate_from: a}]\n"
+          "reads: {max_lag: 1MB, max_lag_time: 5s, hysteresis: 1ms}\n"
+          "slots: {mode: off, max_wal: 16MB, idle_timeout: 1h, ignore: [barman, \"*_tmp\"]}\n",
+          &after);
+    spec_compare(&before, &after, collect, changes);
+    assert_string_equal(changes, "nodes.a.no_reads:  -> true\n"
+                                 "nodes.a.host_ops.agent_port:  -> 7000\n"
+                                 "nodes.b.replicate_from:  -> a\n"
+                                 "reads.max_lag:  -> 1MB\n"
+                                 "reads.max_lag_time:  -> 5s\n"
+                                 "reads.hysteresis:  -> 1ms\n"
+                                 "slots.mode:  -> off\n"
+                                 "slots.max_wal:  -> 16MB\n"
+                                 "slots.idle_timeout:  -> 1h\n"
+                                 "slots.ignore:  -> [barman, \"*_tmp\"]\n");
+    char *text = spec_write(&after);
+    parse(text, &back);
+    assert_memory_equal(&after, &back, sizeof after);
+    free(text);
+    text = spec_write(&before); /* The previous release can read it. */
+    assert_null(strstr(text, "reads"));
+    assert_null(strstr(text, "slots"));
+    free(text);
+}
+
+#define CASCADED "sync: false, promote: never, replicate_from"
+
 static void test_specification_names_line_key_and_what_was_expected(void **state)
 {
     (void)state;
@@ -284,6 +319,16 @@ static void test_specification_names_line_key_and_what_was_expected(void **state
         const char *text, *message;
     } cases[] = {
         {"cluster: main\n", "main.yaml:1: nodes: missing, expected a list"},
+        {"cluster: main\nnodes: [{name: a, host: a}, {name: b, host: b, sync: false, replicate_from: a}]\n",
+         "main.yaml: b has replicate_from, so it needs \"sync: false\" and \"promote: never\""},
+        {"cluster: main\nnodes: [{name: a, host: a, " CASCADED ": c}]\n",
+         "main.yaml: replicate_from of a names c, which is not among the nodes"},
+        {"cluster: main\nnodes: [{name: a, host: a, " CASCADED ": b}, {name: b, host: b, " CASCADED ": b}]\n",
+         "main.yaml: replicate_from leads from b back to itself"},
+        {"cluster: main\nnodes: [{name: a, host: a, " CASCADED ": b}, {name: b, host: b, " CASCADED ": a}]\n",
+         "main.yaml: replicate_from leads from a back to itself"},
+        {"cluster: main\nnodes: [{name: a, host: a}]\nslots: {max_wal: 15MB}\n",
+         "main.yaml:3: slots: max_wal must be at least 16MB, the size of one WAL segment"},
         {"cluster: Main\n" NODES,
          "main.yaml:1: cluster: expected a name of 1 to 40 of a-z, 0-9, _ and -, not "
          "beginning with pgregent, not \"Main\""},
@@ -394,6 +439,7 @@ int main(void)
         cmocka_unit_test(test_specification_has_defaults),
         cmocka_unit_test(test_specification_reads_what_it_writes),
         cmocka_unit_test(test_specification_shows_differences),
+        cmocka_unit_test(test_specification_writes_and_compares_keys_without_a_default),
         cmocka_unit_test(test_specification_names_line_key_and_what_was_expected),
         cmocka_unit_test(test_specification_that_could_never_fail_over_is_refused),
     };

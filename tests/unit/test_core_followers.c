@@ -101,17 +101,6 @@ static void test_row_625_a_fence_that_was_undone_is_put_up_again(void **state)
     assert_string_equal(w->servers[PG3].list, RULE_FENCED);
 }
 
-static void expect_readable(const struct world *w, nodeset expected)
-{
-    nodeset readable = 0;
-    for (uint32_t i = 0; i < NODES; i++) {
-        struct node_status status;
-        core_node_status(&w->core, i, &status);
-        readable |= status.readable ? NODE_BIT(i) : 0;
-    }
-    assert_int_equal(readable, expected);
-}
-
 static void test_row_640_clients_read_from_standbys_that_are_well_and_not_late(void **state)
 {
     (void)state;
@@ -123,11 +112,11 @@ static void test_row_640_clients_read_from_standbys_that_are_well_and_not_late(v
     unsigned announced = w->hooks[HOOK_REPLICAS];
     w->servers[PG1].position.lsn += 0x1000; /* More than max_lag in all. */
     w->servers[PG3].position.lsn += 0x1000;
-    pass(w, 500);
+    pass(w, 3100);
     expect_readable(w, NODE_BIT(PG3));
     assert_int_equal(w->hooks[HOOK_REPLICAS], announced + 1);
     w->servers[PG2].position.lsn += 0x800; /* Not enough yet, or it would come and go. */
-    pass(w, 500);
+    pass(w, 3100);
     expect_readable(w, NODE_BIT(PG3));
     ask(w, REQUEST_FENCE, "pg3", false);
     pass(w, 500);
@@ -477,7 +466,8 @@ static void test_row_640_who_streams_is_not_known_once_the_primary_is_silent(voi
     struct world *w = new_world();
     w->servers[PG1].closed_ms = w->now_ms;
     pass(w, 2100);
-    expect_readable(w, 0);
+    assert_false(status_of(w, PG2).streaming);
+    expect_readable(w, NODE_BIT(PG2) | NODE_BIT(PG3)); /* Their readers stay. */
 }
 
 static void test_row_642_runs_only_what_is_open_in_this_epoch(void **state)

@@ -27,8 +27,10 @@ static int adopt_four(void **state)
  *                       └─5 */
 static void branch(void)
 {
-    static const struct timeline timelines[] = {
-        {1, 0, 0, 0, PG1, 1}, {2, 1, 0x100, 3, PG2, 2}, {4, 2, 0x200, 5, PG3, 3}, {5, 4, 0x400, 7, PG4, 4}};
+    static const struct timeline timelines[] = {{1, 0, 0, 0, PG1, 1, false},
+                                                {2, 1, 0x100, 3, PG2, 2, false},
+                                                {4, 2, 0x200, 5, PG3, 3, false},
+                                                {5, 4, 0x400, 7, PG4, 4, false}};
     (void)memcpy(record.timelines, timelines, sizeof timelines);
     record.n_timelines = sizeof timelines / sizeof timelines[0];
     record.timeline = 4;
