@@ -1,5 +1,5 @@
 /* Where the controllers are, and who is asking: options first, then the environment, then
- * ~/.config/pgregent.yaml. */
+ * ~/.config/pgregent.yaml or, without that, the file that `pgregent init` or `join` has written for root. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include "base/file.h"
 #include "base/units.h"
 #include "cli/cli.h"
+#include "setup/setup.h"
 #include "yaml/keys.h"
 
 static const char *const outputs[] = {"text", "json", NULL};
@@ -30,6 +31,9 @@ static int load_file(struct cli *cli)
     size_t length;
     struct error err = {0};
     (void)snprintf(path, sizeof path, "%s/.config/pgregent.yaml", home == NULL ? "" : home);
+    if (access(path, F_OK) != 0 && access(CLI_FILE, R_OK) == 0) {
+        (void)snprintf(path, sizeof path, CLI_FILE);
+    }
     int rv = access(path, F_OK) == 0 ? file_read(path, &text, &length, &err) : ERR_OK;
     if (rv == ERR_OK) {
         /* Without a file everything has its default. */

@@ -1,6 +1,66 @@
 /* The commands that set up hosts and change the nodes of a cluster. */
 #include "cli/command.h"
+#include "cli/setup.h"
 
 const struct command setup_commands[] = {
+    {.name = "init",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(DATA_DIR), USE(SERVICE),
+                        USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(EXPIRES),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+     .run = run_init,
+     .summary = "set up the first host of a cluster, and print a token for the others",
+     .more =
+         "Run it as root where the primary runs, be it new or in use. CLUSTER defaults to main.\n"
+         "It creates certificates, roles and pg_hba.conf lines, configures PgBouncer, and starts an agent and a\n"
+         "controller. It first shows its plan, including any restart, and asks. To continue after an\n"
+         "interruption, or to add pools for new databases, run it again."},
+    {.name = "join",
+     .arguments = "[TOKEN | BUNDLE]",
+     .most = 1,
+     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA),
+                        USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+     .run = run_join,
+     .summary = "set up this host as a standby of a cluster",
+     .more =
+         "Run it as root. Without an argument it reads the token from standard input, where other users cannot\n"
+         "see it. A running standby keeps its data, and an unused cluster is moved aside for a copy of the\n"
+         "primary. The first three hosts also get a controller and PgBouncer. It first shows its plan, and asks.\n"
+         "To continue after an interruption, or to add pools for new databases, run it again without a token.",
+     .takes_any_text = true},
+    {.name = "invite",
+     .arguments = "",
+     .options =
+         OPTIONS(USE(EXPIRES), USE(REVOKE), USE(BUNDLE), USE_AS(NAME, "with --bundle: the new host's name"),
+                 USE_AS(ADDRESS, "with --bundle: its address"), USE(SERVE)),
+     .run = run_invite,
+     .summary = "print a new token for \"pgregent join\", or write a bundle",
+     .more =
+         "Run it as root on the host that has the CA, where you ran \"pgregent init\". A token serves any number of\n"
+         "hosts, on port 7434, until it expires or is replaced. A token or a bundle gives full access to the\n"
+         "cluster and its data."},
+    {.name = "node add",
+     .arguments = "CLUSTER NODE",
+     .least = 2,
+     .most = 2,
+     .options = OPTIONS(USE_AS(ADDRESS, "the standby's address or host name; required"),
+                        USE_AS(PORT, "PostgreSQL's port; default: 5432"), USE(DRY_RUN), USE(WAIT)),
+     .run = run_node_add,
+     .summary = "add a running standby to the specification",
+     .more =
+         "For a standby that was set up by hand or removed earlier. On a new host, run \"pgregent join\" instead.\n"
+         "The rest of the specification stays as it is, even if another operator applies one meanwhile."},
+    {.name = "node remove",
+     .arguments = "CLUSTER NODE",
+     .least = 2,
+     .most = 2,
+     .options = OPTIONS(USE(KEEP_CONTROLLER), USE(FORCE), USE(DRY_RUN), USE(WAIT), USE(YES)),
+     .run = run_node_remove,
+     .summary = "remove a standby from the specification",
+     .more =
+         "Also removes the frontend and the controller of the same name. The host may be down, and its data is\n"
+         "not touched. Asks for confirmation on a terminal."},
     {0},
 };

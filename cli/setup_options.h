@@ -2,6 +2,21 @@
 #ifndef CLI_SETUP_OPTIONS_H
 #define CLI_SETUP_OPTIONS_H
 
-#define SETUP_OPTION_MAP(X)
+#define SETUP_OPTION_MAP(X)                                                                                  \
+    X(NAME, "name", "NAME", "the name of this node and its controller; default: the host name")              \
+    X(ADDRESS, "address", "IP", "the address at which the other hosts reach this one")                       \
+    X(NETWORK, "network", "CIDR,...", "where all database hosts are; default: this host's subnet")           \
+    X(DATA_DIR, "data-dir", "DIR",                                                                           \
+      "the data directory; default: that of the only cluster in /etc/postgresql")                            \
+    X(SERVICE, "service", "UNIT", "PostgreSQL's systemd unit; default: Debian's, or else pg_ctl")            \
+    X(NO_PGBOUNCER, "no-pgbouncer", "", "leave PgBouncer alone")                                             \
+    X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \
+    X(WITH_CONTROLLER, "with-controller", "", "run a controller here even if the group has three")           \
+    X(NO_CONTROLLER, "no-controller", "", "run neither a controller nor PgBouncer here")                     \
+    X(KEEP_CONTROLLER, "keep-controller", "", "keep the controller and the frontend of the same name")       \
+    X(EXPIRES, "expires", "TIME", "how long the token is valid, up to 7d; default: 1h")                      \
+    X(BUNDLE, "bundle", "FILE", "write a file for one host instead; needs --name and --address")             \
+    X(REVOKE, "revoke", "", "end the current token")                                                         \
+    X(SERVE, "serve", "", "answer joining hosts; the unit pgregent-invite runs this")
 
 #endif

@@ -1,1 +1,8 @@
-setup_dep = declare_dependency()
+setup = static_library('setup', 'bundle.c', 'clone.c', 'configure.c', 'credentials.c', 'exchange.c', 'network.c',
+  'plan.c', 'pooler.c', 'pooler_ini.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
+  'system.c', 'text.c', 'token.c', 'tuning.c',
+  include_directories: root, dependencies: [net_dep, pq])
+setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])
+
+setup_cli_sources = files('../cli/setup_api.c', '../cli/setup_group.c', '../cli/setup_host.c', '../cli/setup_invite.c',
+  '../cli/setup_nodes.c')

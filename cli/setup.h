@@ -1,0 +1,65 @@
+/* What the set-up commands share. setup/ works on the host; these files talk to the operator and the controllers. */
+#ifndef CLI_SETUP_H
+#define CLI_SETUP_H
+
+#include "cli/cli.h"
+#include "setup/setup.h"
+
+int run_init(struct cli *cli);
+int run_join(struct cli *cli);
+int run_invite(struct cli *cli);
+int run_node_add(struct cli *cli);
+int run_node_remove(struct cli *cli);
+
+/* --- setup_api.c */
+
+/* Reports @err, and returns the exit code for it. */
+int setup_complain(const struct error *err);
+/* EXIT_DONE, or EXIT_REFUSED after a message. */
+int require_root(void);
+
+/* Talks to these controllers as this host's operator. */
+void api_use(struct cli *cli, const char *endpoints, const char *ca, const char *cert, const char *key);
+void api_use_installed(struct cli *cli, const struct setup *setup);
+/* @body NULL: GET. ERR_NOT_FOUND, ERR_REFUSED or ERR_UNKNOWN. @ret_json may be NULL, and lives to the end. */
+int api_ask(struct cli *cli, const char *target, const char *body, json_t **ret_json, struct error *err);
+/* A GET that waits for a leader. */
+int api_read(struct cli *cli, const char *target, json_t **ret_json, struct error *err);
+/* The object called @name in the array @list of @answer; NULL if there is none. */
+json_t *find_named(const json_t *answer, const char *list, const char *name);
+/* The API addresses in an answer of /v1/controllers, separated by commas. */
+const char *endpoints_of(const json_t *group);
+
+/* Pauses. false: @limit_ms have passed since @start_ms. */
+bool pause_within(uint64_t start_ms, uint64_t limit_ms);
+
+struct spec_change {
+    const char *cluster, *node;
+    const char *members;  /* Of the node to add; NULL: remove it. */
+    const char *frontend; /* The members of a frontend to add with it, or NULL. */
+    const char *first;    /* The specification to start from if the cluster has none, or NULL. */
+    bool keeps_frontend, is_forced, is_trial;
+    bool is_patient; /* Its services have just started, so a failed check is tried again. */
+};
+
+/* Edits the specification that is in force. If another operator changes that meanwhile, it edits the new one.
+ * @ret_answer is that of /v1/apply, or NULL if nothing had to change. */
+int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **ret_answer,
+                    struct error *err);
+
+/* --- setup_group.c: the steps that need the controllers. setup->data is the struct cli. */
+
+extern const struct step member_step, node_step, endpoints_step, routes_step;
+/* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
+json_t *await_readiness(struct cli *cli, const struct setup *setup);
+
+/* --- setup_invite.c */
+
+/* From --expires. EXIT_DONE, or EXIT_USAGE after a message. */
+int read_lifetime(const struct cli *cli, uint64_t *ret_ms);
+/* Replaces the current token. @ret_answer has `token` and `expires`. */
+int invitation_open(struct cli *cli, struct setup *setup, uint64_t lifetime_ms, json_t **ret_answer,
+                    struct error *err);
+void invitation_show(const json_t *answer);
+
+#endif

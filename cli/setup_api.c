@@ -1,0 +1,180 @@
+/* The API as the set-up commands use it: errors are returned instead of printed, and elections are waited for. */
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/failpoint.h"
+#include "cli/setup.h"
+#include "setup/spec_edit.h"
+
+enum { POLL_MS = 200, PATIENCE_MS = 30000, FRONTENDS_MOST = 4 };
+
+int setup_complain(const struct error *err)
+{
+    return complain(err->code == ERR_REFUSED || err->code == ERR_NOT_FOUND ? EXIT_REFUSED
+                    : err->code == ERR_UNKNOWN                             ? EXIT_UNKNOWN
+                    : err->code == ERR_INVALID                             ? EXIT_USAGE
+                                                                           : EXIT_FAILED,
+                    "%s", err->message);
+}
+
+int require_root(void)
+{
+    return geteuid() == 0 ? EXIT_DONE
+                          : complain(EXIT_REFUSED, "this command needs root\nHINT: Run it with sudo.");
+}
+
+void api_use(struct cli *cli, const char *endpoints, const char *ca, const char *cert, const char *key)
+{
+    client_close(cli);
+    cli->n_endpoints = cli->endpoint = 0;
+    for (char **it = text_split(endpoints, ','); *it != NULL && cli->n_endpoints < ENDPOINTS_MAX; it++) {
+        (void)snprintf(cli->endpoints[cli->n_endpoints++], sizeof cli->endpoints[0], "%s", *it);
+    }
+    (void)snprintf(cli->ca, sizeof cli->ca, "%s", ca);
+    (void)snprintf(cli->cert, sizeof cli->cert, "%s", cert);
+    (void)snprintf(cli->key, sizeof cli->key, "%s", key);
+}
+
+void api_use_installed(struct cli *cli, const struct setup *setup)
+{
+    api_use(cli, setup->bundle.endpoints, TLS_DIR "/ca.crt", TLS_DIR "/operator.crt",
+            TLS_DIR "/operator.key");
+}
+
+int api_ask(struct cli *cli, const char *target, const char *body, json_t **ret_json, struct error *err)
+{
+    struct reply reply;
+    client_call(cli, target, body, &reply);
+    (void)keep_json(reply.json);
+    if (ret_json != NULL) {
+        *ret_json = reply.json;
+    }
+    int code = reply.exit_code == EXIT_UNKNOWN                             ? ERR_UNKNOWN
+               : reply.exit_code == EXIT_USAGE                             ? ERR_INVALID
+               : strcasecmp(text_of(reply.json, "code"), "not_found") == 0 ? ERR_NOT_FOUND
+                                                                           : ERR_REFUSED;
+    return reply.exit_code == EXIT_DONE ? ERR_OK
+                                        : error_set(err, code, "%s%s%s", reply.message,
+                                                    *reply.hint == '\0' ? "" : "\nHINT: ", reply.hint);
+}
+
+bool pause_within(uint64_t start_ms, uint64_t limit_ms)
+{
+    (void)usleep(POLL_MS * 1000);
+    return clock_now_ms() - start_ms < limit_ms;
+}
+
+int api_read(struct cli *cli, const char *target, json_t **ret_json, struct error *err)
+{
+    uint64_t start_ms = clock_now_ms();
+    int rv;
+    do {
+        rv = api_ask(cli, target, NULL, ret_json, err);
+        if (rv == ERR_OK && json_is_null(json_object_get(*ret_json, "leader"))) {
+            rv = error_set(err, ERR_UNKNOWN,
+                           "the controllers have no leader\nHINT: Start a majority of them.");
+        }
+    } while (rv == ERR_UNKNOWN && pause_within(start_ms, PATIENCE_MS));
+    return rv;
+}
+
+json_t *find_named(const json_t *answer, const char *list, const char *name)
+{
+    json_t *item;
+    size_t i;
+    json_array_foreach(json_object_get(answer, list), i, item)
+    {
+        if (strcmp(text_of(item, "name"), name) == 0) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
+const char *endpoints_of(const json_t *group)
+{
+    const char *list = "";
+    const json_t *item;
+    size_t i;
+    json_array_foreach(json_object_get(group, "controllers"), i, item)
+    {
+        list = text_format("%s%s%s", list, i == 0 ? "" : ",", text_of(item, "api"));
+    }
+    return list;
+}
+
+/* NULL: it is already so. */
+static const char *edit(const char *spec, const struct spec_change *change)
+{
+    bool has_node = spec_has(spec, "nodes", change->node);
+    if (has_node == (change->members != NULL)) {
+        return NULL;
+    }
+    if (has_node) {
+        spec = spec_remove(spec, "nodes", change->node);
+        return change->keeps_frontend ? spec : spec_remove(spec, "frontends", change->node);
+    }
+    spec = spec_add(spec, "nodes", change->node, change->members);
+    return change->frontend == NULL || spec_has(spec, "frontends", change->node) ||
+                   spec_count(spec, "frontends") >= FRONTENDS_MOST
+               ? spec
+               : spec_add(spec, "frontends", change->node, change->frontend);
+}
+
+/* @ret_spec is the text that was sent. */
+static int try_change(struct cli *cli, const struct spec_change *change, const char **ret_spec,
+                      json_t **ret_answer, struct error *err)
+{
+    char target[256] = "/v1/apply";
+    json_t *current;
+    int rv = api_read(cli, text_format("/v1/clusters/%s/spec", change->cluster), &current, err);
+    const char *revision = text_of(current, "revision");
+    *ret_answer = NULL;
+    if (rv == ERR_NOT_FOUND && change->first != NULL) {
+        revision = "none";
+        *ret_spec =
+            spec_has(change->first, "nodes", change->node) ? change->first : edit(change->first, change);
+    } else if (rv != ERR_OK) {
+        return rv;
+    } else if (*revision == '\0') {
+        return error_set(err, ERR_REFUSED,
+                         "the controllers run an older release, which cannot detect a concurrent change\n"
+                         "HINT: Upgrade them, or edit the specification and run \"pgregent apply\".");
+    } else {
+        *ret_spec = edit(text_of(current, "specification"), change);
+    }
+    if (*ret_spec == NULL) {
+        return ERR_OK;
+    }
+    (void)FAILPOINT("setup.spec.read");
+    target_add(target, sizeof target, "if_revision", revision);
+    target_add(target, sizeof target, "force", change->is_forced ? "true" : NULL);
+    target_add(target, sizeof target, "dry_run", change->is_trial ? "true" : NULL);
+    return api_ask(cli, target, *ret_spec, ret_answer, err);
+}
+
+int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **ret_answer, struct error *err)
+{
+    uint64_t start_ms = clock_now_ms();
+    const char *spec = NULL;
+    bool has_failed_check, is_passing;
+    int rv;
+    do {
+        rv = try_change(cli, change, &spec, ret_answer, err);
+        has_failed_check =
+            rv == ERR_REFUSED && strstr(err->message, "\nHINT: Run \"pgregent check -f") != NULL;
+        is_passing = rv == ERR_UNKNOWN || (has_failed_check && change->is_patient) ||
+                     (rv == ERR_REFUSED && (strstr(err->message, "has changed since it was read") != NULL ||
+                                            strstr(err->message, "is being applied") != NULL ||
+                                            strstr(err->message, "is still running") != NULL));
+    } while (is_passing && pause_within(start_ms, PATIENCE_MS));
+    if (has_failed_check) { /* Its hint names a file, which the operator does not have. */
+        json_t *checked;
+        *strstr(err->message, "\nHINT: ") = '\0';
+        if (cli->output == OUTPUT_TEXT && api_ask(cli, "/v1/check", spec, &checked, NULL) == ERR_OK) {
+            show_findings(cli, checked);
+        }
+    }
+    return rv;
+}

@@ -1,0 +1,179 @@
+/* The steps of init and join that need the controllers. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "cli/setup.h"
+#include "setup/pooler.h"
+
+enum { PATIENCE_MS = 60000, READINESS_MS = 30000 };
+
+static const char *status_target(const struct setup *setup)
+{
+    return text_format("/v1/clusters/%s", setup->bundle.cluster);
+}
+
+/* --- The Raft group */
+
+static bool plan_member(struct setup *setup)
+{
+    bool joins = setup->host.is_controller && !setup->host.is_founder;
+    if (joins) {
+        plan_add(setup, "Add the controller %s to the group.", setup->bundle.name);
+    }
+    return joins;
+}
+
+static int run_member(struct setup *setup, struct error *err)
+{
+    const struct bundle *bundle = &setup->bundle;
+    const char *peer = host_and_port(bundle->address, PEER_PORT);
+    uint64_t start_ms = clock_now_ms();
+    char target[512];
+    int rv;
+    (void)snprintf(target, sizeof target, "/v1/controllers/%s/add", bundle->name);
+    target_add(target, sizeof target, "peer", peer);
+    target_add(target, sizeof target, "api", host_and_port(bundle->address, API_PORT));
+    do {
+        json_t *group;
+        rv = api_read(setup->data, "/v1/controllers", &group, err);
+        const json_t *self = find_named(group, "controllers", bundle->name);
+        if (rv == ERR_OK && !(is_set(self, "voter") && strcmp(text_of(self, "peer"), peer) == 0)) {
+            rv = api_ask(setup->data, target, "", NULL, err);
+        }
+    } while (rv != ERR_OK && pause_within(start_ms, PATIENCE_MS));
+    return rv;
+}
+
+const struct step member_step = {"member", plan_member, run_member, false};
+
+/* --- The specification */
+
+static bool plan_node(struct setup *setup)
+{
+    const char *name = setup->bundle.name, *cluster = setup->bundle.cluster;
+    if (setup->host.defers_adoption) {
+        plan_add(setup,
+                 "Leave synchronous_standby_names as it is. pgregent takes it over when a standby joins.");
+    } else if (setup->host.is_founder) {
+        plan_add(
+            setup,
+            "Manage the server as node %s of cluster %s. Once a standby has joined, each commit waits for one.",
+            name, cluster);
+    } else {
+        plan_add(setup, "Add the node %s to cluster %s%s.", name, cluster,
+                 setup->host.is_delayed ? ", as a delayed standby" : "");
+    }
+    return true;
+}
+
+static bool has_arrived(const struct setup *setup, const json_t *cluster)
+{
+    const json_t *node = find_named(cluster, "nodes", setup->bundle.name);
+    return number_of(cluster, "committed_epoch") > 0 && !is_set(cluster, "busy") &&
+           (strcmp(text_of(cluster, "primary"), setup->bundle.name) == 0 || is_set(node, "streaming") ||
+            is_set(node, "delayed"));
+}
+
+static int run_node_step(struct setup *setup, struct error *err)
+{
+    const struct spec_change change = {
+        .cluster = setup->bundle.cluster,
+        .node = setup->bundle.name,
+        .members = node_members(setup),
+        .frontend = frontend_members(setup),
+        .first = setup->host.is_founder ? first_specification(setup) : setup->bundle.specification,
+        .is_forced = true, /* The first node cannot fail over, and one more is never worse. */
+        .is_patient = true};
+    json_t *answer = NULL;
+    if (setup->host.defers_adoption) {
+        return api_read(setup->data, "/v1/controllers", &answer, err);
+    }
+    int rv = api_change_spec(setup->data, &change, &answer, err);
+    for (uint64_t start_ms = clock_now_ms(); rv == ERR_OK;) {
+        rv = api_read(setup->data, status_target(setup), &answer, err);
+        if (rv == ERR_OK && has_arrived(setup, answer)) {
+            break;
+        }
+        if (rv == ERR_OK && !pause_within(start_ms, PATIENCE_MS)) {
+            rv = error_set(
+                err, ERR_TIMEOUT,
+                "%s is in the specification, but not yet in service\nDETAIL: \"pgregent explain %s\" "
+                "says why.",
+                change.node, change.cluster);
+        }
+    }
+    return rv;
+}
+
+const struct step node_step = {"node", plan_node, run_node_step, false};
+
+/* --- cli.yaml */
+
+static bool plan_endpoints(struct setup *setup)
+{
+    const char *now;
+    json_t *group;
+    if (!setup_has_done(setup, endpoints_step.name)) {
+        return true;
+    }
+    (void)file_get(CLI_FILE, &now, NULL);
+    bool is_stale = api_ask(setup->data, "/v1/controllers", NULL, &group, NULL) == ERR_OK &&
+                    *text_of(group, "leader") != '\0' &&
+                    strcmp(now, credentials_cli_settings(endpoints_of(group))) != 0;
+    if (is_stale) {
+        plan_add(setup, "List the current controllers in " CLI_FILE ".");
+    }
+    return is_stale;
+}
+
+static int run_endpoints(struct setup *setup, struct error *err)
+{
+    json_t *group;
+    int rv = api_read(setup->data, "/v1/controllers", &group, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    setup->bundle.endpoints = endpoints_of(group);
+    return file_put(CLI_FILE, credentials_cli_settings(setup->bundle.endpoints), 0, 0, 0600, err);
+}
+
+const struct step endpoints_step = {"endpoints", plan_endpoints, run_endpoints, true};
+
+/* --- New read pools lead to the primary until the hook has run. The caller undoes this step to repeat it. */
+
+static bool plan_routes(struct setup *setup)
+{
+    return setup->host.pooler != POOLER_NONE;
+}
+
+static int run_routes(struct setup *setup, struct error *err)
+{
+    const char *target = text_format("%s/hooks/" POOLER_HOOK "@%s/run?event=replicas", status_target(setup),
+                                     setup->bundle.name);
+    uint64_t start_ms = clock_now_ms();
+    json_t *cluster;
+    int rv = api_read(setup->data, status_target(setup), &cluster, err);
+    if (rv != ERR_OK) {
+        return rv == ERR_NOT_FOUND ? ERR_OK : rv; /* The adoption will run it. */
+    }
+    do {
+        rv = api_ask(setup->data, target, "", NULL, err);
+    } while (rv != ERR_OK && pause_within(start_ms, READINESS_MS));
+    return rv;
+}
+
+const struct step routes_step = {"routes", plan_routes, run_routes, false};
+
+json_t *await_readiness(struct cli *cli, const struct setup *setup)
+{
+    uint64_t start_ms = clock_now_ms();
+    json_t *cluster = NULL;
+    int rv;
+    do {
+        rv = api_ask(cli, status_target(setup), NULL, &cluster, NULL);
+    } while (rv != ERR_NOT_FOUND &&
+             (rv != ERR_OK || (json_array_size(json_object_get(cluster, "nodes")) > 2 &&
+                               !is_set(json_object_get(cluster, "failover_ready"), "ready"))) &&
+             pause_within(start_ms, READINESS_MS));
+    return rv == ERR_OK ? cluster : NULL;
+}

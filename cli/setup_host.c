@@ -1,0 +1,449 @@
+/* init and join: finds out who this host is, shows the plan, and runs its steps. */
+#include <ctype.h>
+#include <limits.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "cli/setup.h"
+#include "setup/exchange.h"
+#include "setup/network.h"
+
+enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
+
+static const struct step *const steps[] = {&start_step,  &credentials_step, &aside_step,      &clone_step,
+                                           &unpack_step, &settings_step,    &access_step,     &restart_step,
+                                           &roles_step,  &login_step,       &lookup_step,     &pooler_step,
+                                           &pools_step,  &agent_step,       &controller_step, &member_step,
+                                           &node_step,   &endpoints_step,   &routes_step};
+enum { STEPS_NR = sizeof steps / sizeof steps[0] };
+
+/* --- The command line */
+
+static int read_name(const struct cli *cli, const char **ret_name, struct error *err)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    (void)gethostname(host, sizeof host - 1);
+    char *name = text_format("%.*s", (int)strcspn(host, "."), host);
+    for (char *at = name; *at != '\0'; at++) {
+        *at = (char)tolower((unsigned char)*at);
+    }
+    *ret_name = cli->options[OPTION_NAME] != NULL ? cli->options[OPTION_NAME] : name;
+    return text_is_name(*ret_name) && strcmp(*ret_name, "ca") != 0
+               ? ERR_OK
+               : error_set(
+                     err, ERR_INVALID,
+                     "\"%.64s\" cannot name a node\nHINT: Pass --name with up to 40 of a-z, 0-9, _ and -. "
+                     "It must not be \"ca\" or begin with \"pgregent\".",
+                     *ret_name);
+}
+
+static int check_address(const char *text, const char **ret_address, struct error *err)
+{
+    *ret_address = network_normalize(text);
+    return *ret_address != NULL && network_of(*ret_address) != NULL
+               ? ERR_OK
+               : error_set(err, ERR_INVALID, "%.64s is not an IP address of this host", text);
+}
+
+static int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err)
+{
+    const char *directory = cli->options[OPTION_DATA_DIR], *service = cli->options[OPTION_SERVICE];
+    *ret_wishes = (struct wishes){.replaces_data = cli->options[OPTION_REPLACE_DATA] != NULL,
+                                  .skips_pooler = cli->options[OPTION_NO_PGBOUNCER] != NULL};
+    if (cli->options[OPTION_WITH_CONTROLLER] != NULL && cli->options[OPTION_NO_CONTROLLER] != NULL) {
+        return error_set(err, ERR_INVALID, "--with-controller cannot be combined with --no-controller");
+    }
+    if (directory != NULL) {
+        size_t length = strlen(directory);
+        while (length > 0 && directory[length - 1] == '/') {
+            length--;
+        }
+        if (*directory != '/' || length == 0) {
+            return error_set(err, ERR_INVALID, "--data-dir: expected the absolute path of a data directory");
+        }
+        ret_wishes->data_dir = text_format("%.*s", (int)length, directory);
+    }
+    if (service != NULL) {
+        const char *dot = strrchr(service, '.');
+        size_t length =
+            dot != NULL && strcmp(dot, ".service") == 0 ? (size_t)(dot - service) : strlen(service);
+        if (!isalnum((unsigned char)*service) || strpbrk(service, " /\n") != NULL) {
+            return error_set(err, ERR_INVALID, "--service: expected the name of a systemd unit");
+        }
+        ret_wishes->service = text_format("%.*s", (int)length, service);
+    }
+    return ERR_OK;
+}
+
+/* A later run follows the saved decisions, so it refuses an option that would change them. */
+static int check_resumption(const struct cli *cli, const struct setup *setup, bool is_init, struct error *err)
+{
+    const struct bundle *bundle = &setup->bundle;
+    const struct host *host = &setup->host;
+    const char *const *options = cli->options, *address = options[OPTION_ADDRESS];
+    const struct {
+        const char *given, *saved;
+    } pairs[] = {
+        {is_init ? cli->arguments[0] : NULL, bundle->cluster},
+        {options[OPTION_NAME], bundle->name},
+        {address != NULL && network_normalize(address) != NULL ? network_normalize(address) : address,
+         bundle->address},
+        {options[OPTION_NETWORK], bundle->networks},
+        {setup->wishes.data_dir, host->data_dir},
+        {setup->wishes.service, host->service},
+    };
+    bool differs = (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
+                   (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
+                   options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
+    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
+        differs |= pairs[i].given != NULL && strcmp(pairs[i].given, pairs[i].saved) != 0;
+    }
+    if (!differs && is_init == (host->is_founder != 0)) {
+        return ERR_OK;
+    }
+    return error_set(
+        err, ERR_REFUSED,
+        "\"pgregent %s\" has already made this host node %s of cluster %s%s\nHINT: Run it without "
+        "arguments to continue. docs/setup.md says how to start over.",
+        host->is_founder ? "init" : "join", bundle->name, bundle->cluster,
+        differs ? ", with other options" : "");
+}
+
+/* --- The first run */
+
+static int prepare_founder(const struct cli *cli, struct setup *setup, struct error *err)
+{
+    struct bundle *bundle = &setup->bundle;
+    const char *address = cli->options[OPTION_ADDRESS];
+    bundle->cluster = cli->n_arguments == 1 ? cli->arguments[0] : "main";
+    if (!text_is_name(bundle->cluster)) {
+        return error_set(err, ERR_INVALID, "\"%s\" cannot name a cluster", bundle->cluster);
+    }
+    int rv = read_name(cli, &bundle->name, err);
+    rv = rv == ERR_OK && address == NULL ? network_find_address(&address, err) : rv;
+    rv = rv == ERR_OK ? check_address(address, &bundle->address, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    bundle->networks =
+        cli->options[OPTION_NETWORK] != NULL ? cli->options[OPTION_NETWORK] : network_of(bundle->address);
+    if (!network_is_list(bundle->networks) || !network_covers(bundle->networks, bundle->address)) {
+        return error_set(err, ERR_INVALID, "--network: expected subnets such as 10.0.0.0/24 that include %s",
+                         bundle->address);
+    }
+    if (cli->options[OPTION_NETWORK] == NULL &&
+        strcmp(strchr(bundle->networks, '/'), strchr(bundle->address, ':') == NULL ? "/32" : "/128") == 0) {
+        return error_set(err, ERR_REFUSED,
+                         "the subnet of this host, %s, has no room for the others\nHINT: Pass --network.",
+                         bundle->networks);
+    }
+    setup->host.is_founder = setup->host.is_controller = true;
+    return survey_founder(setup, err);
+}
+
+static int fetch_bundle(const struct cli *cli, const struct token *token, const char **ret_text,
+                        struct error *err)
+{
+    const char *name, *address = cli->options[OPTION_ADDRESS];
+    address = address != NULL ? address : network_source_for(token->address);
+    int rv = address == NULL ? error_set(err, ERR_REFUSED, "this host has no route to %s", token->address)
+                             : check_address(address, &address, err);
+    rv = rv == ERR_OK ? read_name(cli, &name, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    struct error why;
+    if (exchange_ask(token, name, address, ret_text, &why) == ERR_OK) {
+        return ERR_OK;
+    }
+    return error_set(
+        err, ERR_REFUSED, "%s\nHINT: %s \"pgregent invite\" on %s%s.",
+        time(NULL) >= token->expires_s ? "the token has expired" : why.message,
+        why.code == ERR_CLOSED ? "See \"journalctl -u pgregent-invite\", or run" : "Get a new token from",
+        token->address,
+        why.code == ERR_UNREACHABLE && time(NULL) < token->expires_s ? ", or open its port" : "");
+}
+
+/* The text of an argument is never shown: it may be a token with a typing error. */
+static int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *err)
+{
+    char line[TOKEN_LINE_SIZE] = "";
+    const char *given = cli->n_arguments == 1 ? cli->arguments[0] : line, *text = NULL;
+    struct token token;
+    if (cli->n_arguments == 0) {
+        say_in(stderr, COLOR_BOLD, "%s", isatty(STDIN_FILENO) ? "Token: " : "");
+        given = fgets(line, sizeof line, stdin) == NULL ? "" : line;
+    }
+    bool is_token = token_parse(given, &token);
+    int rv;
+    if (is_token) {
+        rv = fetch_bundle(cli, &token, &text, err);
+    } else if (cli->n_arguments == 1 && path_exists(given)) {
+        char *content;
+        size_t length;
+        rv = file_read(given, &content, &length, err);
+        text = rv == ERR_OK ? keep_memory(content) : NULL;
+    } else {
+        rv = error_set(
+            err, ERR_INVALID,
+            "that is neither a whole token nor the path of a bundle\nHINT: \"pgregent invite\" on the "
+            "first host prints a token.");
+    }
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (bundle_parse(text, bundle, err) != ERR_OK) {
+        return error_wrap(err, "%s", is_token ? "the answer to the token" : given);
+    }
+    if (!is_token && time(NULL) >= bundle->expires_s) {
+        return error_set(err, ERR_REFUSED,
+                         "%s has expired\nHINT: Write another with \"pgregent invite --bundle\".", given);
+    }
+    const char *name = cli->options[OPTION_NAME], *address = cli->options[OPTION_ADDRESS];
+    if (network_of(bundle->address) == NULL || (name != NULL && strcmp(name, bundle->name) != 0) ||
+        (!is_token && address != NULL && strcmp(address, bundle->address) != 0)) {
+        return error_set(err, ERR_REFUSED, "the bundle is for another host: %s at %s", bundle->name,
+                         bundle->address);
+    }
+    return ERR_OK;
+}
+
+/* @ret_cluster is NULL if the first host has left the adoption to the first standby. */
+static int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
+{
+    int rv = api_read(cli, text_format("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
+    setup->primary_host = setup->bundle.origin_address;
+    setup->primary_port = setup->bundle.origin_port;
+    if (rv != ERR_OK) {
+        *ret_cluster = NULL;
+        return rv == ERR_NOT_FOUND ? ERR_OK : rv;
+    }
+    const json_t *primary = find_named(*ret_cluster, "nodes", text_of(*ret_cluster, "primary"));
+    if (primary != NULL) {
+        setup->primary_host = text_of(primary, "host");
+        setup->primary_port = (int)number_of(primary, "port");
+    }
+    return ERR_OK;
+}
+
+static const char *stash(const struct setup *setup, const char *name)
+{
+    const char *path = file_in_memory(bundle_file(&setup->bundle, name));
+    return path == NULL ? "/nonexistent" : path;
+}
+
+/* Nothing is on disk until the credentials step has run. */
+static void use_credentials(struct cli *cli, const struct setup *setup)
+{
+    if (bundle_file(&setup->bundle, "operator.key") == NULL) {
+        api_use_installed(cli, setup);
+    } else {
+        api_use(cli, setup->bundle.endpoints, stash(setup, "ca.crt"), stash(setup, "operator.crt"),
+                stash(setup, "operator.key"));
+    }
+}
+
+static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *err)
+{
+    const struct bundle *bundle = &setup->bundle;
+    json_t *cluster = NULL, *group = NULL;
+    int rv = read_invitation(cli, &setup->bundle, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    use_credentials(cli, setup);
+    rv = api_read(cli, "/v1/controllers", &group, err);
+    rv = rv == ERR_OK ? find_primary(cli, setup, &cluster, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (find_named(cluster, "nodes", bundle->name) != NULL ||
+        find_named(group, "controllers", bundle->name) != NULL) {
+        return error_set(
+            err, ERR_REFUSED,
+            "there is already a node or controller called %s\nHINT: Choose another --name. If this "
+            "host replaces it, first run \"pgregent node remove %s %s\".",
+            bundle->name, bundle->cluster, bundle->name);
+    }
+    setup->host.is_controller = cli->options[OPTION_WITH_CONTROLLER] != NULL ||
+                                (cli->options[OPTION_NO_CONTROLLER] == NULL &&
+                                 json_array_size(json_object_get(group, "controllers")) < GROUP_SIZE);
+    return survey_joiner(setup, stash(setup, "server-ca.crt"), err);
+}
+
+static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct error *err)
+{
+    int rv = read_wishes(cli, &setup->wishes, err);
+    rv = rv == ERR_OK && cli->options[OPTION_DRY_RUN] == NULL ? setup_lock(err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    rv = setup_load(setup, err);
+    if (rv == ERR_NOT_FOUND) {
+        rv = survey_is_bare(err);
+        rv = rv != ERR_OK ? rv : is_init ? prepare_founder(cli, setup, err) : prepare_joiner(cli, setup, err);
+        if (rv == ERR_OK) {
+            use_credentials(cli, setup);
+        }
+        return rv;
+    }
+    rv = rv == ERR_OK ? check_resumption(cli, setup, is_init, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    json_t *cluster;
+    use_credentials(cli, setup);
+    setup->primary_host = setup->bundle.address;
+    setup->primary_port = setup->host.port;
+    /* There may have been a failover since the last run. */
+    return is_init ? ERR_OK : find_primary(cli, setup, &cluster, err);
+}
+
+/* --- The plan, and its execution */
+
+static void show_plan(const struct setup *setup)
+{
+    const json_t *line;
+    size_t i;
+    say("Plan for node %s of cluster %s, at %s:\n", setup->bundle.name, setup->bundle.cluster,
+        setup->bundle.address);
+    json_array_foreach(setup->plan, i, line)
+    {
+        char **piece = text_split(json_string_value(line), '\n');
+        say("%3zu. %s\n", i + 1, *piece);
+        while (*++piece != NULL) {
+            say("       %s\n", *piece);
+        }
+    }
+    if (!setup_has_done(setup, restart_step.name)) {
+        say("Each file that is changed is kept as FILE.before-pgregent.\n");
+    }
+    json_array_foreach(setup->warnings, i, line)
+    {
+        say_problem(stdout, "warning", json_string_value(line), "", "");
+    }
+    (void)fflush(stdout);
+}
+
+/* @ends has, for each step, the size of the plan after it, or -1 if it is not to run. */
+static int run_steps(struct setup *setup, const int ends[STEPS_NR], struct error *err)
+{
+    int rv = setup_save(setup, err), shown = 0;
+    for (int i = 0; i < STEPS_NR && rv == ERR_OK; i++) {
+        if (ends[i] > shown) {
+            const char *line = json_string_value(json_array_get(setup->plan, (size_t)ends[i] - 1));
+            size_t length = strcspn(line, ",:\n");
+            const char *stop = strstr(line, ". ");
+            length = stop != NULL && (size_t)(stop - line) < length ? (size_t)(stop - line) : length;
+            say_in(stderr, COLOR_NONE, "[%d/%zu] %.*s\n", ends[i], json_array_size(setup->plan), (int)length,
+                   line);
+            shown = ends[i];
+        }
+        rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
+    }
+    return rv;
+}
+
+static void show_outcome(const struct setup *setup, const json_t *cluster)
+{
+    size_t n_controllers = json_array_size(json_object_get(cluster, "controllers"));
+    size_t n_nodes = json_array_size(json_object_get(cluster, "nodes"));
+    say("%s is set up\n", setup->bundle.name);
+    if (n_nodes > 1 && (n_nodes < GROUP_SIZE || n_controllers < GROUP_SIZE)) {
+        say("cluster %s has %zu nodes and %zu controller%s\n  HINT: To survive the loss of any host, it needs three of each.\n",
+            setup->bundle.cluster, n_nodes, n_controllers, n_controllers == 1 ? "" : "s");
+    } else if (n_nodes > 1) {
+        say("cluster %s ", setup->bundle.cluster);
+        show_readiness(cluster);
+    }
+}
+
+static int finish(struct cli *cli, struct setup *setup, uint64_t lifetime_ms, json_t *answer,
+                  struct error *err)
+{
+    json_t *invitation = NULL;
+    if (setup->host.is_founder && !setup_has_done(setup, "invitation")) {
+        int rv = invitation_open(cli, setup, lifetime_ms, &invitation, err);
+        if (rv != ERR_OK) {
+            return rv;
+        }
+        (void)json_object_update(answer, invitation);
+    }
+    json_t *cluster = await_readiness(cli, setup);
+    (void)json_object_set_new(answer, "applied", json_true());
+    if (!print_answer(cli, answer)) {
+        show_outcome(setup, cluster);
+        if (invitation != NULL) {
+            invitation_show(invitation);
+        }
+    }
+    (void)fflush(stdout);
+    (void)json_object_set_new(setup->done, "invitation", json_true());
+    return setup_save(setup, err);
+}
+
+static int run_setup(struct cli *cli, bool is_init)
+{
+    struct setup setup;
+    struct error err = {0};
+    uint64_t lifetime_ms;
+    int ends[STEPS_NR], exit_code = read_lifetime(cli, &lifetime_ms);
+    exit_code = exit_code == EXIT_DONE ? require_root() : exit_code;
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    setup_init(&setup);
+    setup.data = cli;
+    if (prepare(cli, &setup, is_init, &err) != ERR_OK) {
+        return setup_complain(&err);
+    }
+    bool has_work = !setup_has_done(&setup, "invitation");
+    for (int i = 0; i < STEPS_NR; i++) {
+        ends[i] = plan_step(&setup, steps[i]) ? (int)json_array_size(setup.plan) : -1;
+        has_work |= ends[i] >= 0;
+        if (ends[i] >= 0 && steps[i] == &pools_step) {
+            (void)json_object_del(setup.done, routes_step.name);
+        }
+    }
+    if (is_init && !setup_has_done(&setup, "invitation")) {
+        plan_add(&setup, "Print a token for the other hosts, and answer them on port %d until it expires.",
+                 TOKEN_PORT);
+    }
+    json_t *answer =
+        keep_json(json_pack("{s:s, s:s, s:O, s:O, s:b}", "cluster", setup.bundle.cluster, "node",
+                            setup.bundle.name, "plan", setup.plan, "warnings", setup.warnings, "applied", 0));
+    if (cli->output == OUTPUT_TEXT && json_array_size(setup.plan) + json_array_size(setup.warnings) > 0) {
+        show_plan(&setup);
+    }
+    if (!has_work || cli->options[OPTION_DRY_RUN] != NULL) {
+        if (!print_answer(cli, answer)) {
+            say("%s\n", has_work ? "nothing was changed (--dry-run)"
+                                 : text_format("this host is already node %s of cluster %s; nothing to do",
+                                               setup.bundle.name, setup.bundle.cluster));
+        }
+        return EXIT_DONE;
+    }
+    if (cli->options[OPTION_YES] == NULL && json_array_size(setup.plan) > 0) {
+        exit_code = cli->output == OUTPUT_TEXT ? ask_to_continue()
+                                               : complain(EXIT_USAGE, "JSON output needs --dry-run or --yes");
+    }
+    if (exit_code == EXIT_DONE && (run_steps(&setup, ends, &err) != ERR_OK ||
+                                   finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
+        exit_code =
+            complain(EXIT_FAILED, "%s\nHINT: When that is fixed, run \"pgregent %s\" again to continue.",
+                     err.message, is_init ? "init" : "join");
+    }
+    return exit_code;
+}
+
+int run_init(struct cli *cli)
+{
+    return run_setup(cli, true);
+}
+
+int run_join(struct cli *cli)
+{
+    return run_setup(cli, false);
+}

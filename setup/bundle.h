@@ -1,0 +1,43 @@
+/* A bundle is everything that one host needs to join, as JSON. It never holds the CA's key. */
+#ifndef SETUP_BUNDLE_H
+#define SETUP_BUNDLE_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "base/error.h"
+
+/* The certificates of a host, each NAME.crt with NAME.key; ended by NULL. */
+extern const char *const bundle_pairs[];
+
+struct bundle {
+    const char *name, *address; /* Of the host that it is for. */
+    json_int_t expires_s;
+    json_t *files; /* "ca.crt", "agent.key" and so on, with their PEM. Empty once they are installed. */
+
+    const char *cluster;
+    const char *endpoints; /* Of the controllers, separated by commas. */
+    const char *networks;  /* What pg_hba.conf admits, separated by commas. */
+    /* How pg_hba.conf checks the roles that come through PgBouncer; "" if there is no PgBouncer. */
+    const char *client_method;
+    int verifies; /* Every server's certificate is from server-ca.crt. */
+    const char *controller_password, *replication_password, *pooler_password;
+
+    /* The server of the host that wrote the bundle. */
+    const char *origin_address;
+    int origin_port, version;
+    const char *system_identifier;
+    json_t *settings; /* Those of its configuration files that suit any host. */
+    const char *hba, *ident;
+    const char *specification; /* Of that node alone, in case the cluster is not adopted yet. */
+};
+
+/* Checks every member, since they end up in configuration files. @ret_bundle points into @json. ERR_INVALID. */
+int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err);
+/* The same from text, which must have the certificates too. */
+int bundle_parse(const char *text, struct bundle *ret_bundle, struct error *err);
+/* NULL if a member is not UTF-8. */
+json_t *bundle_encode(const struct bundle *bundle);
+const char *bundle_file(const struct bundle *bundle, const char *name);
+
+#endif

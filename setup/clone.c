@@ -1,0 +1,189 @@
+/* The steps that turn the data directory into a copy of the primary.
+ *
+ * The copy is made inside the data directory, which may be a mount point, and then moved up. PG_VERSION moves last,
+ * so PostgreSQL refuses to start in a directory that is not complete. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/failpoint.h"
+#include "setup/tuning.h"
+
+#define STAGING "pgregent-join"
+
+static const char *staging_of(const struct setup *setup)
+{
+    return text_format("%s/" STAGING, setup->host.data_dir);
+}
+
+static int remove_tree(const struct setup *setup, const char *path, struct error *err)
+{
+    return program_run(&setup->postgres, ARGUMENTS("rm", "-rf", "--one-file-system", "--", path), NULL, err);
+}
+
+/* --- The old data */
+
+static bool plan_aside(struct setup *setup)
+{
+    const struct host *host = &setup->host;
+    if (host->fate == DATA_UNUSED) {
+        plan_add(setup,
+                 "Stop the empty cluster in %s, which nothing has used since initdb, and keep it as %s.",
+                 host->data_dir, host->aside);
+    } else if (host->fate == DATA_REPLACED) {
+        plan_add(setup, "STOP the server in %s, and keep its data as %s.", host->data_dir, host->aside);
+    }
+    return *host->aside != '\0';
+}
+
+static int rename_as_owner(const char *from, const char *to, struct error *err)
+{
+    act_as_owner_of_parent(to);
+    int rv = rename(from, to) == 0 ? directory_sync(path_parent(to), err) : path_error(err, "rename", from);
+    act_as(&root_account);
+    return rv;
+}
+
+/* Copies the entries of the data directory to @target, or removes them if that is NULL. */
+static int handle_entries(const struct setup *setup, const char *target, struct error *err)
+{
+    int rv = ERR_OK;
+    for (char **name = directory_list(setup->host.data_dir); rv == ERR_OK && name != NULL && *name != NULL;
+         name++) {
+        const char *path = text_format("%s/%s", setup->host.data_dir, *name);
+        if (strcmp(*name, "lost+found") != 0) {
+            rv = target == NULL
+                     ? remove_tree(setup, path, err)
+                     : program_run(&setup->postgres, ARGUMENTS("cp", "-a", "--", path, target), NULL, err);
+        }
+    }
+    return rv;
+}
+
+/* A mount point cannot be renamed. It is emptied only once the copy is on disk under its final name. */
+static int copy_aside(const struct setup *setup, struct error *err)
+{
+    const char *draft = text_format("%s.pgregent-new", setup->host.aside);
+    int rv = ERR_OK;
+    if (!path_exists(setup->host.aside)) {
+        rv = directory_make(draft, setup->postgres.uid, setup->postgres.gid, 0700, err);
+        rv = rv == ERR_OK ? handle_entries(setup, draft, err) : rv;
+        rv = rv == ERR_OK ? program_run(&setup->postgres, ARGUMENTS("sync", "-f", draft), NULL, err) : rv;
+        rv = rv == ERR_OK ? rename_as_owner(draft, setup->host.aside, err) : rv;
+    }
+    (void)FAILPOINT("setup.aside.copied");
+    return rv == ERR_OK ? handle_entries(setup, NULL, err) : rv;
+}
+
+static int run_aside(struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    int rv = server_stop(setup, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    /* It follows a link, too, whose target is where the operator wants the data. */
+    bool stays =
+        program_run(&root_account, ARGUMENTS("mountpoint", "-q", host->data_dir), NULL, NULL) == ERR_OK ||
+        readlink(host->data_dir, (char[1]){0}, 1) > 0;
+    return stays                      ? copy_aside(setup, err)
+           : path_exists(host->aside) ? ERR_OK
+                                      : rename_as_owner(host->data_dir, host->aside, err);
+}
+
+const struct step aside_step = {"aside", plan_aside, run_aside, false};
+
+/* --- The copy */
+
+static bool plan_clone(struct setup *setup)
+{
+    if (setup->host.fate != DATA_KEPT) {
+        plan_add(setup, "Copy the primary at %s to %s, with pg_basebackup and an immediate checkpoint.",
+                 host_and_port(setup->primary_host, setup->primary_port), setup->host.data_dir);
+    }
+    return setup->host.fate != DATA_KEPT;
+}
+
+static int make_standby(const struct setup *setup, const char *conninfo, struct error *err)
+{
+    const char *path = text_format("%s/postgresql.auto.conf", staging_of(setup)), *old;
+    struct text text;
+    int rv = file_get(path, &old, err);
+    if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    text_begin(&text);
+    for (char **line = text_split(old, '\n'); *line != NULL; line++) {
+        if (!setting_is_local(text_format("%.*s", (int)strcspn(*line, " ="), *line))) {
+            text_add(&text, "%s\n", *line);
+        }
+    }
+    text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n", quote_setting(conninfo));
+    rv = file_put(path, text_end(&text), setup->postgres.uid, setup->postgres.gid, 0600, err);
+    return rv == ERR_OK ? file_put(text_format("%s/standby.signal", staging_of(setup)), "",
+                                   setup->postgres.uid, setup->postgres.gid, 0600, err)
+                        : rv;
+}
+
+static int run_clone(struct setup *setup, struct error *err)
+{
+    const char *conninfo =
+        replication_conninfo(setup, setup->primary_host, setup->primary_port, SERVER_CA_FILE);
+    int rv = directory_make(setup->host.data_dir, setup->postgres.uid, setup->postgres.gid, 0700, err);
+    rv = rv == ERR_OK ? remove_tree(setup, staging_of(setup), err) : rv;
+    if (rv == ERR_OK && server_has_data(setup)) {
+        rv = error_set(err, ERR_REFUSED,
+                       "%s has received files since the plan was made\nHINT: Move them away.",
+                       setup->host.data_dir);
+    }
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    const char *const *arguments =
+        ARGUMENTS(server_program(setup, "pg_basebackup"), "--dbname", conninfo, "--pgdata", staging_of(setup),
+                  "--no-password", "--checkpoint=fast", isatty(STDERR_FILENO) ? "--progress" : NULL);
+    rv = program_show(&setup->postgres, arguments, err);
+    (void)FAILPOINT("setup.clone.copied");
+    return rv == ERR_OK ? make_standby(setup, conninfo, err) : rv;
+}
+
+const struct step clone_step = {"clone", plan_clone, run_clone, false};
+
+static bool plan_unpack(struct setup *setup)
+{
+    return setup->host.fate != DATA_KEPT;
+}
+
+static int move_up(const struct setup *setup, const char *name, struct error *err)
+{
+    const char *from = text_format("%s/%s", staging_of(setup), name);
+    return !path_exists(from) || rename(from, text_format("%s/%s", setup->host.data_dir, name)) == 0
+               ? ERR_OK
+               : path_error(err, "rename", from);
+}
+
+static int run_unpack(struct setup *setup, struct error *err)
+{
+    int rv = ERR_OK;
+    act_as(&setup->postgres);
+    for (char **name = directory_list(staging_of(setup)); rv == ERR_OK && name != NULL && *name != NULL;
+         name++) {
+        if (strcmp(*name, "lost+found") == 0) {
+            (void)rmdir(text_format("%s/%s", staging_of(setup), *name));
+        } else if (strcmp(*name, "PG_VERSION") != 0) {
+            rv = move_up(setup, *name, err);
+            (void)FAILPOINT("setup.unpack.moving");
+        }
+    }
+    rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
+    rv = rv == ERR_OK ? move_up(setup, "PG_VERSION", err) : rv;
+    if (rv == ERR_OK && rmdir(staging_of(setup)) != 0 && errno != ENOENT) {
+        rv = path_error(err, "remove", staging_of(setup));
+    }
+    rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
+    act_as(&root_account);
+    return rv;
+}
+
+const struct step unpack_step = {"unpack", plan_unpack, run_unpack, false};

@@ -1,0 +1,229 @@
+/* The steps that change postgresql.conf and pg_hba.conf, and put them into effect. */
+#include <string.h>
+#include <unistd.h>
+
+#include "setup/server.h"
+
+enum { POLL_US = 20000, RELOAD_TRIES = 1500 };
+
+/* --- postgresql.conf */
+
+static const char *list_settings(const struct setup *setup, const char *before, const char *after)
+{
+    struct text text;
+    const char *name;
+    json_t *value;
+    text_begin(&text);
+    json_object_foreach(setup->host.settings, name, value)
+    {
+        text_add(&text, "%s%s = %s%s", before, name, quote_setting(json_string_value(value)), after);
+    }
+    return text_end(&text);
+}
+
+static bool plan_settings(struct setup *setup)
+{
+    plan_add(setup, "Add to %s%s:%s", setup->host.config_file,
+             setup->host.fate == DATA_KEPT ? "" : " the cluster's settings and this host's own",
+             list_settings(setup, "\n", ""));
+    return true;
+}
+
+/* At the end, so that they override the lines above and what those include. */
+static int run_settings(struct setup *setup, struct error *err)
+{
+    const char *old;
+    int rv = file_get(setup->host.config_file, &old, err);
+    if (rv != ERR_OK && (rv != ERR_NOT_FOUND || setup->host.fate == DATA_KEPT)) {
+        return rv;
+    }
+    return file_edit(setup->host.config_file,
+                     text_format("%s%s", block_remove(old, "settings"),
+                                 block_format("settings", list_settings(setup, "", "\n"))),
+                     err);
+}
+
+const struct step settings_step = {"settings", plan_settings, run_settings, false};
+
+/* --- pg_hba.conf */
+
+static const char *list_rules(const struct setup *setup, const char *who, const char *method)
+{
+    struct text text;
+    text_begin(&text);
+    for (char **network = text_split(setup->bundle.networks, ','); *network != NULL; network++) {
+        text_add(&text, "hostssl %s %s %s\n", who, *network, method);
+    }
+    return text_end(&text);
+}
+
+static const char *own_rules(const struct setup *setup)
+{
+    return text_format(
+        "%s%s",
+        list_rules(setup, "all " CONTROLLER_ROLE "," REPLICATION_ROLE "," POOLER_ROLE, "scram-sha-256"),
+        list_rules(setup, "replication " REPLICATION_ROLE, "scram-sha-256"));
+}
+
+static const char *client_rules(const struct setup *setup)
+{
+    return *setup->bundle.client_method == '\0' ? ""
+                                                : list_rules(setup, "all all", setup->bundle.client_method);
+}
+
+static bool refers_to_files(const char *rules)
+{
+    for (char **line = text_split(rules, '\n'); *line != NULL; line++) {
+        (*line)[strcspn(*line, "#")] = '\0';
+        if (text_starts_with(text_trim(*line), "include") || strstr(*line, " @") != NULL ||
+            strstr(*line, "\t@") != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool plan_access(struct setup *setup)
+{
+    const struct host *host = &setup->host;
+    if (host->fate != DATA_KEPT) {
+        plan_add(setup, "Replace %s and %s by those of %s.", host->hba_file, host->ident_file,
+                 setup->bundle.origin_address);
+        if (refers_to_files(setup->bundle.hba) || refers_to_files(setup->bundle.ident)) {
+            plan_warn(setup, "pg_hba.conf or pg_ident.conf refers to other files. Copy those from %s first.",
+                      setup->bundle.origin_address);
+        }
+        return true;
+    }
+    const char *clients = text_trim(client_rules(setup));
+    plan_add(setup, "Add to %s, above your rules:\n%s%s%s", host->hba_file, text_trim(own_rules(setup)),
+             *clients == '\0' ? "" : "\nand below them, for PgBouncer:\n", clients);
+    return true;
+}
+
+static int run_access(struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    if (host->fate != DATA_KEPT) {
+        int rv = file_edit(host->hba_file, setup->bundle.hba, err);
+        return rv == ERR_OK ? file_edit(host->ident_file, setup->bundle.ident, err) : rv;
+    }
+    const char *old, *clients = client_rules(setup);
+    int rv = file_get(host->hba_file, &old, err);
+    return rv != ERR_OK ? rv
+                        : file_edit(host->hba_file,
+                                    text_format("%s%s%s", block_format("roles", own_rules(setup)),
+                                                block_remove(block_remove(old, "roles"), "clients"),
+                                                *clients == '\0' ? "" : block_format("clients", clients)),
+                                    err);
+}
+
+const struct step access_step = {"access", plan_access, run_access, false};
+
+/* --- Reload, restart or start */
+
+static bool plan_restart(struct setup *setup)
+{
+    const struct host *host = &setup->host;
+    if (host->fate != DATA_KEPT) {
+        plan_add(setup, "Start PostgreSQL as a standby.");
+    } else if (*host->restart == '\0') {
+        plan_add(setup, "Reload PostgreSQL. It needs no restart.");
+    } else {
+        plan_add(setup, "RESTART the %s, which disconnects its clients. That is needed for: %s.",
+                 host->is_founder ? "primary" : "standby", host->restart);
+    }
+    return true;
+}
+
+/* postgresql.auto.conf would override our lines. */
+static void reset_overrides(const struct setup *setup, struct session *session)
+{
+    for (const char **name = session_column(session, "SELECT DISTINCT lower(name) FROM pg_file_settings"
+                                                     " WHERE sourcefile LIKE '%%/postgresql.auto.conf'");
+         *name != NULL; name++) {
+        if (json_object_get(setup->host.settings, *name) != NULL && strcmp(*name, "pgregent.stamp") != 0) {
+            (void)session_run(session, "ALTER SYSTEM RESET %s", *name);
+        }
+    }
+}
+
+/* The postmaster has reloaded when this session has, since it passes the signal on. */
+static void reload(struct session *session)
+{
+    const char *before = session_run(session, "SELECT pg_conf_load_time(), pg_reload_conf()");
+    for (int i = 0; i < RELOAD_TRIES && session->code == ERR_OK &&
+                    strcmp(session_run(session, "SELECT pg_conf_load_time()"), before) == 0;
+         i++) {
+        (void)usleep(POLL_US);
+    }
+}
+
+/* Debian starts a cluster at boot only if its start.conf says so, and Patroni's says "manual". */
+static int enable_service(const struct host *host, struct error *err)
+{
+    const char *start_conf;
+    (void)file_get(text_format("%s/start.conf", path_parent(host->config_file)), &start_conf, NULL);
+    bool is_automatic = strstr(text_format("\n%s", start_conf), "\nauto") != NULL;
+    return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
+}
+
+static int run_restart(struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    int rv = enable_service(host, err);
+    rv = rv == ERR_OK ? server_start(setup, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    struct session session = session_open(setup, "postgres", err);
+    if (host->fate == DATA_KEPT) {
+        reset_overrides(setup, &session);
+    }
+    reload(&session);
+    /* An interrupted run may have restarted it already. A command line hides a pending restart. */
+    bool needs_restart = (*host->restart != '\0' || host->fate != DATA_KEPT) &&
+                         (session_holds(&session, "EXISTS (SELECT FROM pg_settings WHERE pending_restart)") ||
+                          (host->fate == DATA_KEPT && !server_is_in_service(setup)));
+    if (needs_restart) {
+        (void)session_run(&session, "CHECKPOINT"); /* While clients can still work. */
+    }
+    rv = session_close(&session);
+    return rv == ERR_OK && needs_restart ? server_restart(setup, err) : rv;
+}
+
+const struct step restart_step = {"restart", plan_restart, run_restart, false};
+
+/* --- How the server logs in to a primary */
+
+static bool plan_login(struct setup *setup)
+{
+    if (setup->host.fate == DATA_KEPT) {
+        plan_add(setup, setup->host.is_founder
+                            ? "Set primary_conninfo to log in as " REPLICATION_ROLE
+                              ", for when this server is a standby."
+                            : "Set primary_conninfo to stream from the primary as " REPLICATION_ROLE ".");
+    }
+    return setup->host.fate == DATA_KEPT;
+}
+
+static int run_login(struct setup *setup, struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    /* The primary may list a standby under its present name in synchronous_standby_names. */
+    const char *name =
+        session_run(&session, "SELECT substring(conninfo FROM '(?:^| )application_name=(\\S+)')"
+                              " FROM pg_stat_wal_receiver");
+    const char *conninfo =
+        replication_conninfo(setup, setup->host.is_founder ? "/pgregent_detached" : setup->primary_host,
+                             setup->primary_port, SERVER_CA_FILE);
+    if (*name != '\0' && *name != '\'') {
+        conninfo = text_format("%s application_name=%s", conninfo, quote_setting(name));
+    }
+    (void)session_run(&session, "ALTER SYSTEM SET primary_conninfo = %s",
+                      session_literal(&session, conninfo));
+    reload(&session);
+    return session_close(&session);
+}
+
+const struct step login_step = {"login", plan_login, run_login, false};

@@ -1,0 +1,26 @@
+/* The addresses of this host. */
+#ifndef SETUP_NETWORK_H
+#define SETUP_NETWORK_H
+
+#include <stdbool.h>
+
+#include "base/error.h"
+
+/* An IPv4 or IPv6 address in its standard form; NULL if @text is none. */
+const char *network_normalize(const char *text);
+/* "10.0.0.0/24,fd00::/64", as pg_hba.conf accepts each item. */
+bool network_is_list(const char *text);
+bool network_covers(const char *list, const char *address);
+
+/* The subnet of the interface that has @address; NULL if no interface has it. */
+const char *network_of(const char *address);
+/* The only address of this host, IPv4 before IPv6, or else that of the default route. ERR_REFUSED. */
+int network_find_address(const char **ret_address, struct error *err);
+/* The address from which this host reaches @address; NULL if there is no route. Sends nothing. */
+const char *network_source_for(const char *address);
+
+/* A TCP socket with time limits on each operation, or -1 with errno set. */
+int network_connect(const char *address, int port);
+int network_listen(const char *address, int port);
+
+#endif

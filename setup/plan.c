@@ -1,0 +1,118 @@
+/* The saved decisions, and the running of steps. */
+#include <fcntl.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/failpoint.h"
+#include "setup/setup.h"
+
+#define LOCK_FILE "/run/pgregent-setup.lock"
+
+/* For json_pack() and, with addresses, for json_unpack(). */
+#define LAYOUT "{s:b, s:b, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:s, s:O, s:s, s:b, s:b, s:b, s:i}"
+#define MEMBERS(h)                                                                                           \
+    "is_founder", h is_founder, "is_controller", h is_controller, "owner", h owner, "data_dir", h data_dir,  \
+        "config_file", h config_file, "hba_file", h hba_file, "ident_file", h ident_file, "bin_dir",         \
+        h bin_dir, "service", h service, "port", h port, "fate", h fate, "aside", h aside, "settings",       \
+        h settings, "restart", h restart, "is_delayed", h is_delayed, "has_archive", h has_archive,          \
+        "defers_adoption", h defers_adoption, "pooler", h pooler
+
+void setup_init(struct setup *setup)
+{
+    *setup = (struct setup){.done = keep_json(json_object()),
+                            .plan = keep_json(json_array()),
+                            .warnings = keep_json(json_array())};
+}
+
+int setup_lock(struct error *err)
+{
+    int fd = open(LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return path_error(err, "create", LOCK_FILE);
+    }
+    return flock(fd, LOCK_EX | LOCK_NB) == 0
+               ? ERR_OK
+               : error_set(
+                     err, ERR_REFUSED,
+                     "another pgregent command is setting up this host\nHINT: Wait until it has finished.");
+}
+
+int setup_load(struct setup *setup, struct error *err)
+{
+    const char *text;
+    int rv = file_get(STATE_FILE, &text, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    json_t *state = keep_json(json_loads(text, 0, NULL));
+    setup->done = json_object_get(state, "done");
+    int failed = json_unpack(json_object_get(state, "host"), LAYOUT, MEMBERS(&setup->host.));
+    (void)keep_json(setup->host.settings);
+    if (failed != 0 || !json_is_object(setup->done) ||
+        bundle_decode(json_object_get(state, "bundle"), &setup->bundle, NULL) != ERR_OK) {
+        return error_set(err, ERR_REFUSED, STATE_FILE " is damaged\nHINT: Restore it from a backup.");
+    }
+    return account_find(setup->host.owner, &setup->postgres)
+               ? ERR_OK
+               : error_set(err, ERR_REFUSED, "the user %s no longer exists", setup->host.owner);
+}
+
+int setup_save(const struct setup *setup, struct error *err)
+{
+    json_t *state = keep_json(json_pack("{s:o, s:O, s:O}", "host", json_pack(LAYOUT, MEMBERS(setup->host.)),
+                                        "done", setup->done, "bundle", bundle_encode(&setup->bundle)));
+    if (state == NULL) {
+        return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
+    }
+    int rv = path_exists(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
+    return rv == ERR_OK
+               ? file_put(STATE_FILE, keep_memory(json_dumps(state, JSON_INDENT(1))), 0, 0, 0600, err)
+               : rv;
+}
+
+bool setup_has_done(const struct setup *setup, const char *step)
+{
+    return json_object_get(setup->done, step) != NULL;
+}
+
+__attribute__((format(printf, 2, 0))) static void add_line(json_t *lines, const char *format, va_list args)
+{
+    json_t *line = json_vsprintf(format, args);
+    (void)json_array_append_new(lines, line != NULL ? line : json_string("(text that is not valid UTF-8)"));
+}
+
+void plan_add(struct setup *setup, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_line(setup->plan, format, args);
+    va_end(args);
+}
+
+void plan_warn(struct setup *setup, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_line(setup->warnings, format, args);
+    va_end(args);
+}
+
+bool plan_step(struct setup *setup, const struct step *step)
+{
+    return (step->repeats || !setup_has_done(setup, step->name)) && step->plan(setup);
+}
+
+int setup_run_step(struct setup *setup, const struct step *step, struct error *err)
+{
+    int rv = step->run(setup, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (FAILPOINT(text_format("setup.%s", step->name))) {
+        return error_set(err, ERR_IO, "failpoint");
+    }
+    (void)json_object_set_new(setup->done, step->name, json_true());
+    return setup_save(setup, err);
+}

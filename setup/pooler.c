@@ -1,0 +1,336 @@
+/* The steps that put PgBouncer under the control of the pgbouncer hook. */
+#include "setup/pooler.h"
+
+#include <fcntl.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "setup/network.h"
+#include "setup/pooler_ini.h"
+#include "setup/server.h"
+
+#define SKIP_HINT "or pass --no-pgbouncer."
+
+enum { DEFAULT_PORT = 6432, POSTGRES_PORT = 5432, CONSOLE_WAIT_MS = 15000, POLL_US = 100000 };
+
+static const char *read_ini(void)
+{
+    const char *text;
+    (void)file_get(POOLER_INI, &text, NULL);
+    return text;
+}
+
+static const char *setting_of(const char *ini, const char *name, const char *fallback)
+{
+    const char *value = json_string_value(json_object_get(ini_section(ini, "pgbouncer"), name));
+    return value != NULL ? value : fallback;
+}
+
+int pooler_port(void)
+{
+    long port = strtol(setting_of(read_ini(), "listen_port", ""), NULL, 10);
+    return port > 0 ? (int)port : DEFAULT_PORT;
+}
+
+const char *pooler_console(const struct setup *setup)
+{
+    const char *ini = read_ini(), *addresses = setting_of(ini, "listen_addr", ""), *host = "127.0.0.1";
+    if (*addresses == '\0') {
+        host = setting_of(ini, "unix_socket_dir", "/tmp");
+    } else if (!text_lists(addresses, "*") && !text_lists(addresses, "0.0.0.0") &&
+               !text_lists(addresses, host)) {
+        host = text_trim(*text_split(addresses, ','));
+    }
+    /* The controller's user trusts only pgregent's CA, and the operator's PgBouncer may have another. */
+    return text_format(
+        "host=%s port=%d user=" CONTROLLER_ROLE " dbname=pgbouncer passfile=" CONTROLLER_PASSFILE "%s", host,
+        pooler_port(), setup->host.pooler == POOLER_OWN ? " sslrootcert=/nonexistent" : "");
+}
+
+static bool leads_to_cluster(const struct setup *setup, const char *entry)
+{
+    const char *host = entry_option(entry, "host"), *port_text = entry_option(entry, "port");
+    long port = port_text == NULL ? POSTGRES_PORT : strtol(port_text, NULL, 10);
+    if (host == NULL || *host == '/' || *host == '@') {
+        return port == setup->host.port;
+    }
+    struct addrinfo *all = NULL;
+    bool leads = false;
+    (void)getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &all);
+    for (const struct addrinfo *it = all; it != NULL; it = it->ai_next) {
+        char address[NI_MAXHOST] = "";
+        (void)getnameinfo(it->ai_addr, it->ai_addrlen, address, sizeof address, NULL, 0, NI_NUMERICHOST);
+        bool is_here = network_covers("127.0.0.0/8", address) || network_of(address) != NULL;
+        leads |= (is_here && port == setup->host.port) ||
+                 (strcmp(address, setup->primary_host) == 0 && port == setup->primary_port);
+    }
+    if (all != NULL) {
+        freeaddrinfo(all);
+    }
+    return leads;
+}
+
+/* The entries of pgbouncer.ini that lead to this server or to the primary, now leading to the primary. */
+static json_t *find_moved(const struct setup *setup, const char *ini)
+{
+    json_t *moved = keep_json(json_object()), *entries = ini_section(ini, "databases"), *value;
+    const char *name;
+    json_object_foreach(entries, name, value)
+    {
+        if (leads_to_cluster(setup, json_string_value(value))) {
+            const char *entry =
+                entry_reroute(json_string_value(value), setup->primary_host, setup->primary_port);
+            (void)json_object_set_new_nocheck(moved, name, json_string_nocheck(entry));
+        }
+    }
+    return moved;
+}
+
+int pooler_survey(struct setup *setup, struct error *err)
+{
+    const char *ini = ini_restore(read_ini());
+    if (setup->wishes.skips_pooler || !setup->host.is_controller || *setup->bundle.client_method == '\0') {
+        return ERR_OK;
+    }
+    if (program_find("pgbouncer") == NULL || !path_exists(POOLER_INI)) {
+        return error_set(err, ERR_REFUSED, "PgBouncer is not installed\nHINT: Install it, " SKIP_HINT);
+    }
+    json_t *entries = ini_section(ini, "databases");
+    setup->host.pooler = json_object_size(entries) == 0 && !ini_has_include(ini) ? POOLER_NEW : POOLER_OWN;
+    if (setting_of(ini, "auth_file", "")[0] != '/') {
+        return error_set(err, ERR_REFUSED,
+                         POOLER_INI
+                         " does not itself set auth_file to an absolute path\nHINT: Set it, " SKIP_HINT);
+    }
+    if (setup->host.pooler == POOLER_OWN && json_object_size(find_moved(setup, ini)) == 0) {
+        return error_set(err, ERR_REFUSED,
+                         "PgBouncer is in use, but no entry in " POOLER_INI " leads to this server or to the "
+                         "primary\nHINT: Put one into that file, " SKIP_HINT);
+    }
+    if (ini_has_include(ini)) {
+        plan_warn(setup,
+                  "pgregent does not read the files that " POOLER_INI " includes. Entries in them will "
+                  "not follow a failover.");
+    }
+    return ERR_OK;
+}
+
+/* --- pgbouncer.ini */
+
+static json_t *choose_settings(const struct setup *setup, const char *ini)
+{
+    bool is_new = setup->host.pooler == POOLER_NEW, verifies = is_new && setup->bundle.verifies;
+    const char *admins = setting_of(ini, "admin_users", "");
+    const struct {
+        const char *name, *value;
+        bool is_always; /* Also for the operator's PgBouncer, unless that sets it. */
+    } wanted[] = {
+        {"listen_addr", "*", false},
+        {"pool_mode", "transaction", false},
+        {"max_client_conn", "800", false},                          /* Within systemd's 1024 files. */
+        {"ignore_startup_parameters", "extra_float_digits", false}, /* JDBC sends it. */
+        {"auth_type", setup->bundle.client_method, false},
+        {"auth_user", POOLER_ROLE, false},
+        {"auth_query", "SELECT usename, passwd FROM " LOOKUP_FUNCTION "($1)", false},
+        {"client_tls_sslmode", "require", false},
+        {"client_tls_cert_file", TLS_DIR "/server.crt", false},
+        {"client_tls_key_file", TLS_DIR "/server.key", false},
+        /* Not verify-full, which older releases cannot combine with the host list of a read pool. */
+        {"server_tls_sslmode",
+         verifies ? "verify-ca"
+         : is_new ? "require"
+                  : "prefer",
+         true},
+        {"server_tls_ca_file", verifies ? SERVER_CA_FILE : NULL, false},
+        {"server_login_retry", "1", true}, /* The default of 15 s would prolong an outage. */
+        {"server_connect_timeout", "5", false},
+        {"listen_backlog", "4096", false},
+        {"tcp_user_timeout", "2000", true},
+        {"tcp_keepidle", "1", true},
+        {"tcp_keepintvl", "1", true},
+    };
+    json_t *settings = keep_json(json_object());
+    for (size_t i = 0; i < sizeof wanted / sizeof wanted[0]; i++) {
+        if (is_new || (wanted[i].is_always && setting_of(ini, wanted[i].name, NULL) == NULL)) {
+            (void)json_object_set_new(settings, wanted[i].name, json_string(wanted[i].value));
+        }
+    }
+    if (!text_lists(admins, CONTROLLER_ROLE)) {
+        (void)json_object_set_new(settings, "admin_users",
+                                  json_sprintf("%s%s" CONTROLLER_ROLE, admins, *admins == '\0' ? "" : ", "));
+    }
+    return settings;
+}
+
+static const char *list_keys(json_t *object)
+{
+    const char *list = "", *key;
+    json_t *value;
+    json_object_foreach(object, key, value)
+    {
+        list = text_format("%s%s%s", list, *list == '\0' ? "" : ", ", key);
+    }
+    return list;
+}
+
+static bool plan_pooler(struct setup *setup)
+{
+    const char *ini = ini_restore(read_ini());
+    if (setup->host.pooler == POOLER_NEW) {
+        plan_add(
+            setup,
+            "Configure and restart PgBouncer, which serves no database yet: port %d on all addresses, TLS, "
+            "transaction pooling. It admits every role that has a password, except superusers and "
+            "replication roles.",
+            pooler_port());
+    } else if (setup->host.pooler == POOLER_OWN) {
+        plan_add(setup,
+                 "Move PgBouncer's entries %s to " POOLER_ROUTES
+                 ", where they follow the primary. Add the user " CONTROLLER_ROLE ", and reload it with:\n%s",
+                 list_keys(find_moved(setup, ini)), text_trim(pools_format(choose_settings(setup, ini))));
+    }
+    return setup->host.pooler != POOLER_NONE;
+}
+
+static int add_users(const struct setup *setup, const char *path, struct error *err)
+{
+    const char *old;
+    struct text text;
+    int rv = file_get(path, &old, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    text_begin(&text);
+    for (char **line = text_split(old, '\n'); *line != NULL; line++) {
+        if (!text_starts_with(*line, "\"" CONTROLLER_ROLE "\"") &&
+            !text_starts_with(*line, "\"" POOLER_ROLE "\"")) {
+            text_add(&text, "%s\n", *line);
+        }
+    }
+    text_add(&text, "\"" CONTROLLER_ROLE "\" \"%s\"\n", setup->bundle.controller_password);
+    if (setup->host.pooler == POOLER_NEW) {
+        text_add(&text, "\"" POOLER_ROLE "\" \"%s\"\n", setup->bundle.pooler_password);
+    }
+    return file_edit(path, text_end(&text), err);
+}
+
+/* The hook replaces the file. An entry can hold a password, so only PgBouncer's group may read it. */
+static int write_routes(const struct setup *setup, const char *text, struct error *err)
+{
+    struct account controller;
+    if (!account_find(CONTROLLER_USER, &controller)) {
+        return error_set(err, ERR_REFUSED, "the user " CONTROLLER_USER " does not exist");
+    }
+    int rv = directory_make(path_parent(POOLER_ROUTES), controller.uid, setup->postgres.gid, 02750, err);
+    return rv == ERR_OK ? file_put(POOLER_ROUTES, text, controller.uid, setup->postgres.gid, 0640, err) : rv;
+}
+
+static int wait_for_console(const struct setup *setup, struct error *err)
+{
+    const char *conninfo =
+        text_format("%s password=%s passfile=/nonexistent sslrootcert=/nonexistent connect_timeout=5",
+                    pooler_console(setup), quote_setting(setup->bundle.controller_password));
+    for (uint64_t start_ms = clock_now_ms();; (void)usleep(POLL_US)) {
+        PGconn *conn = PQconnectdb(conninfo);
+        bool is_in = PQstatus(conn) == CONNECTION_OK;
+        const char *reason = text_trim(PQerrorMessage(conn));
+        PQfinish(conn);
+        if (is_in) {
+            return ERR_OK;
+        }
+        if (clock_now_ms() - start_ms > CONSOLE_WAIT_MS) {
+            return error_set(
+                err, ERR_REJECTED,
+                "could not log in to PgBouncer's console: %.300s\nDETAIL: The user " CONTROLLER_ROLE
+                " must be admitted to the database pgbouncer. See PgBouncer's log.",
+                reason);
+        }
+    }
+}
+
+static int run_pooler(struct setup *setup, struct error *err)
+{
+    const char *ini;
+    bool is_new = setup->host.pooler == POOLER_NEW;
+    int rv = file_get(POOLER_INI, &ini, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    ini = ini_restore(ini);
+    json_t *moved = find_moved(setup, ini);
+    const char *edited = ini_edit(ini, choose_settings(setup, ini), moved, POOLER_ROUTES);
+    if (edited == NULL) {
+        return error_set(err, ERR_REFUSED, POOLER_INI " has no [pgbouncer] section");
+    }
+    rv = write_routes(
+        setup,
+        is_new ? text_format("* = %s\n", entry_reroute("", setup->primary_host, setup->primary_port))
+               : pools_format(moved),
+        err);
+    rv = rv == ERR_OK ? add_users(setup, setting_of(ini, "auth_file", POOLER_USERS), err) : rv;
+    rv = rv == ERR_OK ? file_edit(POOLER_INI, edited, err) : rv;
+    rv = rv == ERR_OK ? SYSTEMCTL(err, "enable", "pgbouncer") : rv;
+    rv = rv == ERR_OK ? SYSTEMCTL(err, is_new ? "restart" : "reload-or-restart", "pgbouncer") : rv;
+    return rv == ERR_OK ? wait_for_console(setup, err) : rv;
+}
+
+const struct step pooler_step = {"pooler", plan_pooler, run_pooler, false};
+
+/* --- A write pool and a read pool for each database. The hook routes the read pools. */
+
+static int find_missing_pools(const struct setup *setup, const char **ret_routes, json_t **ret_missing,
+                              struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    const char **databases = session_column(
+        &session, "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1");
+    int rv = session_close(&session);
+    rv = rv == ERR_OK ? file_get(POOLER_ROUTES, ret_routes, err) : rv;
+    *ret_missing = rv != ERR_OK ? NULL
+                                : pools_missing(ini_section(*ret_routes, "databases"), databases,
+                                                ini_section(read_ini(), "databases"));
+    return rv;
+}
+
+static bool plan_pools(struct setup *setup)
+{
+    const char *routes;
+    json_t *missing;
+    if (setup->host.pooler == POOLER_NONE) {
+        return false;
+    }
+    if (!setup_has_done(setup, pools_step.name)) {
+        plan_add(setup, "Give each %s NAME a read pool NAME" READ_SUFFIX ", which leads to the standbys.",
+                 setup->host.pooler == POOLER_NEW ? "database" : "of those entries");
+        return true;
+    }
+    (void)find_missing_pools(setup, &routes, &missing, NULL);
+    if (json_object_size(missing) > 0) {
+        plan_add(setup, "Add the pools %s to PgBouncer.", list_keys(missing));
+    }
+    return json_object_size(missing) > 0;
+}
+
+static int run_pools(struct setup *setup, struct error *err)
+{
+    const char *routes = "";
+    json_t *missing = NULL;
+    int lock = open(path_parent(POOLER_ROUTES), O_RDONLY | O_DIRECTORY | O_CLOEXEC); /* As the hook does. */
+    if (lock < 0) {
+        return path_error(err, "open", path_parent(POOLER_ROUTES));
+    }
+    int rv = flock(lock, LOCK_EX) == 0 ? find_missing_pools(setup, &routes, &missing, err)
+                                       : path_error(err, "lock", path_parent(POOLER_ROUTES));
+    rv = rv == ERR_OK
+             ? write_routes(setup, text_format("%s\n%s", text_trim(routes), pools_format(missing)), err)
+             : rv;
+    rv = rv == ERR_OK ? SYSTEMCTL(err, "reload", "pgbouncer") : rv;
+    (void)close(lock);
+    return rv;
+}
+
+const struct step pools_step = {"pools", plan_pools, run_pools, true};

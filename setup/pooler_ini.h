@@ -1,0 +1,31 @@
+/* Reads and edits the text of PgBouncer's configuration. Included files are not followed. */
+#ifndef SETUP_POOLER_INI_H
+#define SETUP_POOLER_INI_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#define READ_SUFFIX "_ro"
+
+/* The keys of a section with their values, the last of each, in their order. Lines before a heading count as
+ * [databases]. */
+json_t *ini_section(const char *text, const char *section);
+bool ini_has_include(const char *text);
+
+/* Sets the keys of @settings in [pgbouncer], takes those of @moved out of [databases], and includes @routes_file.
+ * The lines that this replaces stay as comments. NULL: there is no [pgbouncer] section. */
+const char *ini_edit(const char *text, json_t *settings, json_t *moved, const char *routes_file);
+/* Undoes ini_edit(). */
+const char *ini_restore(const char *text);
+
+/* An option of an entry in [databases], without quotes; NULL if it has none. */
+const char *entry_option(const char *entry, const char *name);
+/* The entry with another host and port. */
+const char *entry_reroute(const char *entry, const char *host, int port);
+
+/* The entries to add to @entries: one for each of @databases if there is a `*`, and a read pool for each write pool.
+ * Names that are keys of @reserved are left out. */
+json_t *pools_missing(json_t *entries, const char *const *databases, json_t *reserved);
+const char *pools_format(json_t *entries);
+
+#endif

@@ -1,0 +1,47 @@
+/* The PostgreSQL server of this host. */
+#ifndef SETUP_SERVER_H
+#define SETUP_SERVER_H
+
+#include <libpq-fe.h>
+
+#include "setup/setup.h"
+
+/* Fills in its paths, owner, unit and port. @version 0: any. ERR_REFUSED. */
+int server_locate(struct setup *setup, int version, struct error *err);
+bool server_has_data(const struct setup *setup);
+bool server_is_running(const struct setup *setup);
+/* Whether its unit started it, and so can stop it. */
+bool server_is_in_service(const struct setup *setup);
+const char *server_program(const struct setup *setup, const char *name);
+
+/* These return when it accepts connections, or has ended. */
+int server_start(const struct setup *setup, struct error *err);
+int server_stop(const struct setup *setup, struct error *err);
+int server_restart(const struct setup *setup, struct error *err);
+
+/* A superuser's session over the Unix socket. After its first error it runs nothing more, and its values are "". */
+struct session {
+    PGconn *conn;
+    int code;
+    struct error *err;
+};
+
+struct session session_open(const struct setup *setup, const char *database, struct error *err);
+/* Returns the first error. */
+int session_close(struct session *session);
+/* The first column of the last statement's rows, ended by NULL. */
+const char **session_column(struct session *session, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* The first of them, or "". */
+const char *session_run(struct session *session, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+bool session_holds(struct session *session, const char *condition);
+/* In its base unit. "" if the server has no such setting. */
+const char *session_setting(struct session *session, const char *name);
+long session_number(struct session *session, const char *name);
+const char *session_literal(struct session *session, const char *text);
+
+/* How this host's server logs in to @host, and verifies it with @ca_file. Without a password. */
+const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file);
+
+#endif

@@ -1,0 +1,172 @@
+/* The steps that configure and start the agent and the controller, and this host's part of the specification. */
+#include <string.h>
+
+#include "paths.h"
+#include "setup/pooler.h"
+#include "setup/pooler_ini.h"
+#include "setup/spec_edit.h"
+
+#define POLKIT_RULE "/etc/polkit-1/rules.d/50-pgregent-agent.rules"
+
+const char *node_members(const struct setup *setup)
+{
+    return text_format("host: %s, port: %d%s", quote_yaml(setup->bundle.address), setup->host.port,
+                       setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never"
+                                                                         : "");
+}
+
+/* The operator's own PgBouncer need not admit the controllers to any database. */
+const char *frontend_members(const struct setup *setup)
+{
+    return setup->host.pooler != POOLER_NEW
+               ? NULL
+               : text_format("dsn: \"host=%s port=%d user=" CONTROLLER_ROLE " dbname=postgres\"",
+                             setup->bundle.address, pooler_port());
+}
+
+const char *first_specification(const struct setup *setup)
+{
+    const char *name = setup->bundle.name, *frontend = frontend_members(setup);
+    const char *spec = text_format("cluster: %s\nreplication: {user: " REPLICATION_ROLE
+                                   ", passfile: " REPLICATION_PASSFILE "}\n",
+                                   quote_yaml(setup->bundle.cluster));
+    spec = spec_add(spec, "nodes", name, node_members(setup));
+    return frontend == NULL ? spec : spec_add(spec, "frontends", name, frontend);
+}
+
+/* By its path, which systemd does not search under every prefix. */
+static int enable_unit(const char *unit, struct error *err)
+{
+    return SYSTEMCTL(err, "enable", text_format(PGREGENT_UNITDIR "/%s.service", unit));
+}
+
+/* --- The agent */
+
+static bool plan_agent(struct setup *setup)
+{
+    const char *service = setup->host.service;
+    plan_add(setup, "Start pgregent-agent on port %d, with health checks over plain HTTP on port %d.%s",
+             AGENT_PORT, HEALTH_PORT,
+             *service == '\0' ? "" : text_format(" A polkit rule lets it start and stop %s.", service));
+    return true;
+}
+
+static const char *agent_configuration(const struct setup *setup)
+{
+    const struct host *host = &setup->host;
+    const char *any = strchr(setup->bundle.address, ':') == NULL ? "0.0.0.0" : "::";
+    struct text text;
+    text_begin(&text);
+    text_add(&text, "# This host's agent. All keys: " PGREGENT_DOCDIR "/docs/agent.md\n\n");
+    text_add(&text, "cluster: %s\nnode: %s\nlisten: %s\n", quote_yaml(setup->bundle.cluster),
+             quote_yaml(setup->bundle.name), quote_yaml(host_and_port(any, AGENT_PORT)));
+    text_add(&text, "tls: {ca: tls/ca.crt, cert: tls/agent.crt, key: tls/agent.key}\n");
+    text_add(&text, "health: {listen: %s, tls: false}\n", quote_yaml(host_and_port(any, HEALTH_PORT)));
+    text_add(&text, "postgres:\n  data_dir: %s\n  bin_dir: %s\n", quote_yaml(host->data_dir),
+             quote_yaml(host->bin_dir));
+    if (!text_starts_with(host->config_file, text_format("%s/", host->data_dir))) {
+        text_add(&text, "  config_file: %s\n", quote_yaml(host->config_file));
+    }
+    if (*host->service != '\0') {
+        text_add(&text, "  service: %s\n", quote_yaml(host->service));
+    }
+    return text_end(&text);
+}
+
+static const char *polkit_rule(const struct setup *setup)
+{
+    return text_format(
+        "// Lets pgregent-agent start and stop its PostgreSQL server.\n"
+        "polkit.addRule(function (action, subject) {\n"
+        "    if (action.id == \"org.freedesktop.systemd1.manage-units\" && subject.user == \"postgres\" &&\n"
+        "        action.lookup(\"unit\") == %s &&\n"
+        "        [\"start\", \"stop\", \"reset-failed\"].indexOf(action.lookup(\"verb\")) >= 0) {\n"
+        "        return polkit.Result.YES;\n"
+        "    }\n"
+        "});\n",
+        quote_yaml(text_format("%s.service", setup->host.service)));
+}
+
+static int run_agent(struct setup *setup, struct error *err)
+{
+    int rv = file_put(AGENT_FILE, agent_configuration(setup), 0, 0, 0644, err);
+    if (rv == ERR_OK && *setup->host.service != '\0') {
+        rv = file_put(POLKIT_RULE, polkit_rule(setup), 0, 0, 0644, err);
+    }
+    rv = rv == ERR_OK
+             ? program_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
+                           NULL, err)
+             : rv;
+    rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
+    return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
+}
+
+const struct step agent_step = {"agent", plan_agent, run_agent, false};
+
+/* --- The controller */
+
+static bool plan_controller(struct setup *setup)
+{
+    if (setup->host.is_controller) {
+        plan_add(setup, "Start the controller pgregentd on ports %d and %d%s.", PEER_PORT, API_PORT,
+                 setup->host.is_founder ? ", as the first of a new group" : "");
+    }
+    return setup->host.is_controller;
+}
+
+static const char *controller_configuration(const struct setup *setup)
+{
+    const char *name = quote_yaml(setup->bundle.name);
+    const char *peer = quote_yaml(host_and_port(setup->bundle.address, PEER_PORT));
+    const char *api = quote_yaml(host_and_port(setup->bundle.address, API_PORT));
+    const char *sslmode = setup->bundle.verifies ? "verify-full" : "require";
+    struct text text;
+    text_begin(&text);
+    text_add(&text, "# This host's controller. All keys: " PGREGENT_DOCDIR "/docs/configuration.md\n\n");
+    text_add(&text, "name: %s\ndata_dir: " RAFT_DIR "\npeer: {listen: %s}\napi: {listen: %s}\n", name, peer,
+             api);
+    text_add(&text,
+             "controllers: # The Raft log has the others: see `pgregent controller list`.\n"
+             "  - {name: %s, peer: %s, api: %s}\n",
+             name, peer, api);
+    text_add(&text, "tls: {ca: tls/ca.crt, cert: tls/controller.crt, key: tls/controller.key}\n");
+    text_add(&text, "postgres: {passfile: pgpass, sslmode: %s}\nagents: {enabled: true}\n", sslmode);
+    if (setup->host.pooler != POOLER_NONE) {
+        text_add(&text,
+                 "\nhooks:\n  - name: " POOLER_HOOK "\n    command: " PGREGENT_HOOKSDIR "/pgbouncer\n"
+                 "    events: [check, pause, switch, resume, replicas]\n    run_on: every\n    env:\n"
+                 "      PGBOUNCER_ADMIN: %s\n      PGBOUNCER_INI: " POOLER_ROUTES "\n"
+                 "      PGBOUNCER_READONLY_SUFFIX: " READ_SUFFIX "\n"
+                 "      PGBOUNCER_SERVER_LOGIN: user=" CONTROLLER_ROLE
+                 " dbname=postgres passfile=" CONTROLLER_PASSFILE " sslmode=%s\n",
+                 quote_yaml(pooler_console(setup)), sslmode);
+    }
+    return text_end(&text);
+}
+
+static int bootstrap(const struct account *user, struct error *err)
+{
+    const char *output = "";
+    int rv = SYSTEMCTL(err, "stop", "pgregentd"); /* An interrupted run may have started it. */
+    rv = rv == ERR_OK
+             ? program_run(user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--bootstrap"), &output, err)
+             : rv;
+    return strstr(output, "is already initialized") != NULL ? ERR_OK : rv;
+}
+
+static int run_controller_step(struct setup *setup, struct error *err)
+{
+    struct account user;
+    if (!account_find(CONTROLLER_USER, &user)) {
+        return error_set(err, ERR_REFUSED, "the user " CONTROLLER_USER " does not exist");
+    }
+    int rv = file_put(CONTROLLER_FILE, controller_configuration(setup), 0, user.gid, 0640, err);
+    rv = rv == ERR_OK
+             ? program_run(&user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--check-config"), NULL, err)
+             : rv;
+    rv = rv == ERR_OK ? enable_unit("pgregentd", err) : rv;
+    rv = rv == ERR_OK && setup->host.is_founder ? bootstrap(&user, err) : rv;
+    return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregentd") : rv;
+}
+
+const struct step controller_step = {"controller", plan_controller, run_controller_step, false};

@@ -1,0 +1,82 @@
+/* Statements in a session that session_open() has made. */
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "setup/server.h"
+
+int session_close(struct session *session)
+{
+    PQfinish(session->conn);
+    session->conn = NULL;
+    return session->code;
+}
+
+__attribute__((format(printf, 2, 0))) static const char **query(struct session *session, const char *format,
+                                                                va_list args)
+{
+    struct text sql;
+    text_begin(&sql);
+    (void)vfprintf(sql.stream, format, args);
+    const char *statements = text_end(&sql);
+    PGresult *result = session->code == ERR_OK ? PQexec(session->conn, statements) : NULL;
+    if (session->code == ERR_OK && PQresultStatus(result) != PGRES_TUPLES_OK &&
+        PQresultStatus(result) != PGRES_COMMAND_OK) {
+        /* Only the primary message: the rest can quote the statement. */
+        const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+        session->code =
+            error_set(session->err, ERR_REJECTED, "PostgreSQL, in database %s: %s", PQdb(session->conn),
+                      reason != NULL ? reason : text_trim(PQerrorMessage(session->conn)));
+    }
+    const char **values = keep_memory(calloc((size_t)PQntuples(result) + 1, sizeof *values));
+    for (int row = 0; row < PQntuples(result); row++) {
+        values[row] = text_format("%s", PQgetvalue(result, row, 0));
+    }
+    PQclear(result);
+    return values;
+}
+
+const char **session_column(struct session *session, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const char **values = query(session, format, args);
+    va_end(args);
+    return values;
+}
+
+const char *session_run(struct session *session, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const char *value = *query(session, format, args);
+    va_end(args);
+    return value == NULL ? "" : value;
+}
+
+bool session_holds(struct session *session, const char *condition)
+{
+    return strcmp(session_run(session, "SELECT %s", condition), "t") == 0;
+}
+
+const char *session_setting(struct session *session, const char *name)
+{
+    return session_run(session, "SELECT setting FROM pg_settings WHERE name = %s",
+                       session_literal(session, name));
+}
+
+long session_number(struct session *session, const char *name)
+{
+    return strtol(session_setting(session, name), NULL, 10);
+}
+
+const char *session_literal(struct session *session, const char *text)
+{
+    char *escaped = session->code == ERR_OK ? PQescapeLiteral(session->conn, text, strlen(text)) : NULL;
+    if (escaped == NULL && session->code == ERR_OK) {
+        session->code = error_set(session->err, ERR_INVALID, "%s", text_trim(PQerrorMessage(session->conn)));
+    }
+    const char *literal = text_format("%s", escaped == NULL ? "" : escaped);
+    PQfreemem(escaped);
+    return literal;
+}

@@ -1,0 +1,139 @@
+/* Sets up one host: `pgregent init` and `pgregent join`.
+ *
+ * A survey inspects the host and takes all decisions, without changing anything. The plan describes the steps that
+ * follow from them. Once it is confirmed, the decisions are saved, and each finished step is recorded beside them.
+ * A step can be repeated from any point, so the same command continues a run that was killed. */
+#ifndef SETUP_SETUP_H
+#define SETUP_SETUP_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "base/error.h"
+#include "setup/bundle.h"
+#include "setup/system.h"
+#include "setup/text.h"
+
+#define ETC_DIR              "/etc/pgregent"
+#define CA_DIR               ETC_DIR "/ca"
+#define TLS_DIR              ETC_DIR "/tls"
+#define SERVER_CA_FILE       TLS_DIR "/server-ca.crt"
+#define STATE_FILE           ETC_DIR "/setup.json"
+#define CLI_FILE             ETC_DIR "/cli.yaml"
+#define CONTROLLER_FILE      ETC_DIR "/pgregent.yaml"
+#define AGENT_FILE           ETC_DIR "/agent.yaml"
+#define CONTROLLER_PASSFILE  ETC_DIR "/pgpass"
+#define REPLICATION_PASSFILE ETC_DIR "/replication.pgpass"
+#define CONTROLLER_HOME      "/var/lib/pgregent"
+#define RAFT_DIR             CONTROLLER_HOME "/record"
+
+#define CONTROLLER_USER  "pgregent" /* The system user. */
+#define CONTROLLER_ROLE  "pgregent"
+#define REPLICATION_ROLE "pgregent_replicator"
+#define POOLER_ROLE      "pgregent_pooler"
+#define POOLER_HOOK      "pgbouncer"
+
+enum { PEER_PORT = 7431, API_PORT = 7432, AGENT_PORT = 7433, HEALTH_PORT = 8008 };
+
+/* What becomes of the data directory. These numbers are saved. */
+enum data_fate {
+    DATA_KEPT,     /* The running primary or standby. */
+    DATA_MISSING,  /* There is nothing, so it is cloned. */
+    DATA_UNUSED,   /* As initdb left it: moved aside, then cloned. */
+    DATA_REPLACED, /* The same for real data, with --replace-data. */
+};
+
+enum pooler_kind {
+    POOLER_NONE,
+    POOLER_NEW, /* PgBouncer serves no database yet, so pgregent configures all of it. */
+    POOLER_OWN, /* The operator's, which keeps its port, authentication and pool mode. */
+};
+
+/* The decisions. Text is never NULL. */
+struct host {
+    int is_founder, is_controller;
+    const char *owner; /* Of the data directory. */
+    const char *data_dir, *config_file, *hba_file, *ident_file, *bin_dir;
+    const char *service; /* The systemd unit; "": pg_ctl. */
+    int port;
+    int fate; /* enum data_fate */
+    const char *aside;
+    json_t *settings;    /* For postgresql.conf. */
+    const char *restart; /* Why the running server needs one; "": it does not. */
+    int is_delayed, has_archive;
+    int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
+    int pooler;          /* enum pooler_kind */
+};
+
+/* From the command line; NULL where not given. */
+struct wishes {
+    const char *data_dir, *service;
+    bool replaces_data, skips_pooler;
+};
+
+struct setup {
+    struct bundle bundle;
+    struct host host;
+    struct wishes wishes;
+    struct account postgres;
+    json_t *done;            /* The names of the finished steps, as keys. */
+    json_t *plan, *warnings; /* Arrays of text. */
+    const char *primary_host;
+    int primary_port;
+    void *data; /* The caller's, for its own steps. */
+};
+
+struct step {
+    const char *name; /* Saved, and the failpoint setup.NAME. */
+    /* Adds its lines to the plan. false: this host does not need the step. */
+    bool (*plan)(struct setup *setup);
+    int (*run)(struct setup *setup, struct error *err);
+    bool repeats; /* Every run considers it again. */
+};
+
+/* --- plan.c */
+
+void setup_init(struct setup *setup);
+/* Keeps other runs out until this process ends. ERR_REFUSED. */
+int setup_lock(struct error *err);
+/* ERR_NOT_FOUND: no run has begun on this host. */
+int setup_load(struct setup *setup, struct error *err);
+int setup_save(const struct setup *setup, struct error *err);
+bool setup_has_done(const struct setup *setup, const char *step);
+
+void plan_add(struct setup *setup, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void plan_warn(struct setup *setup, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds @step to the plan if it is still to do. */
+bool plan_step(struct setup *setup, const struct step *step);
+int setup_run_step(struct setup *setup, const struct step *step, struct error *err);
+
+/* --- survey.c. ERR_REFUSED says what the operator has to do first. */
+
+/* Needs the bundle's name, address, cluster and networks, and fills in the rest. */
+int survey_founder(struct setup *setup, struct error *err);
+/* Needs the whole bundle and the primary's address. @ca_file has the servers' CA. */
+int survey_joiner(struct setup *setup, const char *ca_file, struct error *err);
+/* Refuses a host that was set up by hand. */
+int survey_is_bare(struct error *err);
+/* Updates the bundle with the current configuration and passwords of this host, for the next one. */
+int survey_origin(struct setup *setup, struct error *err);
+
+/* --- credentials.c */
+
+/* Puts new certificates for the bundle's name and address into it. Needs the CA's key. */
+int credentials_issue(struct bundle *bundle, struct error *err);
+/* What cli.yaml has for these endpoints. */
+const char *credentials_cli_settings(const char *endpoints);
+
+/* --- services.c: this host in the specification, as the members that follow `name`. */
+
+const char *node_members(const struct setup *setup);
+const char *frontend_members(const struct setup *setup); /* NULL: it is none. */
+const char *first_specification(const struct setup *setup);
+
+/* The steps, in their order. */
+extern const struct step start_step, credentials_step, aside_step, clone_step, unpack_step, settings_step,
+    access_step, restart_step, roles_step, login_step, lookup_step, pooler_step, pools_step, agent_step,
+    controller_step;
+
+#endif

@@ -1,0 +1,80 @@
+#include "setup/spec_edit.h"
+
+#include <string.h>
+
+#include "setup/text.h"
+
+#define ITEM "  - "
+
+/* The first item of @list, or the end of @lines if there is no such list. */
+static char **find_items(char **lines, const char *list)
+{
+    const char *heading = text_format("%s:", list);
+    while (*lines != NULL && strcmp(*lines, heading) != 0) {
+        lines++;
+    }
+    return *lines == NULL ? lines : lines + 1;
+}
+
+static bool is_item(const char *line)
+{
+    return line != NULL && text_starts_with(line, ITEM);
+}
+
+static char **find_item(char **lines, const char *list, const char *name)
+{
+    const char *plain = text_format(ITEM "{name: %s,", name),
+               *quoted = text_format(ITEM "{name: \"%s\",", name);
+    for (char **line = find_items(lines, list); is_item(*line); line++) {
+        if (text_starts_with(*line, plain) || text_starts_with(*line, quoted)) {
+            return line;
+        }
+    }
+    return NULL;
+}
+
+unsigned spec_count(const char *spec, const char *list)
+{
+    unsigned n = 0;
+    for (char **line = find_items(text_split(spec, '\n'), list); is_item(*line); line++) {
+        n++;
+    }
+    return n;
+}
+
+bool spec_has(const char *spec, const char *list, const char *name)
+{
+    return find_item(text_split(spec, '\n'), list, name) != NULL;
+}
+
+const char *spec_add(const char *spec, const char *list, const char *name, const char *members)
+{
+    char **lines = text_split(spec, '\n');
+    unsigned n = spec_count(spec, list);
+    char **place = find_items(lines, list) + n;
+    struct text text;
+    text_begin(&text);
+    for (char **line = lines; line < place; line++) {
+        text_add(&text, "%s\n", *line);
+    }
+    text_add(&text, "%s" ITEM "{name: %s, %s}\n", n == 0 ? text_format("%s:\n", list) : "", quote_yaml(name),
+             members);
+    for (char **line = place; *line != NULL; line++) {
+        text_add(&text, "%s\n", *line);
+    }
+    return text_end(&text);
+}
+
+const char *spec_remove(const char *spec, const char *list, const char *name)
+{
+    char **lines = text_split(spec, '\n'), **item = find_item(lines, list, name);
+    bool is_last = item != NULL && spec_count(spec, list) == 1;
+    struct text text;
+    text_begin(&text);
+    for (char **line = lines; *line != NULL; line++) {
+        if (line != item && !(is_last && line + 1 == item)) {
+            text_add(&text, "%s\n", *line);
+        }
+    }
+    return text_end(&text);
+}

@@ -1,0 +1,15 @@
+/* Edits a specification as the controllers print it: each node and each frontend is one line. Keys that this
+ * release does not know pass through. */
+#ifndef SETUP_SPEC_EDIT_H
+#define SETUP_SPEC_EDIT_H
+
+#include <stdbool.h>
+
+/* @list is "nodes" or "frontends". */
+unsigned spec_count(const char *spec, const char *list);
+bool spec_has(const char *spec, const char *list, const char *name);
+/* @members follow the name: "host: 10.0.0.12, port: 5432". */
+const char *spec_add(const char *spec, const char *list, const char *name, const char *members);
+const char *spec_remove(const char *spec, const char *list, const char *name);
+
+#endif

@@ -1,0 +1,357 @@
+/* Inspects the host and decides what to do with it. Nothing here changes anything. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "setup/network.h"
+#include "setup/pooler.h"
+#include "setup/tuning.h"
+
+enum { PASSWORD_BYTES = 24, VERSION_LEAST = 13 };
+
+/* Objects that initdb did not create have OIDs from 16384 on. */
+#define HAS_NO_OBJECTS                                                                                       \
+    "NOT EXISTS (SELECT FROM (SELECT oid FROM pg_class UNION ALL SELECT oid FROM pg_proc"                    \
+    " UNION ALL SELECT oid FROM pg_type UNION ALL SELECT oid FROM pg_namespace"                              \
+    " UNION ALL SELECT oid FROM pg_database UNION ALL SELECT oid FROM pg_roles"                              \
+    " UNION ALL SELECT oid FROM pg_tablespace) AS objects WHERE oid >= 16384)"                               \
+    " AND NOT EXISTS (SELECT FROM pg_largeobject_metadata) AND NOT pg_is_in_recovery()"
+
+#define IDENTIFIER_SQL "SELECT system_identifier FROM pg_control_system()"
+
+int survey_is_bare(struct error *err)
+{
+    static const char *const paths[] = {CONTROLLER_FILE, AGENT_FILE, CONTROLLER_PASSFILE, CLI_FILE, TLS_DIR,
+                                        CA_DIR,          RAFT_DIR};
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        if (path_exists(paths[i])) {
+            return error_set(err, ERR_REFUSED,
+                             "%s exists, so this host was set up before\nHINT: To start over, stop pgregentd "
+                             "and pgregent-agent, and move " ETC_DIR " and " RAFT_DIR " away.",
+                             paths[i]);
+        }
+    }
+    return path_exists("/run/systemd/system")
+               ? ERR_OK
+               : error_set(err, ERR_REFUSED,
+                           "this host does not run systemd\nHINT: Set it up by hand, as in docs/manual.md.");
+}
+
+static int begin(struct setup *setup, int version, struct error *err)
+{
+    setup->host = (struct host){.is_founder = setup->host.is_founder,
+                                .is_controller = setup->host.is_controller,
+                                .aside = "",
+                                .restart = "",
+                                .settings = keep_json(json_object())};
+    int rv = server_locate(setup, version, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (strcmp(setup->host.owner, "postgres") != 0) {
+        return error_set(err, ERR_REFUSED,
+                         "%s belongs to %s, but the agent's unit runs as postgres\nHINT: Set this host up by "
+                         "hand, as in docs/manual.md.",
+                         setup->host.data_dir, setup->host.owner);
+    }
+    if (*setup->host.service != '\0' && program_find("pkcheck") == NULL) {
+        return error_set(err, ERR_REFUSED,
+                         "polkit is not installed, and the agent needs it to start and stop %s\nHINT: Run "
+                         "\"apt install polkitd\".",
+                         setup->host.service);
+    }
+    struct account owner;
+    if (account_owning(text_format("%s/lost+found", setup->host.data_dir), &owner) && owner.uid == 0) {
+        plan_warn(setup, "PostgreSQL cannot read %s/lost+found, so this node cannot be cloned. Remove it.",
+                  setup->host.data_dir);
+    }
+    return ERR_OK;
+}
+
+static void refuse_if(struct session *session, const char *condition, const char *message)
+{
+    if (session_holds(session, condition)) {
+        session->code = error_set(session->err, ERR_REFUSED, "%s", message);
+    }
+}
+
+/* What would fail later, when the host has already been changed. */
+static void check_running_server(struct setup *setup, struct session *session)
+{
+    struct host *host = &setup->host;
+    refuse_if(session, "NOT current_setting('is_superuser')::bool",
+              "the local login is not a superuser\nHINT: Set PGUSER to one.");
+    refuse_if(session, "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%')",
+              "Patroni is connected to this server\nHINT: Pause and stop it first, as in docs/patroni.md.");
+    refuse_if(
+        session,
+        "NOT current_setting('fsync')::bool OR EXISTS (SELECT FROM (SELECT setting FROM pg_file_settings"
+        " WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1) AS last"
+        " WHERE lower(setting) NOT IN ('on', 'true', 'yes', '1', 'remote_apply'))",
+        "fsync or synchronous_commit is not on, so a failover could lose acknowledged commits\n"
+        "HINT: Turn it on and reload.");
+    refuse_if(session, "current_setting('allow_alter_system', true) = 'off'",
+              "allow_alter_system is off, so the controllers could not reconfigure this server\n"
+              "HINT: Turn it on and reload.");
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL)"
+              " OR NOT EXISTS (SELECT FROM pg_file_settings WHERE applied)",
+              "PostgreSQL's configuration files have an error, so it would not restart\n"
+              "HINT: Look at the column \"error\" of pg_file_settings and pg_hba_file_rules.");
+    refuse_if(
+        session,
+        "current_setting('server_version_num')::int < 140000 AND current_setting('restore_command') <> ''",
+        "restore_command must be empty on PostgreSQL 13, where a failover cannot clear it\n"
+        "HINT: Remove it and restart the server.");
+    if (session->code == ERR_OK) {
+        host->config_file = session_setting(session, "config_file");
+        host->hba_file = session_setting(session, "hba_file");
+        host->ident_file = session_setting(session, "ident_file");
+        host->port = (int)session_number(session, "port");
+        host->is_delayed = session_number(session, "recovery_min_apply_delay") > 0;
+        host->has_archive = *session_setting(session, "restore_command") != '\0';
+    }
+    if (*host->service == '\0') {
+        plan_warn(setup,
+                  "No systemd unit is known for PostgreSQL, so pgregent uses pg_ctl, and nothing starts "
+                  "it at boot. If it has a unit, name it with --service.");
+    }
+}
+
+/* --- The first host */
+
+static void check_primary(struct session *session)
+{
+    refuse_if(session, "pg_is_in_recovery()",
+              "this server is a standby\nHINT: Run \"pgregent init\" on the primary's host, then \"pgregent "
+              "join\" here.");
+    refuse_if(session, "current_setting('pgregent.stamp', true) NOT IN ('', 'none')",
+              "a group of controllers manages this server\nHINT: To set it up anew, first run \"pgregent "
+              "forget CLUSTER --release\" on that group.");
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_roles WHERE rolname IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE
+              "', '" POOLER_ROLE "'))",
+              "one of the roles " CONTROLLER_ROLE ", " REPLICATION_ROLE " and " POOLER_ROLE
+              " exists, and its password would be replaced\nHINT: Rename or drop it.");
+}
+
+static const char *choose_client_method(struct setup *setup, struct session *session)
+{
+    const char *roles =
+        session_run(session, "SELECT string_agg(rolname, ', ' ORDER BY rolname) FROM pg_authid"
+                             " WHERE rolcanlogin AND NOT rolsuper AND rolpassword LIKE 'md5%%'");
+    if (*roles == '\0') {
+        return "scram-sha-256";
+    }
+    plan_warn(
+        setup,
+        "These roles have MD5 passwords: %.300s. So the method for clients is md5, which uses SCRAM for "
+        "the other roles.",
+        roles);
+    return "md5";
+}
+
+static void describe_cluster(struct setup *setup, struct session *session)
+{
+    struct bundle *bundle = &setup->bundle;
+    bundle->version = (int)(session_number(session, "server_version_num") / 10000);
+    if (session->code == ERR_OK && bundle->version < VERSION_LEAST) {
+        session->code =
+            error_set(session->err, ERR_REFUSED, "this is PostgreSQL %d, and pgregent needs %d or later",
+                      bundle->version, VERSION_LEAST);
+    }
+    bundle->system_identifier = session_run(session, IDENTIFIER_SQL);
+    bundle->verifies = !has_own_certificate(session);
+    if (!bundle->verifies) {
+        plan_warn(
+            setup,
+            "The server keeps its certificate %s. pgregent encrypts its connections to the servers, but "
+            "does not verify their certificates.",
+            session_setting(session, "ssl_cert_file"));
+    }
+    bundle->client_method = setup->wishes.skips_pooler ? "" : choose_client_method(setup, session);
+    bundle->endpoints = host_and_port(bundle->address, API_PORT);
+    bundle->origin_address = bundle->address;
+    bundle->files = keep_json(json_object());
+    bundle->settings = keep_json(json_object());
+    bundle->hba = bundle->ident = bundle->specification = "";
+    bundle->controller_password = random_hex(PASSWORD_BYTES);
+    bundle->replication_password = random_hex(PASSWORD_BYTES);
+    bundle->pooler_password = random_hex(PASSWORD_BYTES);
+    setup->host.defers_adoption =
+        session_holds(session, "EXISTS (SELECT FROM pg_stat_replication WHERE sync_state <> 'async')");
+    for (const char **standby = session_column(
+             session,
+             "SELECT DISTINCT host(client_addr) FROM pg_stat_replication WHERE client_addr IS NOT NULL");
+         *standby != NULL; standby++) {
+        if (!network_covers(bundle->networks, *standby)) {
+            plan_warn(setup, "The standby at %s is outside %s and could not join. Include it with --network.",
+                      *standby, bundle->networks);
+        }
+    }
+}
+
+int survey_founder(struct setup *setup, struct error *err)
+{
+    int rv = begin(setup, 0, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (!server_is_running(setup)) {
+        return error_set(err, ERR_REFUSED, "PostgreSQL is not running in %s\nHINT: %s", setup->host.data_dir,
+                         !server_has_data(setup) ? "Create a cluster there with initdb, and start it."
+                         : *setup->host.service == '\0'
+                             ? "Start it."
+                             : text_format("Run \"systemctl start %s\".", setup->host.service));
+    }
+    struct session session = session_open(setup, "postgres", err);
+    describe_cluster(setup, &session);
+    check_primary(&session);
+    check_running_server(setup, &session);
+    if (session.code == ERR_OK) {
+        tune_running_server(setup, &session);
+    }
+    setup->primary_host = setup->bundle.address;
+    setup->primary_port = setup->bundle.origin_port = setup->host.port;
+    rv = session_close(&session);
+    return rv == ERR_OK ? pooler_survey(setup, err) : rv;
+}
+
+/* --- The other hosts */
+
+static int try_primary(const struct setup *setup, const char *ca_file, struct error *err)
+{
+    PGconn *conn = PQconnectdb(
+        text_format("%s password=%s replication=true connect_timeout=10",
+                    replication_conninfo(setup, setup->primary_host, setup->primary_port, ca_file),
+                    quote_setting(setup->bundle.replication_password)));
+    int rv = ERR_OK;
+    if (PQstatus(conn) != CONNECTION_OK) {
+        rv =
+            error_set(err, ERR_REFUSED, "could not log in to the primary: %.300s\nHINT: %s",
+                      text_trim(PQerrorMessage(conn)),
+                      network_covers(setup->bundle.networks, setup->bundle.address)
+                          ? "Check that it is up, and that no firewall blocks its port."
+                          : "This host is outside the network of \"pgregent init\". Copy pgregent's lines in "
+                            "pg_hba.conf for this host's network, on every node, and reload.");
+    }
+    PQfinish(conn);
+    return rv;
+}
+
+static bool is_unused(const struct setup *setup, struct session *session)
+{
+    struct session template = session_open(setup, "template1", NULL);
+    bool is_empty = session_holds(session, HAS_NO_OBJECTS) && session_holds(&template, HAS_NO_OBJECTS);
+    (void)session_close(&template);
+    return is_empty;
+}
+
+static int refuse_data(const struct setup *setup, const char *what, const char *remedy, struct error *err)
+{
+    return error_set(err, ERR_REFUSED,
+                     "%s %s\nHINT: %sTo move it aside and copy the primary instead, pass --replace-data.",
+                     setup->host.data_dir, what, remedy);
+}
+
+static int survey_running_joiner(struct setup *setup, struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    bool is_related = strcmp(session_run(&session, IDENTIFIER_SQL), setup->bundle.system_identifier) == 0;
+    if (session.code != ERR_OK) {
+        return session_close(&session);
+    }
+    if (!is_related && is_unused(setup, &session)) {
+        setup->host.fate = DATA_UNUSED;
+        tune_clone(setup, &session);
+    } else if (!is_related) {
+        session.code = refuse_data(setup, "holds the data of another cluster", "", err);
+    } else if (!session_holds(&session,
+                              "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')")) {
+        session.code = refuse_data(setup, "is a copy of this cluster, but not a streaming standby",
+                                   "Make it stream from the primary first. ", err);
+    } else {
+        check_running_server(setup, &session);
+        if (session.code == ERR_OK) {
+            tune_running_server(setup, &session);
+        }
+    }
+    return session_close(&session);
+}
+
+int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
+{
+    struct host *host = &setup->host;
+    int rv = begin(setup, setup->bundle.version, err);
+    rv = rv == ERR_OK ? try_primary(setup, ca_file, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (!server_has_data(setup) || setup->wishes.replaces_data) {
+        host->fate = server_has_data(setup) ? DATA_REPLACED : DATA_MISSING;
+        tune_clone(setup, NULL);
+    } else if (server_is_running(setup)) {
+        rv = survey_running_joiner(setup, err);
+    } else {
+        rv = refuse_data(setup, "holds data, and its server is not running",
+                         "Start it, so that pgregent can look at it. ", err);
+    }
+    if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
+        host->aside = text_format("%s.before-pgregent", host->data_dir);
+        for (int n = 2; path_exists(host->aside); n++) {
+            host->aside = text_format("%s.before-pgregent.%d", host->data_dir, n);
+        }
+    }
+    return rv == ERR_OK ? pooler_survey(setup, err) : rv;
+}
+
+/* --- What the next host gets from this one */
+
+/* What follows @start in a file, up to @end: the operator may have changed a password. */
+static void reread_password(const char *path, const char *start, const char *end, const char **password)
+{
+    const char *text;
+    (void)file_get(path, &text, NULL);
+    const char *found = strstr(text, start);
+    if (found != NULL) {
+        found += strlen(start);
+        *password = text_format("%.*s", (int)strcspn(found, end), found);
+    }
+}
+
+/* JSON is UTF-8, and old files have Latin-1 in their comments. */
+static int read_rules(const char *path, const char **ret_text, struct error *err)
+{
+    int rv = file_get(path, ret_text, err);
+    if (keep_json(json_string(*ret_text)) == NULL) {
+        char *text = text_format("%s", *ret_text);
+        bool is_comment = false;
+        for (char *at = text; *at != '\0'; at++) {
+            is_comment = *at == '#' || (is_comment && *at != '\n');
+            if (is_comment && (*at & 0x80) != 0) {
+                *at = '?';
+            }
+        }
+        *ret_text = text;
+    }
+    return rv == ERR_NOT_FOUND ? ERR_OK : rv;
+}
+
+int survey_origin(struct setup *setup, struct error *err)
+{
+    struct bundle *bundle = &setup->bundle;
+    struct session session = session_open(setup, "postgres", err);
+    bundle->settings = portable_settings(&session);
+    bundle->version = (int)(session_number(&session, "server_version_num") / 10000);
+    bundle->system_identifier = session_run(&session, IDENTIFIER_SQL);
+    bundle->origin_address = bundle->address;
+    bundle->origin_port = (int)session_number(&session, "port");
+    bundle->specification = first_specification(setup);
+    reread_password(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &bundle->controller_password);
+    reread_password(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &bundle->replication_password);
+    reread_password(POOLER_USERS, "\"" POOLER_ROLE "\" \"", "\"", &bundle->pooler_password);
+    const char *hba_file = session_setting(&session, "hba_file");
+    const char *ident_file = session_setting(&session, "ident_file");
+    int rv = session_close(&session);
+    rv = rv == ERR_OK ? read_rules(hba_file, &bundle->hba, err) : rv;
+    return rv == ERR_OK ? read_rules(ident_file, &bundle->ident, err) : rv;
+}

@@ -1,0 +1,327 @@
+#define _GNU_SOURCE /* NOLINT: for memfd_create(). */
+#include "setup/system.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <libgen.h>
+#include <pwd.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/failpoint.h"
+#include "setup/text.h"
+
+#define SEARCH_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+enum { FILE_SIZE_MAX = 4 << 20, OUTPUT_SHOWN_MAX = 300 };
+
+const struct account root_account = {"root", "/root", 0, 0};
+
+static bool take_account(const struct passwd *entry, struct account *ret_account)
+{
+    if (entry != NULL) {
+        *ret_account = (struct account){text_format("%s", entry->pw_name), text_format("%s", entry->pw_dir),
+                                        entry->pw_uid, entry->pw_gid};
+    }
+    return entry != NULL;
+}
+
+bool account_find(const char *name, struct account *ret_account)
+{
+    return take_account(getpwnam(name), ret_account);
+}
+
+bool account_owning(const char *path, struct account *ret_account)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && take_account(getpwuid(status.st_uid), ret_account);
+}
+
+void act_as(const struct account *account)
+{
+    int saved = errno;
+    if (getuid() == 0 && geteuid() != account->uid &&
+        (seteuid(0) != 0 || initgroups(account->name, account->gid) != 0 || setegid(account->gid) != 0 ||
+         seteuid(account->uid) != 0)) {
+        abort(); /* Going on as the wrong user is worse. */
+    }
+    errno = saved;
+}
+
+void act_as_owner_of_parent(const char *path)
+{
+    struct account owner = root_account;
+    (void)account_owning(path_parent(path), &owner);
+    act_as(&owner);
+}
+
+const char *path_parent(const char *path)
+{
+    return dirname(text_format("%s", path));
+}
+
+bool path_exists(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0;
+}
+
+int path_error(struct error *err, const char *verb, const char *path)
+{
+    return error_set(err, ERR_IO, "could not %s %s: %s", verb, path, strerror(errno));
+}
+
+char **directory_list(const char *path)
+{
+    struct dirent **entries;
+    int n = scandir(path, &entries, NULL, alphasort), used = 0;
+    if (n < 0) {
+        return NULL;
+    }
+    char **names = keep_memory(calloc((size_t)n + 1, sizeof *names));
+    for (int i = 0; i < n; i++) {
+        if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0) {
+            names[used++] = text_format("%s", entries[i]->d_name);
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return names;
+}
+
+int directory_sync(const char *path, struct error *err)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rv = fd >= 0 && fsync(fd) == 0 ? ERR_OK : path_error(err, "sync", path);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return rv;
+}
+
+/* A user other than root keeps what it cannot give away: it owns the directory, so that grants nothing. */
+static bool set_access(int fd, uid_t uid, gid_t gid, mode_t mode)
+{
+    return (fchown(fd, uid, gid) == 0 || geteuid() != 0) && fchmod(fd, mode) == 0;
+}
+
+int directory_make(const char *path, uid_t uid, gid_t gid, mode_t mode, struct error *err)
+{
+    act_as_owner_of_parent(path);
+    int fd = mkdir(path, 0700) == 0 || errno == EEXIST ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    int rv = fd >= 0 && set_access(fd, uid, gid, mode) ? directory_sync(path_parent(path), err)
+                                                       : path_error(err, "create", path);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    act_as(&root_account);
+    return rv;
+}
+
+/* NULL on failure. */
+static const char *read_to_end(int fd)
+{
+    struct text text;
+    char bytes[4096];
+    ssize_t n;
+    size_t length = 0;
+    text_begin(&text);
+    while ((n = read(fd, bytes, sizeof bytes)) > 0 && (length += (size_t)n) <= FILE_SIZE_MAX) {
+        (void)fwrite(bytes, 1, (size_t)n, text.stream);
+    }
+    int reason = n < 0 ? errno : n > 0 ? EFBIG : EILSEQ;
+    const char *all = text_end(&text);
+    errno = reason;
+    return n == 0 && strlen(all) == length ? all : NULL;
+}
+
+int file_get(const char *path, const char **ret_text, struct error *err)
+{
+    act_as_owner_of_parent(path);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    act_as(&root_account);
+    const char *text = fd < 0 ? NULL : read_to_end(fd);
+    int rv = text != NULL      ? ERR_OK
+             : errno == ENOENT ? error_set(err, ERR_NOT_FOUND, "%s does not exist", path)
+                               : path_error(err, "read", path);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    *ret_text = text == NULL ? "" : text;
+    return rv;
+}
+
+static bool write_all(int fd, const char *text)
+{
+    for (size_t left = strlen(text); left > 0;) {
+        ssize_t n = write(fd, text, left);
+        if (n <= 0) {
+            return false;
+        }
+        text += n;
+        left -= (size_t)n;
+    }
+    return true;
+}
+
+/* As the current user. */
+static int replace(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err)
+{
+    const char *draft = text_format("%s.pgregent-new", path);
+    (void)unlink(draft);
+    int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return path_error(err, "create", draft);
+    }
+    bool is_written = set_access(fd, uid, gid, mode) && write_all(fd, text) && fsync(fd) == 0;
+    is_written = close(fd) == 0 && is_written;
+    if (!is_written || FAILPOINT(text_format("setup.file.%s", basename(text_format("%s", path)))) ||
+        rename(draft, path) != 0) {
+        (void)path_error(err, "write", path);
+        (void)unlink(draft);
+        return ERR_IO;
+    }
+    return directory_sync(path_parent(path), err);
+}
+
+int file_put(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err)
+{
+    act_as_owner_of_parent(path);
+    int rv = replace(path, text, uid, gid, mode, err);
+    act_as(&root_account);
+    return rv;
+}
+
+int file_edit(const char *path, const char *text, struct error *err)
+{
+    const char *old, *backup = text_format("%s.before-pgregent", path);
+    struct stat status;
+    int rv = file_get(path, &old, err);
+    if (rv == ERR_NOT_FOUND) {
+        return file_put(path, text, (uid_t)-1, (gid_t)-1, 0600, err);
+    }
+    if (rv != ERR_OK || strcmp(old, text) == 0) {
+        return rv;
+    }
+    act_as_owner_of_parent(path);
+    char *target = realpath(path, NULL); /* A link stays a link. */
+    if (target == NULL || stat(target, &status) != 0) {
+        rv = path_error(err, "read", path);
+    } else {
+        mode_t mode = status.st_mode & 0777;
+        rv = path_exists(backup) ? ERR_OK : replace(backup, old, status.st_uid, status.st_gid, mode, err);
+        rv = rv == ERR_OK ? replace(target, text, status.st_uid, status.st_gid, mode, err) : rv;
+    }
+    free(target);
+    act_as(&root_account);
+    return rv;
+}
+
+const char *file_in_memory(const char *text)
+{
+    int fd = memfd_create("pgregent", MFD_CLOEXEC);
+    return fd >= 0 && fchmod(fd, 0600) == 0 && write_all(fd, text) ? text_format("/proc/self/fd/%d", fd)
+                                                                   : NULL;
+}
+
+const char *program_find(const char *name)
+{
+    if (strchr(name, '/') != NULL) {
+        return access(name, X_OK) == 0 ? name : NULL;
+    }
+    for (char **directory = text_split(SEARCH_PATH, ':'); *directory != NULL; directory++) {
+        const char *path = text_format("%s/%s", *directory, name);
+        if (access(path, X_OK) == 0) {
+            return path;
+        }
+    }
+    return NULL;
+}
+
+static void become_program(const struct account *account, const char *path, const char *const *arguments,
+                           int output, pid_t parent)
+{
+    char *environment[] = {text_format("PATH=" SEARCH_PATH), text_format("HOME=%s", account->home),
+                           text_format("LANG=C"), NULL};
+    size_t n = 0;
+    while (arguments[n] != NULL) {
+        n++;
+    }
+    char **words = keep_memory(calloc(n + 1, sizeof *words));
+    (void)memcpy(words, arguments, n * sizeof *words);
+    bool is_ready = dup2(output, STDOUT_FILENO) >= 0 && dup2(output, STDERR_FILENO) >= 0 &&
+                    dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 && chdir("/") == 0 &&
+                    (getuid() != 0 || (initgroups(account->name, account->gid) == 0 &&
+                                       setgid(account->gid) == 0 && setuid(account->uid) == 0)) &&
+                    prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent;
+    if (is_ready) {
+        (void)execve(path, words, environment);
+    }
+    perror(path);
+    _exit(127);
+}
+
+static int run(const struct account *account, const char *const *arguments, int output, struct error *err)
+{
+    const char *path = program_find(arguments[0]);
+    pid_t parent = getpid();
+    int status = 0;
+    if (path == NULL) {
+        return error_set(err, ERR_NOT_FOUND, "%s is not installed", arguments[0]);
+    }
+    (void)fflush(NULL);
+    pid_t child = fork();
+    if (child == 0) {
+        become_program(account, path, arguments, output, parent);
+    }
+    if (child < 0 || waitpid(child, &status, 0) != child) {
+        return path_error(err, "run", path);
+    }
+    return status == 0 ? ERR_OK : error_set(err, ERR_REJECTED, "%s failed", arguments[0]);
+}
+
+int program_show(const struct account *account, const char *const *arguments, struct error *err)
+{
+    return run(account, arguments, STDERR_FILENO, err);
+}
+
+int program_run(const struct account *account, const char *const *arguments, const char **ret_output,
+                struct error *err)
+{
+    int fd = memfd_create("output", MFD_CLOEXEC); /* Unlike a pipe, it does not wait for a daemon's end. */
+    if (fd < 0) {
+        return path_error(err, "run", arguments[0]);
+    }
+    int rv = run(account, arguments, fd, err);
+    const char *output = lseek(fd, 0, SEEK_SET) == 0 ? read_to_end(fd) : NULL;
+    (void)close(fd);
+    output = text_trim(output == NULL ? "" : output);
+    if (ret_output != NULL) {
+        *ret_output = output;
+    }
+    size_t skipped = strlen(output) > OUTPUT_SHOWN_MAX ? strlen(output) - OUTPUT_SHOWN_MAX : 0;
+    return rv == ERR_REJECTED ? error_set(err, rv, "%s failed: %s", arguments[0], output + skipped) : rv;
+}
+
+const char *random_hex(size_t n_bytes)
+{
+    struct text text;
+    text_begin(&text);
+    for (size_t i = 0; i < n_bytes; i++) {
+        unsigned char byte;
+        if (getrandom(&byte, 1, 0) != 1) {
+            abort();
+        }
+        text_add(&text, "%02x", byte);
+    }
+    return text_end(&text);
+}

@@ -1,0 +1,62 @@
+/* Files and programs of this host, for a process that runs as root.
+ *
+ * Root must not follow a link that another user has planted. So a file is read and written with the identity of
+ * the user who owns its directory. */
+#ifndef SETUP_SYSTEM_H
+#define SETUP_SYSTEM_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "base/error.h"
+
+struct account {
+    const char *name, *home;
+    uid_t uid;
+    gid_t gid;
+};
+
+extern const struct account root_account;
+
+bool account_find(const char *name, struct account *ret_account);
+bool account_owning(const char *path, struct account *ret_account);
+/* Changes the effective user, until act_as(&root_account). Does nothing unless root started the process. */
+void act_as(const struct account *account);
+void act_as_owner_of_parent(const char *path);
+
+const char *path_parent(const char *path);
+bool path_exists(const char *path);
+/* The names in a directory, ended by NULL; NULL if it cannot be read. */
+char **directory_list(const char *path);
+int directory_make(const char *path, uid_t uid, gid_t gid, mode_t mode, struct error *err);
+int directory_sync(const char *path, struct error *err);
+/* ERR_IO with errno's text. */
+int path_error(struct error *err, const char *verb, const char *path);
+
+/* Its bytes, unconverted. ERR_NOT_FOUND sets @ret_text to "". */
+int file_get(const char *path, const char **ret_text, struct error *err);
+/* Atomic and durable. */
+int file_put(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err);
+/* The same for an operator's file. Its owner and mode stay, and its first version is kept as PATH.before-pgregent.
+ * A file that is missing is created for the owner of its directory. */
+int file_edit(const char *path, const char *text, struct error *err);
+/* A path under which this process alone can read @text; nothing reaches a disk. NULL on failure. */
+const char *file_in_memory(const char *text);
+
+#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* Runs a program with a clean environment and waits for it. It dies with this process. Its output goes to
+ * @ret_output, which may be NULL, and its end into the error. */
+int program_run(const struct account *account, const char *const *arguments, const char **ret_output,
+                struct error *err);
+/* The same, with its output on our standard error. */
+int program_show(const struct account *account, const char *const *arguments, struct error *err);
+/* The path of a program in the standard directories; NULL if it is not installed. */
+const char *program_find(const char *name);
+
+#define SYSTEMCTL(err, ...) program_run(&root_account, ARGUMENTS("systemctl", __VA_ARGS__), NULL, (err))
+
+/* @n_bytes random bytes as hexadecimal digits. */
+const char *random_hex(size_t n_bytes);
+
+#endif

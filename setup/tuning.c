@@ -1,0 +1,224 @@
+#include "setup/tuning.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "setup/network.h"
+
+enum {
+    WAL_SENDERS_LEAST = 9, /* Three nodes plus 6, as `check` requires. */
+    WAL_SENDERS = 24,      /* Enough for the largest cluster. */
+    REPLICATION_SLOTS = 20,
+    WAL_KEEP_MB = 2048,
+    SENDER_TIMEOUT_LEAST_MS = 1000,
+    SENDER_TIMEOUT_MOST_MS = 10000,
+};
+
+/* The last value of each name, as "name=value". */
+#define FILE_SETTINGS_SQL                                                                                    \
+    "SELECT DISTINCT ON (lower(name)) lower(name) || '=' || setting FROM pg_file_settings"                   \
+    " WHERE name IS NOT NULL AND sourcefile NOT LIKE '%%/postgresql.auto.conf' ORDER BY lower(name), seqno DESC"
+
+bool setting_is_local(const char *name)
+{
+    return text_lists("listen_addresses,port,cluster_name,data_directory,config_file,hba_file,ident_file,"
+                      "external_pid_file,stats_temp_directory,unix_socket_directories,ssl,ssl_cert_file,"
+                      "ssl_key_file,primary_conninfo,primary_slot_name,promote_trigger_file,"
+                      "recovery_min_apply_delay",
+                      name) ||
+           text_starts_with(name, "recovery_target");
+}
+
+static json_t *read_pairs(const char **pairs)
+{
+    json_t *settings = keep_json(json_object());
+    for (; *pairs != NULL; pairs++) {
+        size_t length = strcspn(*pairs, "=");
+        (void)json_object_set_new(settings, text_format("%.*s", (int)length, *pairs),
+                                  json_string(*pairs + length + ((*pairs)[length] == '=')));
+    }
+    return settings;
+}
+
+json_t *portable_settings(struct session *session)
+{
+    json_t *settings = read_pairs(session_column(session, FILE_SETTINGS_SQL)), *value;
+    const char *name;
+    void *next;
+    json_object_foreach_safe(settings, next, name, value)
+    {
+        if (setting_is_local(name) || strcmp(name, "synchronous_standby_names") == 0) {
+            (void)json_object_del(settings, name);
+        }
+    }
+    return settings;
+}
+
+bool has_own_certificate(struct session *session)
+{
+    return session_holds(session, "current_setting('ssl')::bool"
+                                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|^" TLS_DIR "/)'");
+}
+
+static void set(struct setup *setup, const char *name, const char *value)
+{
+    (void)json_object_set_new(setup->host.settings, name, json_string(value));
+}
+
+static void add_restart_reason(struct setup *setup, const char *reason)
+{
+    const char *others = setup->host.restart;
+    setup->host.restart = text_format("%s%s%s", others, *others == '\0' ? "" : ", ", reason);
+}
+
+static void set_with_restart(struct setup *setup, const char *name, const char *value)
+{
+    set(setup, name, value);
+    add_restart_reason(setup, name);
+}
+
+static void set_certificate(struct setup *setup)
+{
+    set(setup, "ssl", "on");
+    set(setup, "ssl_cert_file", TLS_DIR "/server.crt");
+    set(setup, "ssl_key_file", TLS_DIR "/server.key");
+}
+
+static bool is(struct session *session, const char *name, const char *value)
+{
+    return strcmp(session_setting(session, name), value) == 0;
+}
+
+static void tune_listening(struct setup *setup, struct session *session)
+{
+    const char *now = session_setting(session, "listen_addresses");
+    int fd = network_connect(setup->bundle.address, setup->host.port);
+    if (fd >= 0) {
+        (void)close(fd);
+    } else {
+        set_with_restart(setup, "listen_addresses",
+                         *now == '\0' || strcmp(now, "localhost") == 0
+                             ? "*"
+                             : text_format("%s,%s", now, setup->bundle.address));
+    }
+}
+
+/* A standby stops replay if its max_wal_senders is lower than the primary's, and a higher one bars a switchover. */
+static void tune_wal_senders(struct setup *setup, struct session *session)
+{
+    long senders = session_number(session, "max_wal_senders");
+    bool is_alone =
+        setup->host.is_founder && !session_holds(session, "EXISTS (SELECT FROM pg_stat_replication)");
+    if (is_alone &&
+        (senders < WAL_SENDERS_LEAST || (senders < WAL_SENDERS && *setup->host.restart != '\0'))) {
+        set_with_restart(setup, "max_wal_senders", text_format("%d", WAL_SENDERS));
+        if (session_number(session, "max_replication_slots") < REPLICATION_SLOTS) {
+            set(setup, "max_replication_slots", text_format("%d", REPLICATION_SLOTS));
+        }
+    } else if (senders < WAL_SENDERS_LEAST && session->code == ERR_OK) {
+        session->code = error_set(session->err, ERR_REFUSED,
+                                  "max_wal_senders is %ld, and three nodes need %d\nHINT: Set it to %d and "
+                                  "restart the servers, standbys first.",
+                                  senders, WAL_SENDERS_LEAST, WAL_SENDERS);
+    }
+}
+
+static void tune_for_restart(struct setup *setup, struct session *session)
+{
+    bool is_outside = *setup->host.service != '\0' && !server_is_in_service(setup);
+    tune_listening(setup, session);
+    if (is(session, "wal_level", "minimal")) {
+        set_with_restart(setup, "wal_level", "replica");
+    }
+    if (is(session, "hot_standby", "off")) {
+        set_with_restart(setup, "hot_standby", "on");
+    }
+    if (is(session, "wal_log_hints", "off") && is(session, "data_checksums", "off")) {
+        set_with_restart(setup, "wal_log_hints", "on");
+    }
+    if (is_outside) {
+        add_restart_reason(setup, text_format("a start by %s", setup->host.service));
+    }
+    tune_wal_senders(setup, session);
+    if (!is(session, "cluster_name", setup->bundle.name) && *setup->host.restart != '\0') {
+        set(setup, "cluster_name", setup->bundle.name);
+    }
+    if (*setup->host.restart != '\0' && !server_is_in_service(setup)) { /* Its command line will be gone. */
+        json_t *given = read_pairs(session_column(
+            session,
+            "SELECT name || '=' || current_setting(name) FROM pg_settings WHERE source = 'command line'"
+            " AND name NOT IN ('config_file', 'data_directory') AND NOT EXISTS (SELECT FROM"
+            " pg_file_settings AS f WHERE f.name = pg_settings.name AND f.setting = pg_settings.setting)"));
+        (void)json_object_update_missing(setup->host.settings, given);
+    }
+}
+
+static void tune_wal_retention(struct setup *setup, struct session *session)
+{
+    if (session_number(session, "wal_keep_size") < WAL_KEEP_MB) {
+        set(setup, "wal_keep_size", "2GB");
+    }
+    if (is(session, "max_slot_wal_keep_size", "-1")) {
+        set(setup, "max_slot_wal_keep_size", "10GB");
+        const char *slots =
+            session_run(session, "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots");
+        if (*slots != '\0') {
+            plan_warn(
+                setup,
+                "max_slot_wal_keep_size = 10GB also invalidates these slots if they fall that far behind: "
+                "%s. Set another limit first to keep it.",
+                slots);
+        }
+    }
+}
+
+void tune_running_server(struct setup *setup, struct session *session)
+{
+    long timeout_ms = session_number(session, "wal_sender_timeout");
+    set(setup, "pgregent.stamp", "none");
+    tune_for_restart(setup, session);
+    tune_wal_retention(setup, session);
+    if (timeout_ms < SENDER_TIMEOUT_LEAST_MS || timeout_ms > SENDER_TIMEOUT_MOST_MS) {
+        set(setup, "wal_sender_timeout", "5s");
+    }
+    if (setup->bundle.version < 14 && is(session, "password_encryption", "md5") &&
+        strcmp(setup->bundle.client_method, "md5") != 0) {
+        set(setup, "password_encryption", "scram-sha-256");
+    }
+    if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) { /* See docs/cdc.md. */
+        set(setup, "hot_standby_feedback", "on");
+        set(setup, "sync_replication_slots", "on");
+    }
+    bool is_own = has_own_certificate(session);
+    if (is_own && setup->bundle.verifies) {
+        plan_warn(setup, "The server stops using %s, because the other nodes accept only pgregent's CA.",
+                  session_setting(session, "ssl_cert_file"));
+    }
+    if (!is_own || setup->bundle.verifies) {
+        set_certificate(setup);
+    }
+}
+
+void tune_clone(struct setup *setup, struct session *session)
+{
+    struct host *host = &setup->host;
+    bool has_own_files = !text_starts_with(host->config_file, text_format("%s/", host->data_dir));
+    json_t *own = session != NULL && has_own_files ? portable_settings(session) : NULL, *value;
+    const char *name;
+    json_object_foreach(setup->bundle.settings, name, value)
+    {
+        if (!json_equal(value, json_object_get(own, name)) && !setting_is_local(name)) {
+            (void)json_object_set(host->settings, name, value);
+        }
+    }
+    set(setup, "listen_addresses", "*");
+    set(setup, "cluster_name", setup->bundle.name);
+    set(setup, "pgregent.stamp", "none");
+    set_certificate(setup);
+    if (!has_own_files) { /* The primary's postgresql.conf arrives with the data. */
+        set(setup, "port", text_format("%d", host->port));
+        set(setup, "hba_file", host->hba_file);
+        set(setup, "ident_file", host->ident_file);
+    }
+}

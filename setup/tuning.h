@@ -1,0 +1,17 @@
+/* Decides which settings a server needs, and whether that takes a restart. */
+#ifndef SETUP_TUNING_H
+#define SETUP_TUNING_H
+
+#include "setup/server.h"
+
+/* For the running server of @session. It changes what is needed, and no more. */
+void tune_running_server(struct setup *setup, struct session *session);
+/* For a new copy of the primary. @session, to the unused cluster that it replaces, may be NULL. */
+void tune_clone(struct setup *setup, struct session *session);
+/* What the configuration files set, without what is particular to a host or to its role. */
+json_t *portable_settings(struct session *session);
+bool setting_is_local(const char *name);
+/* Whether it serves TLS with a certificate that the operator has chosen. */
+bool has_own_certificate(struct session *session);
+
+#endif
