@@ -40,6 +40,7 @@ TARGETS = {
     "conninfo": "pg_conninfo_format conninfo_park",
     "probe": "fields_encode",
     "spec": "check_frontend spec_write",
+    "timestamp": "timestamp_parse",
     "vote": "vote_load logfile_next",
     "words": "lsn_format pg_conninfo_parse conninfo_show",
 }
