@@ -68,6 +68,9 @@ static bool has_hook(void *data, const char *cluster, const char *name, enum hoo
     const struct api_parts *parts = data;
     const struct config *config = parts->config;
     size_t length = strcspn(name, "@");
+    if (event == HOOK_VETO && reconcilers_include(name)) {
+        return true; /* It can bar a switchover, and is skipped in the same way. */
+    }
     if (name[length] == '@' && (parts->membership->is_stopping || id_of(parts, name + length + 1) == 0)) {
         return false;
     }

@@ -63,7 +63,8 @@ static bool is_unfit(const struct gate *gate, const struct core *core, const str
         (void)finding_format(finding, core->cluster, ret_why, size);
         return true;
     }
-    return reconcilers_bar_switchover(gate->options.reconcilers, core, node, ret_why, size);
+    return reconcilers_bar_switchover(gate->options.reconcilers, core, node, gate->request.skip_hooks,
+                                      ret_why, size);
 }
 
 /* Returns true if something stands in the way, and describes it. May choose the request's node. */

@@ -1,6 +1,8 @@
 #include "controller/daemon/reconcilers.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/memory.h"
 #include "controller/archive/reconciler.h"
@@ -94,11 +96,32 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
     on_prepared(preparation);
 }
 
-bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
-                                char *ret_why, size_t size)
+static bool is_listed(const struct reconciler *reconciler, const char *names)
+{
+    char list[TEXT_SIZE + 2], item[NAME_SIZE + 2];
+    if (reconciler->name == NULL) {
+        return false;
+    }
+    (void)snprintf(list, sizeof list, ",%s,", names);
+    (void)snprintf(item, sizeof item, ",%s,", reconciler->name);
+    return strstr(list, item) != NULL;
+}
+
+bool reconcilers_include(const char *name)
 {
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        if (all[i]->bars_switchover != NULL &&
+        if (is_listed(all[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
+                                const char *skipped, char *ret_why, size_t size)
+{
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->bars_switchover != NULL && !is_listed(all[i], skipped) &&
             all[i]->bars_switchover(reconcilers->selves[i], core, candidate, ret_why, size)) {
             return true;
         }

@@ -21,9 +21,12 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
 void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
                                     void (*done)(void *ctx), void *ctx);
 
-/* @ret_why is the reason of the first reconciler that objects. */
+/* Is @name one that --skip-hook can name? */
+bool reconcilers_include(const char *name);
+
+/* @ret_why is the reason of the first reconciler that objects, apart from those in the comma-separated @skipped. */
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
-                                char *ret_why, size_t size);
+                                const char *skipped, char *ret_why, size_t size);
 
 /* Returns false, without calling @done, if the request is for the core. */
 bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,

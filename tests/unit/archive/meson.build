@@ -1,0 +1,2 @@
+test('archive', executable('test_archive', 'test_archive.c', '../../../agent/archive.c', c_args: '-D_GNU_SOURCE',
+  dependencies: [archive_dep, cmocka]), suite: 'unit')
