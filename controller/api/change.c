@@ -12,6 +12,13 @@
 
 /* --- Requests about a cluster */
 
+void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done)
+{
+    (void)snprintf(request->cluster, sizeof request->cluster, "%s", exchange->cluster);
+    (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", exchange->call.caller);
+    exchange->api->source.request(exchange->api->source.data, request, done, exchange);
+}
+
 static void on_request_done(void *ctx, int code, const char *text)
 {
     struct exchange *exchange = ctx;
@@ -137,9 +144,12 @@ void change_request(struct exchange *exchange)
                                                  : argument_is_true(exchange, "dry_run") ||
                                                        argument_is_true(exchange, "accept_data_loss") ||
                                                        argument_is_true(exchange, "release");
-    (void)snprintf(request.cluster, sizeof request.cluster, "%s", exchange->cluster);
-    (void)snprintf(request.operator_name, sizeof request.operator_name, "%s", exchange->call.caller);
-    exchange->api->source.request(exchange->api->source.data, &request, on_request_done, exchange);
+    char at[TEXT_SIZE];
+    if (*argument(exchange, "at", at, sizeof at) != '\0') {
+        schedule_switchover(exchange, &request, at);
+    } else {
+        exchange_request(exchange, &request, on_request_done);
+    }
 }
 
 /* --- Specifications */
@@ -186,8 +196,10 @@ static bool is_conditional(const struct exchange *exchange)
 static bool meets_condition(struct exchange *exchange, const struct core *core)
 {
     char expected[REVISION_SIZE], actual[REVISION_SIZE] = "none";
-    for (const struct exchange *other = exchange->api->applying; other != NULL; other = other->next_applying) {
-        if (strcmp(other->cluster, exchange->cluster) == 0 && (is_conditional(exchange) || is_conditional(other))) {
+    for (const struct exchange *other = exchange->api->applying; other != NULL;
+         other = other->next_applying) {
+        if (strcmp(other->cluster, exchange->cluster) == 0 &&
+            (is_conditional(exchange) || is_conditional(other))) {
             answer_error(exchange, ERR_REFUSED, NULL, "Run the command again.",
                          "another specification of %s is being applied", exchange->cluster);
             return false;
@@ -329,11 +341,9 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
         return;
     }
     struct request request = {.kind = REQUEST_APPLY, .spec = *exchange->spec};
-    (void)snprintf(request.cluster, sizeof request.cluster, "%s", exchange->cluster);
-    (void)snprintf(request.operator_name, sizeof request.operator_name, "%s", exchange->call.caller);
     exchange->next_applying = exchange->api->applying;
     exchange->api->applying = exchange;
-    source->request(source->data, &request, on_applied, exchange);
+    exchange_request(exchange, &request, on_applied);
 }
 
 /* From the body of the call to exchange->spec; false: answered that it is wrong. */

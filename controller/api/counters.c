@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "controller/api/internal.h"
+#include "controller/steps/ledger.h"
 
 enum {
     BUCKETS = 10,
@@ -21,8 +22,8 @@ static const uint64_t hook_bounds_ms[BUCKETS] = {25,    100,   250,    1000,    
 static const char *const phase_names[PHASES] = {"freeze",  "choose",   "prepare",
                                                 "promote", "reattach", "redirect"};
 
-enum kind { KIND_FAILOVER, KIND_SWITCHOVER, KIND_NR };
-static const char *const kind_names[KIND_NR] = {"failover", "switchover"};
+enum kind { KIND_FAILOVER, KIND_SWITCHOVER, KIND_RESTART, KIND_NR };
+static const char *const kind_names[KIND_NR] = {"failover", "switchover", "restart"};
 
 enum outcome { OUTCOME_COMPLETED, OUTCOME_ROLLED_BACK, OUTCOME_FORCED, OUTCOME_NR };
 static const char *const outcome_names[OUTCOME_NR] = {"completed", "rolled_back", "forced"};
@@ -112,6 +113,12 @@ void counters_release(struct counters *counters)
     }
 }
 
+/* The check of a frontend is recorded like a hook, but without a duration. */
+static bool is_timed(const struct hook_series *hook)
+{
+    return strncmp(hook->name, FRONTEND_PREFIX, strlen(FRONTEND_PREFIX)) != 0;
+}
+
 static void observe(struct histogram *histogram, const uint64_t *bounds_ms, uint64_t ms)
 {
     for (unsigned i = 0; i < BUCKETS; i++) {
@@ -129,7 +136,9 @@ static uint64_t elapsed_ms(int64_t from_ms, int64_t to_ms)
 
 static enum kind kind_of(const struct recovery *recovery)
 {
-    return recovery->kind == RECOVERY_FAILOVER ? KIND_FAILOVER : KIND_SWITCHOVER;
+    return recovery->kind == RECOVERY_FAILOVER ? KIND_FAILOVER
+           : recovery->restarts                ? KIND_RESTART
+                                               : KIND_SWITCHOVER;
 }
 
 void counters_add(struct counters *counters, const struct entry *entry, const struct feed_mark *before,
@@ -142,7 +151,9 @@ void counters_add(struct counters *counters, const struct entry *entry, const st
         struct hook_series *hook = get_hook(cluster, &entry->hooks[i]);
         if (hook != NULL && entry->hooks[i].attempts > 0) {
             hook->failures += !entry->hooks[i].done;
-            observe(&hook->durations, hook_bounds_ms, entry->hooks[i].took_ms);
+            if (is_timed(hook)) {
+                observe(&hook->durations, hook_bounds_ms, entry->hooks[i].took_ms);
+            }
         }
     }
     if (before->step == STEP_NONE || recovery->step <= before->step) {
@@ -152,9 +163,9 @@ void counters_add(struct counters *counters, const struct entry *entry, const st
             elapsed_ms(before->step_time_ms, entry->time_ms));
     /* Not at its close, which a failing hook can put off for ever. */
     if (recovery->step == STEP_COMMITTED) {
-        cluster->recoveries[kind][recovery->accept_loss   ? OUTCOME_FORCED
-                                  : recovery->rolled_back ? OUTCOME_ROLLED_BACK
-                                                          : OUTCOME_COMPLETED]++;
+        cluster->recoveries[kind][recovery->accept_loss                          ? OUTCOME_FORCED
+                                  : recovery->rolled_back && !recovery->restarts ? OUTCOME_ROLLED_BACK
+                                                                                 : OUTCOME_COMPLETED]++;
         observe(&cluster->durations[kind], recovery_bounds_ms,
                 elapsed_ms(recovery->began_ms, entry->time_ms));
     }
@@ -238,7 +249,9 @@ static void write_hook_durations(FILE *out, const char *name, const struct clust
 {
     for (const struct hook_series *hook = cluster->hooks; hook != NULL; hook = hook->next) {
         const struct series series = hook_series_of(name, cluster, hook);
-        write_histogram(out, &series, &hook->durations, hook_bounds_ms);
+        if (is_timed(hook)) {
+            write_histogram(out, &series, &hook->durations, hook_bounds_ms);
+        }
     }
 }
 

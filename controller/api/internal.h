@@ -31,7 +31,7 @@ struct exchange {
     struct spec *spec;         /* Of `apply`, between its steps; */
     json_t *report;            /* likewise. */
     struct exchange *next_applying;
-    json_t *body;              /* Owns call.body if that was taken out of a JSON object. */
+    json_t *body; /* Owns call.body if that was taken out of a JSON object. */
     api_answer_cb done;
     void *ctx;
 };
@@ -58,6 +58,8 @@ enum node_check {
     NODE_CHECK_HEALTH,
 };
 
+enum { MAINTENANCE_START, MAINTENANCE_CANCEL };
+
 struct route {
     const char *method;
     const char *path; /* "/v1/clusters/{cluster}/history/{recovery}" */
@@ -66,7 +68,6 @@ struct route {
     void (*handle)(struct exchange *exchange);
     int what;              /* For handlers with several routes. */
     const char *arguments; /* "to deadline": those it knows; any other is refused. */
-    const char *summary;   /* For people, in the description. */
 };
 extern const struct route routes[]; /* Ends with a method of NULL. */
 
@@ -111,6 +112,12 @@ bool exchange_is_too_early(struct exchange *exchange, const char *of_what);
 
 /* The cluster of the path; NULL: answered that there is none. */
 const struct core *exchange_cluster(struct exchange *exchange);
+
+/* Make @request about the cluster of the call, in the caller's name. @done gets the exchange. */
+void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done);
+
+/* Answers by scheduling @switchover for the time @at. */
+void schedule_switchover(struct exchange *exchange, const struct request *switchover, const char *at);
 
 /* --- Pieces of answers. */
 
@@ -198,6 +205,8 @@ void view_hooks(struct exchange *exchange);
 void view_events(struct exchange *exchange);
 
 void change_request(struct exchange *exchange);
+void change_restart(struct exchange *exchange);
+void change_cancel_switchover(struct exchange *exchange);
 void change_specification(struct exchange *exchange);
 void change_preflight(struct exchange *exchange);
 void change_members(struct exchange *exchange);

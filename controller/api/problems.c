@@ -241,7 +241,7 @@ static void report_failover(struct report *report, const struct readiness *readi
 {
     const struct core *core = report->core;
     const struct recovery *recovery = &report->record->recovery;
-    const char *kind = recovery_kind_names[recovery->kind];
+    const char *kind = recovery_title(recovery);
     struct node_status primary = {0};
     if (report->record->primary < NODES_MAX) {
         core_node_status(core, report->record->primary, &primary);
@@ -249,8 +249,9 @@ static void report_failover(struct report *report, const struct readiness *readi
     if (record_is_unsettled(report->record)) {
         bool is_blocked = report->record->paused || report->raft->leader_id == 0 ||
                           core->now_ms - core->step_since_ms >= BLOCKED_AFTER_MS;
-        problem(report, is_blocked ? LEVEL_ERROR : LEVEL_NOTICE, NULL, "the %s from %s is %s", kind,
-                recovery->old_primary_name, is_blocked ? "blocked" : "in progress");
+        problem(report, is_blocked ? LEVEL_ERROR : LEVEL_NOTICE, NULL, "the %s %s %s is %s", kind,
+                recovery->restarts ? "of" : "from", recovery->old_primary_name,
+                is_blocked ? "blocked" : "in progress");
         cause(report, *core->reason != '\0' ? find_obstacle(report) : recovery->cause);
         if (is_blocked && recovery->kind == RECOVERY_FAILOVER) {
             hint_at_blocked_failover(report, readiness);
@@ -464,6 +465,9 @@ static void report_node(struct report *report, uint32_t slot)
     /* Only the primary's answer shows who streams, and a failover detaches the standbys on purpose. */
     bool should_stream =
         slot != primary && report->writes->has_setting && !record_is_recovering(report->record);
+    if (slot == record_restarting(report->record) && node->duty == DUTY_NONE) {
+        return; /* It is down on purpose, and the restart reports its own problems. */
+    }
     if (node->fenced) {
         problem(report, LEVEL_NOTICE, name, "%s is fenced and refuses clients", name);
         hint(report, "Run \"pgregent node unfence %s %s\" to undo this.", report->cluster, name);

@@ -119,8 +119,8 @@ static void describe_state(const struct record *record, char *ret_text)
     if (record->primary >= NODES_MAX) {
         (void)snprintf(ret_text, TEXT_SIZE, "not adopted yet");
     } else if (record_is_unsettled(record)) {
-        (void)snprintf(ret_text, TEXT_SIZE, "a %s from %s is in progress", recovery_title(&record->recovery),
-                       record->recovery.old_primary_name);
+        (void)snprintf(ret_text, TEXT_SIZE, "a %s %s %s is in progress", recovery_title(&record->recovery),
+                       record->recovery.restarts ? "of" : "from", record->recovery.old_primary_name);
     } else {
         (void)snprintf(ret_text, TEXT_SIZE, "%s is the primary", record->nodes[record->primary].spec.name);
     }

@@ -117,15 +117,18 @@ static json_t *show_node(const struct core *core, uint32_t slot)
     bool lag_is_known = node_lag(core, &status, &lag_bytes);
     uint64_t received = seen == NULL ? 0 : seen->in_recovery ? seen->receive_lsn : seen->position.lsn;
     return json_pack(
-        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:o, s:b}", "name",
-        node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
+        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:o, s:b, s:s?}",
+        "name", node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
         node_role(core, slot, &status), "health", verdict_names[status.verdict], "timeline",
         seen == NULL ? json_null() : json_integer(seen->position.timeline), "receive_lsn", show_lsn(received),
         "replay_lsn", show_lsn(seen == NULL ? 0 : seen->position.lsn), "lag_bytes",
         lag_is_known ? json_integer((json_int_t)lag_bytes) : json_null(), "sync", status.synchronous,
         "reachable", status.verdict == VERDICT_UP, "streaming", status.streaming, "drained", node->drained,
         "duty", duty_names[node->duty], "duty_why", SHOW_TEXT(node->duty_why), "repair",
-        show_repair(core, slot), "site", SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot));
+        show_repair(core, slot), "site", SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot),
+        "upstream",
+        status.streaming && status.upstream < NODES_MAX ? core->record.nodes[status.upstream].spec.name
+                                                        : NULL);
 }
 
 static const struct rule *newest_rule(const struct record *record)
@@ -283,8 +286,9 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
         member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule", show_rule(record),
         "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
-        "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy", is_busy(core),
-        "pause", show_pause(core), "problems", problems, "controllers", show_controllers(source, &raft));
+        "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy",
+        is_busy(core), "pause", show_pause(core), "problems", problems, "controllers",
+        show_controllers(source, &raft));
     reports_merge(source, core, cluster, gauges);
     return cluster;
 }

@@ -125,8 +125,8 @@ void writes_judge(const struct core *core, struct writes *ret)
         ret->has_setting = true;
     }
     if (record_is_unsettled(record)) {
-        conclude(ret, WRITES_BLOCKED, "the %s from %s has not finished",
-                 recovery_kind_names[record->recovery.kind], record->recovery.old_primary_name);
+        conclude(ret, WRITES_BLOCKED, "the %s %s %s has not finished", recovery_title(&record->recovery),
+                 record->recovery.restarts ? "of" : "from", record->recovery.old_primary_name);
     } else if (is_down(core, primary) && is_heard_by_standby(core)) {
         conclude(ret, WRITES_UNKNOWN,
                  "primary %s does not answer the controllers, but a standby still hears from it", name);

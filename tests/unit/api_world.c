@@ -150,7 +150,7 @@ void world_stream(struct world *world, nodeset standbys)
                                       .flush_lsn = seen->position.lsn,
                                       .replay_lsn = seen->position.lsn};
             (void)standby_name_format(&core->record, node, rule->epoch, sender->name, sizeof sender->name);
-            (void)snprintf(seen->receiver_name, sizeof seen->receiver_name, "%s", sender->name);
+            (void)memcpy(seen->receiver_name, sender->name, sizeof seen->receiver_name);
         }
     }
 }

@@ -616,6 +616,36 @@ static void test_a_conditional_apply_loses_no_other(void **state)
     expect(world, "operator", request, text, 409, "has changed since it was read");
 }
 
+static void test_planned_work_reaches_the_core_in_its_words(void **state)
+{
+    struct world *world = *state;
+    const struct request *request = &world->request;
+    expect(world, "operator", "POST " CLUSTER "/switchover?at=tomorrow", NULL, 400, "at: expected a time");
+    expect(world, "operator", "POST " CLUSTER "/switchover?at=1970-01-01T00:00:00Z", NULL, 400, "at: expected");
+    expect(world, "operator", "POST " CLUSTER "/switchover?at=2030-01-01T00:00:00Z&dry_run=true", NULL, 400,
+           "cannot be combined");
+    assert_int_equal(request->kind, REQUEST_NONE);
+    expect(world, "operator", "POST " CLUSTER "/switchover?at=2030-01-01T01:00:00+01:00&to=pg3&deadline=5s", NULL,
+           200, "\"recovery\":null");
+    assert_int_equal(request->kind, REQUEST_SCHEDULE);
+    assert_int_equal(request->schedule.at_ms, 1893456000000);
+    assert_int_equal(request->schedule.deadline_ms, 5000);
+    assert_string_equal(request->schedule.node, "pg3");
+    expect(world, "operator", "POST " CLUSTER "/switchover/cancel", NULL, 200, "");
+    assert_true(request->kind == REQUEST_SCHEDULE && request->schedule.at_ms == 0);
+    expect(world, "operator", "POST " CLUSTER "/archive/acknowledge", NULL, 200, "");
+    assert_int_equal(request->kind, REQUEST_ACKNOWLEDGE_GAP);
+
+    world->text = "{\"message\":\"planned\"}";
+    expect(world, "operator", "POST " CLUSTER "/restart?node=pg2&pending=true&plan=abc", NULL, 200, world->text);
+    assert_true(request->kind == REQUEST_RESTART && request->pending_only && !request->flag && !request->cancels);
+    assert_string_equal(request->node, "pg2");
+    assert_string_equal(request->text, "abc");
+    assert_string_equal(request->operator_name, "alice");
+    expect(world, "operator", "POST " CLUSTER "/restart/cancel", NULL, 200, "");
+    assert_true(request->kind == REQUEST_RESTART && request->cancels);
+}
+
 static void test_check_shows_what_was_found(void **state)
 {
     struct world *world = *state;
@@ -740,6 +770,7 @@ int main(void)
         TEST(test_apply_says_what_changes_and_needs_what_is_missing),
         TEST(test_apply_refuses_errors_that_it_may_cause),
         TEST(test_a_conditional_apply_loses_no_other),
+        TEST(test_planned_work_reaches_the_core_in_its_words),
         TEST(test_check_shows_what_was_found),
         TEST(test_controllers_are_added_and_removed),
         TEST(test_a_follower_asks_the_leader),

@@ -92,12 +92,12 @@ static void test_each_event_names_cluster_epoch_and_primary(void **state)
     assert_string_equal(take(it), "101:recovery 103:recovery ");
     feed_step(world, STEP_COMMITTED, 1200);
     (void)take(it);
-    assert_string_equal(it->text,
-                        "id: 8bbf-104\nevent: primary\ndata: {\"id\":\"8bbf-104\",\"type\":\"primary\","
-                        "\"time\":\"1970-01-01T00:00:01.200Z\",\"cluster\":\"main\",\"epoch\":8,"
-                        "\"primary\":\"pg2\",\"host\":\"10.0.1.2\",\"port\":5432,"
-                        "\"recovery\":{\"id\":1,\"kind\":\"failover\",\"step\":\"committed\"},"
-                        "\"what\":\"failover: pg2 is the primary and accepts commits\"}\n\n");
+    assert_string_equal(
+        it->text, "id: 8bbf-104\nevent: primary\ndata: {\"id\":\"8bbf-104\",\"type\":\"primary\","
+                  "\"time\":\"1970-01-01T00:00:01.200Z\",\"cluster\":\"main\",\"epoch\":8,"
+                  "\"primary\":\"pg2\",\"host\":\"10.0.1.2\",\"port\":5432,"
+                  "\"recovery\":{\"id\":1,\"kind\":\"failover\",\"step\":\"committed\",\"restart\":false},"
+                  "\"what\":\"failover: pg2 is the primary and accepts commits\"}\n\n");
     world->core.record.forgotten = true;
     feed_notice(world, "no longer managed");
     assert_string_equal(take(it), "105:forgotten ");

@@ -1,0 +1,1047 @@
+openapi: 3.0.3
+info:
+  title: pgregent
+  version: "1"
+  description: >-
+    The HTTPS API of a pgregent controller. Any controller answers; followers forward to the leader.
+    `x-certificate-role` names the client certificate that an operation needs: none, any of the group, or
+    one with OU=operator. The arguments of a POST may be sent in the query string or in the body. Unknown
+    values are null. Later releases may add members. While release 0.1.0 leads, newer members are missing.
+
+paths:
+  /livez:
+    get:
+      operationId: checkLive
+      summary: This controller is running.
+      x-certificate-role: none
+      responses: &check
+        "200": {$ref: "#/components/responses/Yes"}
+        "503": {$ref: "#/components/responses/No"}
+        default: &error {$ref: "#/components/responses/Error"}
+  /readyz:
+    get:
+      operationId: checkReady
+      summary: This controller is in touch with a leader.
+      x-certificate-role: none
+      responses: *check
+  /leader:
+    get:
+      operationId: checkLeader
+      summary: This controller is the leader.
+      x-certificate-role: none
+      responses: *check
+  /metrics:
+    get:
+      operationId: getMetrics
+      summary: This controller's metrics.
+      x-certificate-role: none
+      responses:
+        "200":
+          description: Prometheus's text format.
+          content: {text/plain: {schema: {type: string}}}
+        default: *error
+
+  /v1/clusters/{cluster}/nodes/{node}/primary:
+    get:
+      operationId: checkPrimary
+      summary: The node is the primary, and it answers.
+      x-certificate-role: none
+      parameters:
+        - &cluster {name: cluster, in: path, required: true, schema: {type: string}}
+        - &node {name: node, in: path, required: true, schema: {type: string}}
+        - &min_lsn
+          name: min_lsn
+          in: query
+          description: Pass only if the node has this LSN of the current timeline, such as 0/5000A18.
+          schema: {type: string}
+      responses: *check
+  /v1/clusters/{cluster}/nodes/{node}/replica:
+    get:
+      operationId: checkReplica
+      summary: The node is a standby that may serve reads.
+      x-certificate-role: none
+      parameters: &reader
+        - *cluster
+        - *node
+        - name: lag
+          in: query
+          description: Pass only if the node is no further behind than this size or duration, such as 16MB or 10s.
+          schema: {type: string}
+        - *min_lsn
+      responses: *check
+  /v1/clusters/{cluster}/nodes/{node}/read-only:
+    get:
+      operationId: checkReadOnly
+      summary: The node may serve reads, as the primary or a standby.
+      x-certificate-role: none
+      parameters: *reader
+      responses: *check
+  /v1/clusters/{cluster}/nodes/{node}/sync:
+    get:
+      operationId: checkSync
+      summary: The node is a synchronous standby.
+      x-certificate-role: none
+      parameters: [*cluster, *node, *min_lsn]
+      responses: *check
+  /v1/clusters/{cluster}/nodes/{node}/async:
+    get:
+      operationId: checkAsync
+      summary: The node is an asynchronous standby.
+      x-certificate-role: none
+      parameters: *reader
+      responses: *check
+  /v1/clusters/{cluster}/nodes/{node}/health:
+    get:
+      operationId: checkHealth
+      summary: The node answers.
+      x-certificate-role: none
+      parameters: [*cluster, *node]
+      responses: *check
+
+  /v1/openapi.json:
+    get:
+      operationId: getDescription
+      summary: This description.
+      x-certificate-role: any
+      responses:
+        "200":
+          description: OpenAPI 3.0.
+          content: {application/json: {schema: {type: object}}}
+        default: *error
+  /v1/whoami:
+    get:
+      operationId: getCaller
+      summary: The caller, as its certificate names it.
+      x-certificate-role: any
+      responses:
+        "200":
+          description: The caller.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Caller"}}}
+        default: *error
+  /v1/events:
+    get:
+      operationId: streamEvents
+      summary: Follow the events of all clusters, or of one.
+      x-certificate-role: any
+      parameters:
+        - {name: cluster, in: query, schema: {type: string}}
+        - {name: after, in: query, description: Resume after the event with this id., schema: {type: string}}
+        - {name: Last-Event-ID, in: header, description: Overrides `after`., schema: {type: string}}
+      responses:
+        "200":
+          description: Server-sent events. The data of each is a StreamEvent, and its name is that event's type.
+          content:
+            text/event-stream:
+              schema: {type: string}
+              x-event-data: {$ref: "#/components/schemas/StreamEvent"}
+        default: *error
+  /v1/clusters:
+    get:
+      operationId: listClusters
+      summary: The status of all clusters.
+      x-certificate-role: any
+      responses:
+        "200":
+          description: One status for each cluster.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Cluster"}}}}
+        default: *error
+  /v1/clusters/{cluster}:
+    get:
+      operationId: getCluster
+      summary: The status of a cluster.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The status.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Cluster"}}}
+        default: *error
+  /v1/clusters/{cluster}/history:
+    get:
+      operationId: listRecoveries
+      summary: Recent failovers and switchovers.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: Oldest first.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Recovery"}}}}
+        default: *error
+  /v1/clusters/{cluster}/history/{recovery}:
+    get:
+      operationId: getRecovery
+      summary: One failover or switchover.
+      x-certificate-role: any
+      parameters: [*cluster, {name: recovery, in: path, required: true, schema: {type: string}}]
+      responses:
+        "200":
+          description: Its cause, steps, WAL positions and hooks.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Recovery"}}}
+        default: *error
+  /v1/clusters/{cluster}/explain:
+    get:
+      operationId: explain
+      summary: Why pgregent is, or is not, acting.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The explanation.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Explanation"}}}
+        default: *error
+  /v1/clusters/{cluster}/hooks:
+    get:
+      operationId: listHookRuns
+      summary: Recent runs of hooks.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The newest run for each hook, event, epoch and node.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HookRun"}}}}
+        default: *error
+  /v1/clusters/{cluster}/events:
+    get:
+      operationId: listNotices
+      summary: The last 64 notable events.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: Oldest first.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Notice"}}}}
+        default: *error
+  /v1/clusters/{cluster}/spec:
+    get:
+      operationId: getSpecification
+      summary: The specification in force.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: A file that can be applied.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Specification"}}}
+        default: *error
+  /v1/controllers:
+    get:
+      operationId: listControllers
+      summary: The group of controllers.
+      x-certificate-role: any
+      responses:
+        "200":
+          description: The group.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Group"}}}
+        default: *error
+
+  /v1/clusters/{cluster}/check:
+    post:
+      operationId: checkCluster
+      summary: Check the prerequisites of a managed cluster.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: &checked
+        "200":
+          description: What was found.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Check"}}}
+        default: *error
+  /v1/check:
+    post:
+      operationId: checkSpecification
+      summary: Check the prerequisites of a specification.
+      x-certificate-role: operator
+      parameters:
+        - {name: file, in: query, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/yaml: {schema: {type: string, description: The specification.}}
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [specification]
+              properties:
+                specification: {type: string, description: The text of the file.}
+                file: {type: string, description: "The name of the file, for error messages."}
+      responses: *checked
+  /v1/apply:
+    post:
+      operationId: apply
+      summary: Apply a specification.
+      x-certificate-role: operator
+      parameters:
+        - {name: file, in: query, schema: {type: string}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: force, in: query, schema: {type: boolean}}
+        - {name: take_over, in: query, schema: {type: string}}
+        - {name: if_revision, in: query, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/yaml: {schema: {type: string, description: The specification.}}
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [specification]
+              properties:
+                specification: {type: string, description: The text of the file.}
+                file: {type: string, description: "The name of the file, for error messages."}
+                dry_run: {type: boolean, description: Only show the changes and findings.}
+                force: {type: boolean, description: Apply it even if the cluster could not fail over.}
+                take_over: {type: string, description: The group of controllers whose stamps may be replaced.}
+                if_revision:
+                  type: string
+                  description: Refuse unless this revision is in force. `none` requires a new cluster.
+      responses:
+        "200":
+          description: What changes.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Application"}}}
+        default: *error
+  /v1/clusters/{cluster}/forget:
+    post:
+      operationId: forget
+      summary: Stop managing a cluster.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: release, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                release: {type: boolean, description: Restore plain PostgreSQL settings first.}
+      responses: &reply
+        "200":
+          description: The request was carried out, or has started.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Reply"}}}
+        default: *error
+  /v1/clusters/{cluster}/switchover:
+    post:
+      operationId: switchover
+      summary: Make another node the primary. Poll the history of `recovery` until it is `over`.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: to, in: query, schema: {type: string}}
+        - {name: deadline, in: query, schema: {type: string}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: skip_hooks, in: query, schema: {type: string}}
+        - {name: at, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                to: {type: string, description: The new primary. The default is the best candidate.}
+                deadline: {type: string, description: "Roll back after this duration, such as 30s."}
+                dry_run: {type: boolean, description: Only check that it is possible.}
+                skip_hooks:
+                  oneOf: [{type: string}, {type: array, items: {type: string}}]
+                  description: "Hooks and frontends to leave out, separated by commas."
+                at: {type: string, description: Schedule it for this RFC 3339 time instead.}
+      responses: *reply
+  /v1/clusters/{cluster}/switchover/cancel:
+    post:
+      operationId: cancelSwitchover
+      summary: Cancel a scheduled switchover.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *reply
+  /v1/clusters/{cluster}/restart:
+    post:
+      operationId: restart
+      summary: Start a rolling restart.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: node, in: query, schema: {type: string}}
+        - {name: pending, in: query, schema: {type: boolean}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: plan, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                node: {type: string, description: Restart only this node.}
+                pending: {type: boolean, description: Restart only the nodes with a setting that needs it.}
+                dry_run: {type: boolean, description: Only show the plan.}
+                plan: {type: string, description: Refuse unless this `plan` of a dry run still holds.}
+      responses:
+        "200":
+          description: The plan.
+          content: {application/json: {schema: {$ref: "#/components/schemas/RestartPlan"}}}
+        default: *error
+  /v1/clusters/{cluster}/restart/cancel:
+    post:
+      operationId: cancelRestart
+      summary: Cancel a rolling restart.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: &message
+        "200":
+          description: It was carried out.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Message"}}}
+        default: *error
+  /v1/clusters/{cluster}/archive/acknowledge:
+    post:
+      operationId: acknowledgeGap
+      summary: Stop reporting a gap in the WAL archive.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *reply
+  /v1/clusters/{cluster}/failover:
+    post:
+      operationId: failover
+      summary: Replace a failed primary. Poll the history of `recovery` until it is `over`.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: to, in: query, schema: {type: string}}
+        - {name: accept_data_loss, in: query, schema: {type: boolean}}
+        - {name: committed_epoch, in: query, schema: {type: integer}}
+        - {name: keeps, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                to: {type: string, description: The new primary. The default is the best candidate.}
+                accept_data_loss: {type: boolean, description: Promote even if acknowledged commits may be lost.}
+                committed_epoch: {type: integer, description: Refuse if the primary has changed since this epoch.}
+                keeps: {type: string, description: Refuse if less WAL would survive than this LSN from `explain`.}
+      responses: *reply
+  /v1/clusters/{cluster}/pause:
+    post:
+      operationId: pause
+      summary: Suspend failover and repairs.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: reason, in: query, schema: {type: string}}
+        - {name: for, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                reason: {type: string, description: Why. It is required.}
+                for: {type: string, description: "Resume after this duration, such as 30min."}
+      responses: *reply
+  /v1/clusters/{cluster}/resume:
+    post:
+      operationId: resume
+      summary: End a pause.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *reply
+  /v1/clusters/{cluster}/nodes/{node}/rejoin:
+    post:
+      operationId: rejoin
+      summary: Rewind a node and let it follow the primary.
+      x-certificate-role: operator
+      parameters: [*cluster, *node]
+      responses: *reply
+  /v1/clusters/{cluster}/nodes/{node}/reclone:
+    post:
+      operationId: reclone
+      summary: Replace a node's data with a copy of the primary's.
+      x-certificate-role: operator
+      parameters: [*cluster, *node]
+      responses: *reply
+  /v1/clusters/{cluster}/nodes/{node}/fence:
+    post:
+      operationId: fence
+      summary: Keep clients off a node.
+      x-certificate-role: operator
+      parameters: [*cluster, *node]
+      responses: *reply
+  /v1/clusters/{cluster}/nodes/{node}/unfence:
+    post:
+      operationId: unfence
+      summary: Undo a fence.
+      x-certificate-role: operator
+      parameters: [*cluster, *node]
+      responses: *reply
+  /v1/clusters/{cluster}/nodes/{node}/drain:
+    post:
+      operationId: drain
+      summary: Exclude a standby from the synchronous set and from promotion.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - *node
+        - {name: undo, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                undo: {type: boolean, description: Return it to service.}
+      responses: *reply
+  /v1/clusters/{cluster}/hooks/{hook}/run:
+    post:
+      operationId: runHook
+      summary: Run a hook.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - &hook {name: hook, in: path, required: true, schema: {type: string}}
+        - {name: event, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                event: {type: string, description: "One of switch, resume, replicas and notify. It is required."}
+      responses: *reply
+  /v1/clusters/{cluster}/hooks/{hook}/retry:
+    post:
+      operationId: retryHook
+      summary: Retry a failed hook.
+      x-certificate-role: operator
+      parameters: [*cluster, *hook]
+      responses: *reply
+
+  /v1/controllers/{controller}/add:
+    post:
+      operationId: addController
+      summary: Add a running controller with an empty data_dir to the group.
+      x-certificate-role: operator
+      parameters:
+        - &controller {name: controller, in: path, required: true, schema: {type: string}}
+        - {name: peer, in: query, schema: {type: string}}
+        - {name: api, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                peer: {type: string, description: "Its address for other controllers, as host:port. It is required."}
+                api: {type: string, description: "The address of its API, as host:port. It is required."}
+      responses: *message
+  /v1/controllers/{controller}/remove:
+    post:
+      operationId: removeController
+      summary: Remove a controller from the group.
+      x-certificate-role: operator
+      parameters: [*controller]
+      responses: *message
+  /v1/controllers/{controller}/transfer:
+    post:
+      operationId: transferTo
+      summary: Make this controller the leader.
+      x-certificate-role: operator
+      parameters: [*controller]
+      responses: *message
+  /v1/controllers/transfer:
+    post:
+      operationId: transfer
+      summary: Make the most up-to-date follower the leader.
+      x-certificate-role: operator
+      responses: *message
+
+components:
+  responses:
+    "Yes":
+      description: The check passes. Without a leader, the header Pgregent-Stale gives the answer's age in seconds.
+      content: {text/plain: {schema: {type: string}}}
+    "No":
+      description: The check fails, or the controller does not know the cluster yet.
+      content:
+        text/plain: {schema: {type: string}}
+        application/json: {schema: {$ref: "#/components/schemas/Error"}}
+    Error:
+      description: 409 (refused) and 503 (no leader) changed nothing. After 504 the outcome is unknown.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+
+  schemas:
+    Text: {type: string, nullable: true}
+    Time: {type: string, format: date-time, nullable: true, example: "2026-01-31T03:12:45.120Z"}
+    Lsn: {type: string, pattern: "^[0-9A-F]+/[0-9A-F]+$", nullable: true, example: 0/5000A18}
+    Names: {type: array, items: {type: string}}
+    Health: {type: string, enum: [up, suspect, down, hung, unknown]}
+    Phase:
+      type: string
+      enum: [steady, failover, switchover, paused, degraded, not-ready]
+      description: A cluster is degraded if commits wait for fewer standbys than specified.
+    Kind: {type: string, enum: [failover, switchover]}
+    Step:
+      type: string
+      enum: [begun, revoked, chosen, promoting, promoted, committed, closed]
+      description: From `committed` on, the new primary accepts commits.
+    HookEvent:
+      type: string
+      enum: [check, veto, fence, pause, resume, switch, replicas, demote, start, rejoin, reclone, notify]
+    HookState: {type: string, enum: [done, retrying, failed], description: A failed hook is not retried.}
+
+    Error:
+      type: object
+      required: [code, message, node, hint]
+      properties:
+        code: {type: string, description: "A name such as INVALID, REJECTED, NOT_FOUND, REFUSED or NOT_LEADER."}
+        message: {type: string}
+        node: {$ref: "#/components/schemas/Text"}
+        hint: {$ref: "#/components/schemas/Text"}
+
+    Message:
+      type: object
+      required: [message]
+      properties:
+        message: {type: string}
+
+    Reply:
+      type: object
+      required: [message, recovery]
+      properties:
+        message: {type: string}
+        recovery: {type: integer, nullable: true, description: The id of the failover or switchover that has started.}
+
+    Caller:
+      type: object
+      required: [name, role, controller]
+      properties:
+        name: {$ref: "#/components/schemas/Text"}
+        role: {type: string, enum: [operator, viewer, controller]}
+        controller: {type: string, nullable: true, description: The controller that answered.}
+
+    StreamEvent:
+      type: object
+      required: [id, type, time, cluster, epoch, primary, host, port, recovery, what]
+      properties:
+        id: {type: string, description: The same on every controller. Treat it as opaque.}
+        type: {type: string, enum: [primary, recovery, notice, forgotten, state, missed]}
+        time: {$ref: "#/components/schemas/Time"}
+        cluster: {type: string, nullable: true, description: "Null for `missed`, like the members below."}
+        epoch: {type: integer, nullable: true}
+        primary: {type: string, nullable: true, description: The last committed primary.}
+        host: {$ref: "#/components/schemas/Text"}
+        port: {type: integer, nullable: true}
+        recovery: {$ref: "#/components/schemas/RecoveryState"}
+        what: {type: string, description: A sentence for people.}
+
+    Notice:
+      type: object
+      required: [version, time, what]
+      properties:
+        version: {type: integer}
+        time: {$ref: "#/components/schemas/Time"}
+        what: {type: string}
+
+    Cluster:
+      type: object
+      required: [cluster, epoch, committed_epoch, phase, primary, leader, term, rule, failover_ready, nodes, hooks,
+                 recovery, warnings, writes, busy, pause, problems, controllers]
+      properties:
+        cluster: {type: string}
+        epoch: {type: integer, description: It rises with each attempt at a failover or switchover.}
+        committed_epoch: {type: integer, description: The epoch that established the primary.}
+        phase: {$ref: "#/components/schemas/Phase"}
+        primary: {type: string, nullable: true, description: "During a recovery, the candidate once it is chosen."}
+        leader: {$ref: "#/components/schemas/Text"}
+        term: {type: integer}
+        rule: {$ref: "#/components/schemas/Rule"}
+        failover_ready: {$ref: "#/components/schemas/Readiness"}
+        nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+        hooks: {type: array, items: {$ref: "#/components/schemas/LastHookRun"}}
+        recovery: {$ref: "#/components/schemas/RecoveryState"}
+        warnings: {type: array, items: {type: string}, description: "Some of the problems, each as one line."}
+        writes: {$ref: "#/components/schemas/Writes"}
+        busy: {type: boolean, description: "The leader is changing a server, repairs aside."}
+        pause: {$ref: "#/components/schemas/Pause"}
+        problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Errors first.}
+        controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
+        archive: {$ref: "#/components/schemas/Archive"}
+        restart: {$ref: "#/components/schemas/Restart"}
+        scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
+
+    Node:
+      type: object
+      required: [name, host, port, role, health, timeline, receive_lsn, replay_lsn, lag_bytes, sync, reachable,
+                 streaming, drained, duty, duty_why, repair, site, delayed, upstream]
+      properties:
+        name: {type: string}
+        host: {type: string}
+        port: {type: integer}
+        role: {type: string, enum: [primary, standby, down, unknown, fenced, quarantined]}
+        health: {$ref: "#/components/schemas/Health"}
+        timeline: {type: integer, nullable: true}
+        receive_lsn: {$ref: "#/components/schemas/Lsn"}
+        replay_lsn: {$ref: "#/components/schemas/Lsn"}
+        lag_bytes: {type: integer, nullable: true, description: WAL that it has yet to replay.}
+        sync: {type: boolean, description: It is in the synchronous set.}
+        reachable: {type: boolean}
+        streaming: {type: boolean}
+        drained: {type: boolean}
+        duty: {type: string, enum: [none, rejoin, reclone], description: The repair that it needs.}
+        duty_why: {$ref: "#/components/schemas/Text"}
+        repair: {type: string, nullable: true, enum: [waiting, running, retrying, failed, null]}
+        site: {$ref: "#/components/schemas/Text"}
+        delayed: {type: boolean, description: It has a recovery_min_apply_delay.}
+        upstream: {type: string, nullable: true, description: The node that it streams from.}
+        lag_seconds: {type: number, nullable: true, description: How far its replay is behind. Null on the primary.}
+        readable: {type: boolean, description: The frontends send it readers.}
+        pending_restart:
+          type: array
+          items: {type: string}
+          description: Settings that take effect at its next restart.
+        agent: {$ref: "#/components/schemas/Agent"}
+        progress: {$ref: "#/components/schemas/Progress"}
+
+    Agent:
+      type: object
+      description: "Only from the leader, for a node with an agent."
+      required: [reachable, version]
+      properties:
+        reachable: {type: boolean}
+        version: {$ref: "#/components/schemas/Text"}
+
+    Progress:
+      type: object
+      description: "Only from the leader, while an agent repairs the node."
+      required: [operation, phase, bytes, total_bytes, bytes_per_second, remaining_seconds]
+      properties:
+        operation: {type: string, enum: [clone, rewind]}
+        phase: {type: string, enum: [checkpoint, copying, restoring, rewinding, installing, starting]}
+        bytes: {type: integer}
+        total_bytes: {type: integer, nullable: true}
+        bytes_per_second: {type: integer}
+        remaining_seconds: {type: integer, nullable: true}
+
+    Rule:
+      type: object
+      nullable: true
+      description: The synchronous set that pgregent has chosen.
+      required: [number, method, acks, names, list, in_force]
+      properties:
+        number: {type: integer}
+        method: {type: string, enum: [any, first]}
+        acks: {type: integer, description: How many of the standbys each commit waits for.}
+        names: {$ref: "#/components/schemas/Names"}
+        list: {type: string, description: As synchronous_standby_names.}
+        in_force: {type: integer, description: Above 1 while the set changes.}
+
+    Writes:
+      type: object
+      description: What the primary itself reports.
+      required: [accepted, reason, synchronous_standby_names, acks]
+      properties:
+        accepted: {type: boolean, nullable: true}
+        reason: {type: string, nullable: true, description: "Why not, or why that is unknown."}
+        synchronous_standby_names: {$ref: "#/components/schemas/Text"}
+        acks: {type: integer, nullable: true}
+
+    Readiness:
+      type: object
+      required: [ready, reason]
+      properties:
+        ready: {type: boolean, description: "If the primary fails now, it is replaced without losing a commit."}
+        reason: {$ref: "#/components/schemas/Text"}
+
+    Pause:
+      type: object
+      nullable: true
+      required: [reason, operator, since, until]
+      properties:
+        reason: {$ref: "#/components/schemas/Text"}
+        operator: {$ref: "#/components/schemas/Text"}
+        since: {$ref: "#/components/schemas/Time"}
+        until: {$ref: "#/components/schemas/Time"}
+
+    Problem:
+      type: object
+      required: [level, node, message, detail, hint]
+      properties:
+        level: {type: string, enum: [error, warning, notice]}
+        node: {$ref: "#/components/schemas/Text"}
+        message: {type: string}
+        detail: {$ref: "#/components/schemas/Text"}
+        hint: {$ref: "#/components/schemas/Text"}
+
+    LastHookRun:
+      type: object
+      required: [name, event, epoch, state]
+      properties:
+        name: {type: string}
+        event: {$ref: "#/components/schemas/HookEvent"}
+        epoch: {type: integer}
+        state: {$ref: "#/components/schemas/HookState"}
+
+    HookRun:
+      type: object
+      required: [name, event, epoch, node, state, attempts, exit_code, took_ms, time, output]
+      properties:
+        name: {type: string, description: "NAME@CONTROLLER with run_on every. frontend:NAME checks a frontend."}
+        event: {$ref: "#/components/schemas/HookEvent"}
+        epoch: {type: integer}
+        node: {$ref: "#/components/schemas/Text"}
+        state: {$ref: "#/components/schemas/HookState"}
+        attempts: {type: integer}
+        exit_code: {type: integer, description: "-1 if it was killed or could not start."}
+        took_ms: {type: integer}
+        time: {$ref: "#/components/schemas/Time"}
+        output: {$ref: "#/components/schemas/Text"}
+
+    Archive:
+      type: object
+      nullable: true
+      description: Null if the primary does not archive and there is no gap.
+      required: [archived_before, waiting, failing, inherited, gap]
+      properties:
+        archived_before: {$ref: "#/components/schemas/Lsn"}
+        waiting: {type: integer, nullable: true, description: Segments that the primary has yet to archive.}
+        failing: {type: boolean, nullable: true}
+        inherited: {type: integer, description: Files of former primaries that have yet to be archived.}
+        gap: {$ref: "#/components/schemas/ArchiveGap"}
+
+    ArchiveGap:
+      type: object
+      nullable: true
+      description: WAL files that are missing from the archive.
+      required: [first, last, files, reason, time]
+      properties:
+        first: {type: string}
+        last: {type: string}
+        files: {type: integer}
+        reason: {type: string}
+        time: {$ref: "#/components/schemas/Time"}
+
+    Restart:
+      type: object
+      nullable: true
+      description: "The rolling restart in progress, or the last one."
+      required: [id, state, operator, steps, done, node, phase, failure, time]
+      properties:
+        id: {type: integer}
+        state: {type: string, enum: [running, done, failed, cancelled]}
+        operator: {type: string}
+        steps: {type: array, items: {type: string}, description: "The nodes, in order."}
+        done: {type: integer, description: How many steps are done.}
+        node: {$ref: "#/components/schemas/Text"}
+        phase: {type: string, nullable: true, enum: [waiting, leaving, stopping, starting, returning, null]}
+        failure: {$ref: "#/components/schemas/Text"}
+        time: {$ref: "#/components/schemas/Time"}
+
+    RestartPlan:
+      type: object
+      required: [message, id, plan, steps, warnings]
+      properties:
+        message: {type: string}
+        id: {type: integer, nullable: true, description: "Null for a dry run, or if there is nothing to do."}
+        plan: {type: string}
+        steps: {type: array, items: {$ref: "#/components/schemas/RestartStep"}}
+        warnings: {type: array, items: {type: string}}
+
+    RestartStep:
+      type: object
+      required: [node, role, settings, holds]
+      properties:
+        node: {type: string}
+        role: {type: string, enum: [primary, standby]}
+        settings: {type: array, items: {type: string}, description: Those that take effect.}
+        holds:
+          type: array
+          items: {type: string}
+          description: Limits that it keeps until the primary has lowered them.
+
+    ScheduledSwitchover:
+      type: object
+      nullable: true
+      required: [at, to, operator, failure]
+      properties:
+        at: {$ref: "#/components/schemas/Time"}
+        to: {$ref: "#/components/schemas/Text"}
+        operator: {type: string}
+        failure: {type: string, nullable: true, description: Why it was not run.}
+
+    RecoveryState:
+      type: object
+      nullable: true
+      description: "The failover or switchover in progress, or the last one."
+      required: [id, kind, step, restart]
+      properties:
+        id: {type: integer}
+        kind: {$ref: "#/components/schemas/Kind"}
+        step: {$ref: "#/components/schemas/Step"}
+        restart: {type: boolean, description: The primary is restarted in place.}
+
+    Recovery:
+      type: object
+      required: [id, kind, step, over, unfinished, epoch, attempts, cause, evidence, again, operator, accept_loss,
+                 loss, rolled_back, restart, old_primary, new_primary, rule, timeline, switch_lsn, arithmetic,
+                 positions, steps, skip_hooks, hooks]
+      properties:
+        id: {type: integer}
+        kind: {$ref: "#/components/schemas/Kind"}
+        step: {$ref: "#/components/schemas/Step"}
+        over: {type: boolean, description: "It is closed or replaced, or only failing hooks remain."}
+        unfinished: {type: string, nullable: true, description: The error of those hooks.}
+        epoch: {type: integer}
+        attempts: {type: integer, description: A rollback or a failed candidate takes another.}
+        cause: {$ref: "#/components/schemas/Text"}
+        evidence: {type: array, items: {$ref: "#/components/schemas/Witness"}}
+        again: {type: string, nullable: true, description: Why the last attempt was needed.}
+        operator: {$ref: "#/components/schemas/Text"}
+        accept_loss: {type: boolean, description: An operator has accepted data loss.}
+        loss: {type: string, nullable: true, description: What may have been lost.}
+        rolled_back: {type: boolean}
+        restart: {type: boolean, description: The primary was restarted in place.}
+        old_primary: {$ref: "#/components/schemas/Text"}
+        new_primary: {$ref: "#/components/schemas/Text"}
+        rule: {type: integer}
+        timeline: {type: integer}
+        switch_lsn: {$ref: "#/components/schemas/Lsn"}
+        arithmetic: {type: string, nullable: true, description: Why the old primary could acknowledge nothing more.}
+        positions: {type: array, items: {$ref: "#/components/schemas/FrozenPosition"}}
+        steps: {type: array, items: {$ref: "#/components/schemas/StepTime"}, description: Of the last attempt.}
+        skip_hooks: {$ref: "#/components/schemas/Text"}
+        hooks: {type: array, items: {$ref: "#/components/schemas/HookRun"}}
+
+    Witness:
+      type: object
+      description: What a controller said of the old primary when the recovery began.
+      required: [controller, health, message]
+      properties:
+        controller: {$ref: "#/components/schemas/Text"}
+        health: {$ref: "#/components/schemas/Health"}
+        message: {$ref: "#/components/schemas/Text"}
+
+    FrozenPosition:
+      type: object
+      description: The end of a node's WAL after it was detached.
+      required: [node, epoch, timeline, lsn]
+      properties:
+        node: {type: string}
+        epoch: {type: integer}
+        timeline: {type: integer}
+        lsn: {$ref: "#/components/schemas/Lsn"}
+
+    StepTime:
+      type: object
+      required: [step, time, after_ms]
+      properties:
+        step: {$ref: "#/components/schemas/Step"}
+        time: {$ref: "#/components/schemas/Time"}
+        after_ms: {type: integer, description: Since the first attempt began.}
+
+    Explanation:
+      type: object
+      required: [cluster, phase, reason, waiting, failover_ready, forced_failover_loses, forced_failover_keeps,
+                 forced_failover_to, evidence]
+      properties:
+        cluster: {type: string}
+        phase: {$ref: "#/components/schemas/Phase"}
+        reason: {type: string, nullable: true, description: "What pgregent is waiting for, or a lasting state."}
+        waiting: {type: boolean}
+        failover_ready: {$ref: "#/components/schemas/Readiness"}
+        forced_failover_loses: {$ref: "#/components/schemas/Text"}
+        forced_failover_keeps: {$ref: "#/components/schemas/Lsn"}
+        forced_failover_to:
+          type: object
+          additionalProperties: {$ref: "#/components/schemas/Loss"}
+          description: By the node that would be promoted.
+        evidence: {type: array, items: {$ref: "#/components/schemas/Opinion"}}
+
+    Loss:
+      type: object
+      required: [loses, keeps]
+      properties:
+        loses: {$ref: "#/components/schemas/Text"}
+        keeps: {$ref: "#/components/schemas/Lsn"}
+
+    Opinion:
+      type: object
+      description: What a controller last observed of a node.
+      required: [controller, node, health, message, age_ms]
+      properties:
+        controller: {$ref: "#/components/schemas/Text"}
+        node: {type: string}
+        health: {$ref: "#/components/schemas/Health"}
+        message: {$ref: "#/components/schemas/Text"}
+        age_ms: {type: integer}
+
+    Specification:
+      type: object
+      required: [cluster, version, revision, specification]
+      properties:
+        cluster: {type: string}
+        version: {type: integer, description: Of the cluster state.}
+        revision: {type: string, description: "A hash of the text, for `if_revision`."}
+        specification: {type: string, description: YAML.}
+
+    Check:
+      type: object
+      required: [cluster, findings]
+      properties:
+        cluster: {type: string}
+        findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+
+    Finding:
+      type: object
+      required: [level, node, what, mend]
+      properties:
+        level: {type: string, enum: [ok, warning, error]}
+        node: {$ref: "#/components/schemas/Text"}
+        what: {type: string}
+        mend: {type: string, nullable: true, description: How to fix it.}
+
+    Application:
+      type: object
+      required: [cluster, changes, findings, applied]
+      properties:
+        cluster: {type: string}
+        changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
+        findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+        applied: {type: boolean}
+
+    Change:
+      type: object
+      required: [key, before, after]
+      properties:
+        key: {type: string}
+        before: {$ref: "#/components/schemas/Text"}
+        after: {$ref: "#/components/schemas/Text"}
+
+    Group:
+      type: object
+      required: [leader, term, commit_index, format, controllers]
+      properties:
+        leader: {$ref: "#/components/schemas/Text"}
+        term: {type: integer}
+        commit_index: {type: integer}
+        format: {type: integer, nullable: true, description: The format that the group uses.}
+        controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
+
+    Controller:
+      type: object
+      required: [id, name, peer, api, leader, voter, connected, up, behind, version, format]
+      properties:
+        id: {type: integer}
+        name: {type: string}
+        peer: {type: string}
+        api: {type: string}
+        leader: {type: boolean}
+        voter: {type: boolean}
+        connected: {type: boolean}
+        up: {type: boolean, description: "False without a connection, or after 3 s of silence."}
+        behind: {type: integer, nullable: true, description: Raft entries that it lacks. Only the leader knows.}
+        version: {$ref: "#/components/schemas/Text"}
+        format: {type: integer, nullable: true, description: The highest format that it reads.}
