@@ -669,6 +669,16 @@ components:
         pause: {$ref: "#/components/schemas/Pause"}
         problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Errors first.}
         controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
+        slots:
+          type: array
+          nullable: true
+          items: {$ref: "#/components/schemas/Slot"}
+          description: The replication slots of outside consumers. Null if they are unknown or not managed.
+        consumers_wait_for:
+          type: array
+          nullable: true
+          items: {type: string}
+          description: The standbys that must have WAL before logical consumers get it. Null if they do not wait.
         archive: {$ref: "#/components/schemas/Archive"}
         restart: {$ref: "#/components/schemas/Restart"}
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
@@ -799,6 +809,20 @@ components:
         took_ms: {type: integer}
         time: {$ref: "#/components/schemas/Time"}
         output: {$ref: "#/components/schemas/Text"}
+
+    Slot:
+      type: object
+      required: [name, kind, state, active, retained_bytes, ready_on]
+      properties:
+        name: {type: string}
+        kind: {type: string, enum: [physical, logical, failover]}
+        state:
+          type: string
+          enum: [ready, not_ready, invalidated, lost]
+          description: Ready if it would survive a failover.
+        active: {type: boolean}
+        retained_bytes: {type: integer, description: WAL that it retains on the primary.}
+        ready_on: {type: array, items: {type: string}, description: The standbys whose promotion it would survive.}
 
     Archive:
       type: object

@@ -1,0 +1,117 @@
+// What surrounds the nodes: controllers, poolers, slots, the archive, and recent events.
+import { h } from "./dom.js";
+import { bytes, count, duration, time } from "./format.js";
+import { isUnsettled } from "./summary.js";
+import { badge, healthBadge, note, panel, table } from "./widgets.js";
+
+const OPINION_LASTS_MS = 10e3;
+const EVENTS_SHOWN = 12;
+const FRONTEND_PREFIX = "frontend:";
+
+/**
+ * @param {Cluster} cluster
+ * @param {Explanation} explanation
+ * @param {Controller} controller
+ */
+function opinions(cluster, explanation, controller) {
+  const all = explanation.evidence.filter((it) => it.controller === controller.name);
+  const age = Math.min(...all.map((it) => it.age_ms));
+  if (all.length === 0 || age > OPINION_LASTS_MS) {
+    return h("span.note", all.length === 0 ? "no report" : `no report for ${duration(age)}`);
+  }
+  const doubts = all.filter((it) => it.health !== "up");
+  return doubts.length === 0
+    ? `${all.length} of ${cluster.nodes.length} nodes up`
+    : doubts.map((it) => h("p", `${it.node} `, healthBadge(it.health)));
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Details} details
+ */
+export function controllers(cluster, { explanation }) {
+  return panel("controllers", "Controllers", table(["Name", "State", "Sees"], (cluster.controllers || []).map((it) => [
+    [it.name, " ", h("span.note", it.version)],
+    it.up ? badge(it.leader ? "notice" : "muted", it.leader ? "leader" : "follower") : badge("error", "down"),
+    opinions(cluster, explanation, it)])));
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {HookRun[]} runs Of one hook, oldest first.
+ */
+function routing(cluster, runs) {
+  const failed = runs.find((run) => run.state !== "done" && run.epoch === cluster.epoch);
+  const switched = runs.filter((run) => run.event === "switch").pop();
+  if (failed) {
+    return [badge("error", `${failed.event} ${failed.state}`), h("p.note", failed.output)];
+  }
+  if (isUnsettled(cluster) || !switched || switched.state !== "done" || switched.epoch < cluster.committed_epoch) {
+    return badge("warning", "not redirected yet");
+  }
+  const verb = switched.name.startsWith(FRONTEND_PREFIX) ? "confirmed on" : "pointed at";
+  return [badge("good", `${verb} ${cluster.primary}`), h("p.note", time(switched.time))];
+}
+
+/**
+ * The controllers know a pooler by its switch hook, and by the check of a frontend that follows it.
+ * @param {Cluster} cluster
+ * @param {Details} details
+ */
+export function poolers(cluster, { hooks }) {
+  const runs = hooks.filter((run) => ["switch", "resume", "replicas"].includes(run.event))
+    .sort((a, b) => a.epoch - b.epoch);
+  const switches = runs.filter((run) => run.event === "switch");
+  // A hook that sat out a whole finished recovery has been removed.
+  const isClosed = cluster.recovery === null || cluster.recovery.step === "closed";
+  const newest = Math.max(...switches.map((run) => run.epoch));
+  const names = [...new Set(switches.filter((run) => !isClosed || run.epoch === newest).map((run) => run.name))].sort();
+  return panel("poolers", "Poolers and balancers", names.length === 0
+    ? note("No switch hook has run.")
+    : table(["Hook or frontend", "Last redirection"], names.map((name) =>
+      [name.replace(FRONTEND_PREFIX, "frontend "), routing(cluster, runs.filter((run) => run.name === name))])));
+}
+
+/** @param {Slot} slot */
+function survival(slot) {
+  if (slot.state === "lost" || slot.state === "invalidated") {
+    return badge("error", slot.state);
+  }
+  return badge(slot.state === "ready" ? "good" : "warning", slot.ready_on.join(", ") || "no standby");
+}
+
+/** @param {Cluster} cluster */
+export function slots({ slots: list }) {
+  if (!list || list.length === 0) {
+    return panel("slots", "Replication slots", note(list ? "No outside consumer has a slot." : "Not reported."));
+  }
+  return panel("slots", "Replication slots", table(["Slot", "Retains", "Survives on"], list.map((slot) => [
+    [slot.name, h("p.note", `${slot.kind}, ${slot.active ? "active" : "inactive"}`)],
+    bytes(slot.retained_bytes), survival(slot)])));
+}
+
+/** @param {Archive} it */
+function archiveState(it) {
+  if (it.gap) {
+    return badge("error", `gap of ${count(it.gap.files, "file")}`);
+  }
+  if (it.failing === null) {
+    return badge("muted", "unknown");
+  }
+  return it.failing ? badge("error", "failing") : badge("good", "archiving");
+}
+
+/** @param {Cluster} cluster */
+export function archive({ archive: it }) {
+  return panel("archive", "WAL archive", !it ? note("No archiving is reported.") : [
+    h("p", archiveState(it), it.archived_before && [" up to ", h("span.lsn", it.archived_before)]),
+    it.gap && h("p", h("span.lsn", it.gap.first), " to ", h("span.lsn", it.gap.last), `: ${it.gap.reason}`),
+    it.waiting !== null && note(`${count(it.waiting, "segment")} waiting`),
+    it.inherited > 0 && note(`${count(it.inherited, "file")} of former primaries waiting`)]);
+}
+
+/** @param {Details} details */
+export function events({ notices }) {
+  return panel("events", "Recent events", h("ol.events", notices.slice(-EVENTS_SHOWN).reverse().map((notice) =>
+    h("li", h("span.note", time(notice.time)), " ", h("span", notice.what)))));
+}

@@ -1,0 +1,139 @@
+// The members of controller/api/openapi.yaml that the page reads, for the type checker. Optional ones are missing
+// while release 0.1.0 leads, or come from the leader only.
+
+type Tone = "good" | "warning" | "error" | "notice" | "muted";
+type Child = Node | string | number | boolean | null | undefined | Child[];
+
+interface Caller {
+  name: string | null;
+  role: string;
+}
+
+interface Cluster {
+  cluster: string;
+  epoch: number;
+  committed_epoch: number;
+  phase: string;
+  primary: string | null;
+  leader: string | null;
+  rule: { method: string; acks: number; names: string[] } | null;
+  failover_ready: { ready: boolean; reason: string | null };
+  nodes: ClusterNode[];
+  recovery: { id: number; kind: string; step: string; restart?: boolean } | null;
+  writes?: { accepted: boolean | null; reason: string | null };
+  problems?: Problem[];
+  controllers?: Controller[];
+  slots?: Slot[] | null;
+  archive?: Archive | null;
+  pause?: object | null;
+}
+
+interface ClusterNode {
+  name: string;
+  host: string;
+  port: number;
+  role: string;
+  health: string;
+  timeline: number | null;
+  replay_lsn: string | null;
+  lag_bytes: number | null;
+  lag_seconds?: number | null;
+  sync: boolean;
+  streaming: boolean;
+  drained: boolean;
+  duty: string;
+  repair?: string | null;
+  site?: string | null;
+  delayed?: boolean;
+  upstream?: string | null;
+  readable?: boolean;
+  pending_restart?: string[];
+  agent?: { reachable: boolean };
+  progress?: { phase: string; bytes: number; total_bytes: number | null; remaining_seconds: number | null };
+}
+
+interface Problem {
+  level: "error" | "warning" | "notice";
+  message: string;
+  detail: string | null;
+  hint: string | null;
+}
+
+interface Controller {
+  name: string;
+  leader: boolean;
+  up: boolean;
+  version: string | null;
+}
+
+interface Slot {
+  name: string;
+  kind: string;
+  state: string;
+  active: boolean;
+  retained_bytes: number;
+  ready_on: string[];
+}
+
+interface Archive {
+  archived_before: string | null;
+  waiting: number | null;
+  failing: boolean | null;
+  inherited: number;
+  gap: { first: string; last: string; files: number; reason: string } | null;
+}
+
+interface Recovery {
+  id: number;
+  kind: string;
+  step: string;
+  over: boolean;
+  unfinished: string | null;
+  attempts: number;
+  cause: string | null;
+  evidence: { controller: string | null; health: string; message: string | null }[];
+  again: string | null;
+  accept_loss: boolean;
+  asynchronous?: boolean;
+  loss: string | null;
+  rolled_back: boolean;
+  restart?: boolean;
+  old_primary: string | null;
+  new_primary: string | null;
+  timeline: number;
+  switch_lsn: string | null;
+  arithmetic: string | null;
+  positions: { node: string; timeline: number; lsn: string | null }[];
+  steps: { step: string; time: string; after_ms: number }[];
+  hooks: HookRun[];
+}
+
+interface HookRun {
+  name: string;
+  event: string;
+  epoch: number;
+  state: string;
+  time: string | null;
+  output: string | null;
+}
+
+interface Explanation {
+  reason: string | null;
+  forced_failover_loses: string | null;
+  evidence: { controller: string | null; node: string; health: string; message: string | null; age_ms: number }[];
+}
+
+interface Notice {
+  version: number;
+  time: string | null;
+  what: string;
+}
+
+/** What is shown of one cluster besides its status. */
+interface Details {
+  cluster: string;
+  history: Recovery[];
+  explanation: Explanation;
+  hooks: HookRun[];
+  notices: Notice[];
+}
