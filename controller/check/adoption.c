@@ -3,12 +3,42 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/pg_conninfo.h"
 #include "controller/check/inspection.h"
 #include "controller/steps/configure.h"
 #include "controller/steps/conninfo.h"
 #include "controller/steps/notes.h"
 #include "controller/steps/slots.h"
 #include "controller/steps/upstream.h"
+
+nodeset adoption_judge_stamps(const struct action *action, struct survey *survey)
+{
+    struct survey_node nodes[NODES_MAX] = {0};
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct facts *facts = &action->inspection->nodes[i];
+        if (facts->is_known) {
+            nodes[i].stamp = facts->stamp;
+            (void)pg_conninfo_application_name(facts->settings[SETTING_PRIMARY_CONNINFO].value,
+                                               nodes[i].application_name, sizeof nodes[i].application_name);
+        }
+    }
+    return survey_judge(&action->record, nodes, survey);
+}
+
+void adoption_refuse_old_stamps(struct action *action)
+{
+    struct survey survey = {.node = action->record.primary};
+    nodeset outdated = adoption_judge_stamps(action, &survey);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if ((outdated & NODE_BIT(i)) != 0) {
+            finding_set_fix(finding_add(action, FINDING_ERROR, 0, i,
+                                        "its pgregent.stamp is older than the primary's, so it may be a restored"
+                                        " backup of an abandoned timeline"),
+                            "Re-clone it with pg_basebackup. If it has only ever followed this primary, run"
+                            " ALTER SYSTEM RESET pgregent.stamp on it and reload.");
+        }
+    }
+}
 
 static bool inherits_login(const struct action *action, uint32_t primary)
 {
@@ -36,7 +66,8 @@ static void warn_of_login(struct action *action, uint32_t node)
         strcmp(facts->sender_host, host) == 0 ||
         (primary->replication_host[0] == '\0' &&
          strcmp(facts->sender_host, action->inspection->nodes[action->record.primary].server_address) == 0);
-    if (facts->sender_host[0] != '\0' &&
+    bool cascades = action->record.nodes[node].spec.replicate_from[0] != '\0';
+    if (facts->sender_host[0] != '\0' && !cascades &&
         (!is_same_host || facts->sender_port != node_replication_port(primary))) {
         finding_set_fix(
             finding_add(
@@ -45,6 +76,14 @@ static void warn_of_login(struct action *action, uint32_t node)
                 facts->sender_host, facts->sender_port, host, node_replication_port(primary)),
             "If replication has its own network, set nodes.replication_host in the specification.");
     }
+}
+
+/* Will the standbys stream through slots? */
+static bool serves_slots(const struct action *action)
+{
+    const struct record *record = &action->record;
+    return record_needs_slots(record) ||
+           slot_view_serves_slots(&action->inspection->nodes[record->primary].slots, &record->settings);
 }
 
 /* The changes are found by the functions that make them. */
@@ -65,13 +104,19 @@ void adoption_announce(struct action *action, uint32_t node)
         }
         (void)fprintf(out, "synchronous_standby_names from '%s' to a list that pgregent keeps up to date\n%s",
                       facts->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value,
-                      record_needs_slots(record) ? "a replication slot for each standby: pgregent_NAME" : "");
+                      serves_slots(action) ? "a replication slot for each standby: pgregent_NAME" : "");
         (void)fclose(out);
         return;
     }
-    if (record_needs_slots(record)) {
+    const char *own = facts->slots.primary_slot_name;
+    bool has_own = slot_view_find(&action->inspection->nodes[record->primary].slots, own) != NULL;
+    bool keeps_own = !record_needs_slots(record) && record->settings.slots_mode == SLOTS_OFF;
+    if (has_own && (keeps_own || (facts->slots.is_delayed && record_is_bystander(record, node)))) {
+        (void)snprintf(slot, sizeof slot, "%s", own);
+    } else if (has_own || serves_slots(action)) {
         (void)slot_format(record, node, slot, sizeof slot);
     }
+    action->notes->syncs_slots = facts->slots.syncs_slots;
     (void)memcpy(action->notes->settings, facts->settings, sizeof action->notes->settings);
     want_following(action, record->primary, standby_name_format(record, node, 1, standby, sizeof standby),
                    slot);

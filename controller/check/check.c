@@ -49,10 +49,10 @@ static void judge_identity(struct action *action, uint32_t node)
                                         "its address leads to the same server as that of %s", name),
                             "Correct its address in the specification.");
         }
-        if (record_needs_slots(record) &&
+        if ((record_needs_slots(record) || record->settings.slots_mode != SLOTS_OFF) &&
             strcmp(slot_format(record, node, slot, sizeof slot),
                    slot_format(record, other, other_slot, sizeof other_slot)) == 0) {
-            finding_set_fix(finding_add(action, FINDING_ERROR, 0, node,
+            finding_set_fix(finding_add(action, record_needs_slots(record) ? FINDING_ERROR : FINDING_WARNING, 0, node,
                                         "its replication slot would have the same name as that of %s", name),
                             "Choose node names that differ in more than - and _.");
         }
@@ -90,6 +90,10 @@ static void judge_cluster(struct action *action)
     }
     compare_nodes(action);
     access_judge(action);
+    slots_judge(action);
+    if (action->command.kind == COMMAND_SURVEY || (!action->inspection->is_recheck && action->command.epoch == 0)) {
+        adoption_refuse_old_stamps(action);
+    }
     for (uint32_t i = 0; !is_adopted && i < NODES_MAX; i++) {
         if (nodes[i].is_known) {
             adoption_announce(action, i);

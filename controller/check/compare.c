@@ -148,19 +148,20 @@ static void compare_equal(struct action *action, uint32_t node, enum compared se
     bool is_pending = setting == COMPARED_TRACK_COMMIT_TIMESTAMP
                           ? is_on(own->configured) != is_on(wanted->configured)
                           : strcasecmp(own->configured, wanted->configured) != 0;
+    bool is_reloaded = setting == COMPARED_SSL || setting == COMPARED_OUTPUT_PLUGIN_LIBRARIES;
     struct finding *finding = NULL;
     if (strcmp(own->running, wanted->running) != 0) {
         finding = finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
                               "%s is '%.70s' here but '%.70s' on primary %s", name, own->running,
                               wanted->running, name_of(action, primary));
-    } else if (is_pending && setting != COMPARED_SSL) {
+    } else if (is_pending && !is_reloaded) {
         finding = finding_add(action, FINDING_WARNING, 0, node,
                               "after a restart, %s will be '%.60s' here but '%.60s' on primary %s", name,
                               own->configured, wanted->configured, name_of(action, primary));
     }
     if (finding != NULL) {
         finding_set_fix(finding, "Set the same %s on both nodes%s.", name,
-                        setting == COMPARED_SSL ? " and reload" : " and restart the one that changed");
+                        is_reloaded ? " and reload" : " and restart the one that changed");
     }
 }
 
@@ -174,7 +175,8 @@ static bool archives(const struct action *action, uint32_t node)
 static void compare_as_primary(struct action *action, uint32_t node)
 {
     static const enum compared equal[] = {COMPARED_WAL_LEVEL, COMPARED_TRACK_COMMIT_TIMESTAMP,
-                                          COMPARED_SHARED_PRELOAD_LIBRARIES, COMPARED_SSL};
+                                          COMPARED_SHARED_PRELOAD_LIBRARIES, COMPARED_OUTPUT_PLUGIN_LIBRARIES,
+                                          COMPARED_SSL};
     uint32_t primary = action->record.primary;
     for (size_t i = 0; i < sizeof equal / sizeof equal[0]; i++) {
         compare_equal(action, node, equal[i]);

@@ -6,6 +6,7 @@
 #include "controller/check/check.h"
 #include "controller/check/hba.h"
 #include "controller/steps/settings.h"
+#include "controller/steps/slot_view.h"
 
 /* Settings that are compared across nodes. A standby needs at least the primary's value of the first five. */
 #define COMPARED_MAP(X)                                                                                      \
@@ -17,6 +18,7 @@
     X(WAL_LEVEL, "wal_level")                                                                                \
     X(TRACK_COMMIT_TIMESTAMP, "track_commit_timestamp")                                                      \
     X(SHARED_PRELOAD_LIBRARIES, "shared_preload_libraries")                                                  \
+    X(OUTPUT_PLUGIN_LIBRARIES, "output_plugin_libraries")                                                    \
     X(ARCHIVE_MODE, "archive_mode")                                                                          \
     X(ARCHIVE_COMMAND, "archive_command")                                                                    \
     X(ARCHIVE_LIBRARY, "archive_library")                                                                    \
@@ -48,6 +50,7 @@ struct facts {
     uint32_t sender_port;
     struct setting_value settings[SETTING_NR];
     struct compared_value compared[COMPARED_NR];
+    struct slot_view slots; /* Version 0: not read. */
     bool may_read_hba;
     struct hba hba;
     struct trial_login login;
@@ -110,7 +113,21 @@ bool is_candidate(const struct action *action, uint32_t node);
 /* The effects of a candidate that @other could not follow. */
 unsigned effects_of_losing(const struct action *action, uint32_t other);
 
+/* --- slots.c */
+
+/* Fills in facts.slots. */
+void run_read_slots(struct action *action, int step);
+
+/* Needs the primary. */
+void slots_judge(struct action *action);
+
 /* --- adoption.c */
+
+/* survey_judge() on what the nodes answered. */
+nodeset adoption_judge_stamps(const struct action *action, struct survey *survey);
+
+/* Reports the standbys whose stamps bar an adoption. Needs the primary. */
+void adoption_refuse_old_stamps(struct action *action);
 
 /* Reports what an adoption would change on @node. */
 void adoption_announce(struct action *action, uint32_t node);

@@ -241,7 +241,7 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, READ, COMPARED, DONE, FAILED };
+    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, READ, SLOTS, ACCESS, DONE, FAILED };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {
@@ -274,9 +274,10 @@ void run_inspection(struct action *action, int step)
         return;
     case READ:
         (void)settings_read(action, facts->settings);
-        action_call(action, run_read_compared, COMPARED);
+        action_call(action, run_read_compared, SLOTS);
         return;
-    case COMPARED: action_call(action, run_access, DONE); return;
+    case SLOTS: action_call(action, run_read_slots, ACCESS); return;
+    case ACCESS: action_call(action, run_access, DONE); return;
     case DONE: action_return(action); return;
     case FAILED:
         /* A missing privilege was reported above, unless it is the one to log in. */

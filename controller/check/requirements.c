@@ -136,19 +136,13 @@ const struct requirement required_settings[] = {
      "the standby runs without a recovery target",
      "the standby was started with a recovery_target setting, and stops replay when it reaches the target",
      "Remove the setting and restart the server."},
-    {MUST, 0,
-     "current_setting('primary_slot_name') = ''"
-     " OR starts_with(current_setting('primary_slot_name'), 'pgregent_')",
-     "primary_slot_name is empty or managed by pgregent",
-     "primary_slot_name names a slot that a new primary would not have",
-     "ALTER SYSTEM SET primary_slot_name = ''; -- set wal_keep_size first, and drop the slot afterwards"},
     {SHOULD, EFFECT_SHOWN,
      WHEN("acks < 2 AND (may_lead OR NOT pg_is_in_recovery())",
           "current_setting('wal_keep_size') <> '0'"
           " OR (SELECT setting <> '' FROM pg_settings WHERE name = 'restore_command') IS true"),
      "wal_keep_size or restore_command lets a standby catch up",
-     "wal_keep_size is 0 and there is no restore_command, so a standby that falls behind by one checkpoint has"
-     " to be re-cloned",
+     "wal_keep_size is 0 and there is no restore_command, so a standby without a slot has to be re-cloned"
+     " once it falls behind by one checkpoint",
      "ALTER SYSTEM SET wal_keep_size = '2GB';" RELOAD},
     {MUST, 0, WHEN("acks >= 2", "current_setting('max_slot_wal_keep_size') <> '-1'"),
      "max_slot_wal_keep_size limits the WAL that slots retain",

@@ -28,16 +28,17 @@ void run_survey(struct action *action, int step)
             survey->node = i;
             survey->system_identifier = facts->system_identifier;
         }
-        survey->epoch = facts->stamp.epoch > survey->epoch ? facts->stamp.epoch : survey->epoch;
-        survey->rule_number =
-            facts->stamp.rule_number > survey->rule_number ? facts->stamp.rule_number : survey->rule_number;
     }
+    (void)adoption_judge_stamps(action, survey);
     action_return(action);
 }
 
 void check_free(struct action *action)
 {
     if (action->inspection != NULL) {
+        for (uint32_t i = 0; i < NODES_MAX; i++) {
+            slot_view_release(&action->inspection->nodes[i].slots);
+        }
         free(action->inspection->findings);
         free(action->inspection);
     }

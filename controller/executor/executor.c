@@ -46,6 +46,7 @@ static const struct operation {
     [COMMAND_PROMOTE] = {run_promote, LINE_OF_NODE, true, false},
     [COMMAND_FOLLOW] = {run_follow, LINE_OF_NODE, true, false},
     [COMMAND_FORWARD] = {run_forward, LINE_OF_NODE, true, false},
+    [COMMAND_CASCADE] = {run_cascade, LINE_OF_NODE, true, false},
     [COMMAND_RELEASE] = {run_release, LINE_OF_NODE, true, false},
     [COMMAND_PROVE] = {run_prove, NO_LINE, true, false},
     [COMMAND_HOOKS] = {run_hooks, LINE_OF_EVENT, true, true},

@@ -4,6 +4,9 @@
 
 #include "controller/action/action.h"
 
+/* cascade.c */
+void run_cascade(struct action *action, int step);
+
 /* fence.c */
 void run_fence(struct action *action, int step);
 void run_halt(struct action *action, int step);

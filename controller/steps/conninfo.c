@@ -194,6 +194,31 @@ bool conninfo_has_password(const char *conninfo)
     return get(&options, "password")[0] != '\0';
 }
 
+bool conninfo_has_dbname(const char *conninfo)
+{
+    struct pg_conninfo options;
+    (void)parse(conninfo, &options);
+    /* pg_basebackup -R of some releases writes the name that physical replication uses in place of a database. */
+    return get(&options, "dbname")[0] != '\0' && strcmp(get(&options, "dbname"), "replication") != 0;
+}
+
+bool conninfo_add_dbname(const struct record *record, const char *conninfo, char *ret_text, size_t size)
+{
+    struct pg_conninfo options;
+    char name[CONNINFO_SIZE];
+    (void)parse(conninfo, &options);
+    if (!conninfo_has_dbname(conninfo)) {
+        /* The name stays last, as conninfo_compose() has it. */
+        (void)snprintf(name, sizeof name, "%s", get(&options, "application_name"));
+        pg_conninfo_remove(&options, "application_name");
+        set(&options, "dbname", record->settings.login_dbname);
+        if (name[0] != '\0') {
+            set(&options, "application_name", name);
+        }
+    }
+    return pg_conninfo_format(&options, ret_text, size);
+}
+
 char *conninfo_inherit(const char *own, const char *working, char *ret_text, size_t size)
 {
     struct pg_conninfo options, sample;

@@ -37,6 +37,10 @@ bool conninfo_has_own_login(const struct record *record, const char *own);
 /* The role that the node will log in as; "": libpq or a service file decides. */
 char *conninfo_user(const struct record *record, const char *own, char *ret_user, size_t size);
 bool conninfo_has_password(const char *conninfo);
+/* Does it name a database, as slot synchronization requires? */
+bool conninfo_has_dbname(const char *conninfo);
+/* @conninfo with login.dbname, unless it names a database. False: it does not fit. */
+bool conninfo_add_dbname(const struct record *record, const char *conninfo, char *ret_text, size_t size);
 /* For a primary, whose @own may be empty or have a password that has changed since it was a standby: what a
  * standby's @working value adds to it. */
 char *conninfo_inherit(const char *own, const char *working, char *ret_text, size_t size);

@@ -22,6 +22,8 @@
  * It is the startup process that starts a WAL receiver, and only when it runs out of WAL. A new
  * primary_conninfo therefore takes effect up to one delay later. A slot keeps the WAL until then. */
 
+#define USABLE " AND slot_type = 'physical' AND wal_status IS DISTINCT FROM 'lost'"
+
 enum { NAME, CONNINFO, AT_UPSTREAM, RECEIVED, REPLAYED, IS_IDLE }; /* Columns of ask_state(). */
 
 static const char *upstream_name(const struct action *action)
@@ -143,19 +145,24 @@ static void run_verify(struct action *action, int step)
     }
 }
 
-/* Without max_slot_wal_keep_size the slot of a standby that is gone would fill the primary's disk. */
+/* Asks which slot it is to use; none is an empty answer. One of its own stays, since its WAL receiver may not let go of
+ * that for a whole delay. Without max_slot_wal_keep_size the slot of a standby that is gone could fill the disk. */
 static void ask_for_slot(struct action *action, const char *slot, int next)
 {
+    const char *in_use = action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value;
+    char own[2 * CONNINFO_SIZE + 4];
+    (void)pg_literal_format(slot_is_ours(in_use) ? "" : in_use, own, sizeof own);
     action_ask(
         action, action_source(action), next,
         "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
         " WHERE slot_name = '%1$s' AND wal_status = 'lost';"
         "SELECT pg_create_physical_replication_slot('%1$s', true)"
-        " WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '%1$s')"
+        " WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name IN ('%1$s', %2$s)" USABLE ")"
         " AND current_setting('max_slot_wal_keep_size') <> '-1'"
         " AND (SELECT count(*) FROM pg_replication_slots) < current_setting('max_replication_slots')::int;"
-        "SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '%1$s')",
-        slot);
+        "SELECT slot_name FROM pg_replication_slots WHERE slot_name IN ('%1$s', %2$s)" USABLE
+        " ORDER BY slot_name = '%1$s'",
+        slot, own);
 }
 
 /* As in run_open_archive(): a former primary may have archived WAL that the new one never had (R9). */
@@ -202,7 +209,7 @@ void run_follow_delayed(struct action *action, int step)
         return;
     case VERIFIED: ask_for_slot(action, slot, POINT); return;
     case POINT:
-        want_following_late(action, action_true(action, 0, 0) ? slot : "");
+        want_following_late(action, action_text(action, 0, 0));
         if (it->is_loaded && !settings_need_writing(action)) {
             action_go(action, POINTED); /* This command is repeated until the standby streams. */
         } else {

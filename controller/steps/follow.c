@@ -187,12 +187,11 @@ void run_follow(struct action *action, int step)
     bool needs_slot = record_needs_slots(&action->record) && !MUTANT("r9-no-slots");
     const struct command *command = &action->command;
     struct record *record = &action->record;
-    char name[64], slot[64] = "", conninfo[CONNINFO_SIZE], is_streaming[STREAMING_SQL_SIZE];
+    const char *slot_in_use = action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value;
+    char name[64], slot[SLOT_NAME_SIZE], conninfo[CONNINFO_SIZE], is_streaming[STREAMING_SQL_SIZE];
     (void)standby_name_format(record, command->node, command->epoch, name, sizeof name);
     (void)streaming_format(record, command->upstream, is_streaming, sizeof is_streaming);
-    if (needs_slot) {
-        (void)slot_format(record, command->node, slot, sizeof slot);
-    }
+    (void)slot_format(record, command->node, slot, sizeof slot);
     switch (step) {
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED:
@@ -206,13 +205,15 @@ void run_follow(struct action *action, int step)
     case LOOK:
         action_ask(action, action->server->session, SEEN,
                    "SELECT pg_is_in_recovery(), %s, CASE WHEN pg_is_in_recovery() THEN %s = 0 END,"
-                   " pg_last_wal_replay_lsn(), current_setting('recovery_min_apply_delay') <> '0'",
-                   is_streaming, slots_of_its_own_sql);
+                   " pg_last_wal_replay_lsn(), current_setting('recovery_min_apply_delay') <> '0',"
+                   " current_setting('sync_replication_slots', true)::bool",
+                   is_streaming, cascade_slots_sql);
         return;
     case SEEN: {
+        action->notes->syncs_slots = action_true(action, 0, 5);
         (void)upstream_format(action, command->upstream, name, conninfo, sizeof conninfo);
         bool is_set_up = strcmp(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, conninfo) == 0 &&
-                         strcmp(action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value, slot) == 0;
+                         (strcmp(slot_in_use, slot) == 0 || (!needs_slot && !slot_is_ours(slot_in_use)));
         action->result.position.lsn = action_lsn(action, 0, 3);
         if (!action_true(action, 0, 0)) {
             refuse_diverged(action, "it is running as a primary");
@@ -238,6 +239,7 @@ void run_follow(struct action *action, int step)
         return;
     case CONFIRMED:
         if (action_true(action, 0, 0)) {
+            (void)snprintf(action->notes->slot, sizeof action->notes->slot, "%.63s", slot_in_use);
             action_call(action, run_lineage, POINT);
         } else {
             action_call(action, run_freeze, FROZEN);
@@ -271,16 +273,10 @@ void run_follow(struct action *action, int step)
         }
         return;
     case JUDGED: action_call(action, run_examine_supply, SUPPLIED); return;
-    case SUPPLIED:
-        if (needs_slot) {
-            action_call(action, run_admit, POINT);
-        } else {
-            action_go(action, POINT);
-        }
-        return;
+    case SUPPLIED: action_call(action, run_admit, POINT); return;
     case POINT:
         action_place(action);
-        want_following(action, command->upstream, name, slot);
+        want_following(action, command->upstream, name, action->notes->slot);
         action_call(action, run_write, POINTED);
         return;
     case POINTED: action_call(action, run_open_archive, WAIT); return;

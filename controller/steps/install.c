@@ -59,7 +59,7 @@ static bool walsenders_agree(const struct action *action)
 }
 
 /* Whoever is in a rule that may still be obeyed. And who is away for a while, and needs its WAL when it is back:
- * max_slot_wal_keep_size limits that. */
+ * max_slot_wal_keep_size or controller/slots limits that. */
 static nodeset slot_owners(const struct action *action)
 {
     const struct record *record = &action->record;
@@ -69,7 +69,8 @@ static nodeset slot_owners(const struct action *action)
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *node = &record->nodes[i];
-        bool has_slot = record_needs_slots(record) || record_is_bystander(record, i); /* See delayed.c. */
+        bool has_slot = record->settings.slots_mode != SLOTS_OFF || record_needs_slots(record) ||
+                        record_is_bystander(record, i); /* See delayed.c. */
         owners |= has_slot && node->spec.name[0] != '\0' && !node->leaving ? NODE_BIT(i) : 0;
     }
     return owners;
@@ -127,7 +128,7 @@ static void run_examine_candidate(struct action *action, int step)
 
 void run_install(struct action *action, int step)
 {
-    enum { START, CLAIMED, TOLD, WRITE, FLAG, LOOK, SEEN };
+    enum { START, CLAIMED, TOLD, HOLD, WRITE, FLAG, LOOK, SEEN };
     bool is_candidate = action->record.nodes[action->command.node].frozen_epoch == action->command.epoch;
     bool was_primary = !is_candidate && action->record.recovery.step == STEP_CHOSEN;
     bool is_fenced =
@@ -137,11 +138,11 @@ void run_install(struct action *action, int step)
     case START: action_call(action, run_claim, CLAIMED); return;
     case CLAIMED:
         if (is_candidate) {
-            action_call(action, run_examine_candidate, WRITE);
+            action_call(action, run_examine_candidate, HOLD);
         } else if (was_primary) {
             action_ask(action, action->server->session, TOLD, "SELECT pg_is_in_recovery()");
         } else {
-            action_go(action, WRITE);
+            action_go(action, HOLD);
         }
         return;
     case TOLD: /* A rewind that began for an earlier primary may have ended since it was chosen (R6). */
@@ -149,9 +150,10 @@ void run_install(struct action *action, int step)
             action->result.diverged = true;
             action_fail(action, ERR_REFUSED, "it has become a standby since it was chosen");
         } else {
-            action_go(action, WRITE);
+            action_go(action, HOLD);
         }
         return;
+    case HOLD: action_call(action, run_hold_consumers, WRITE); return;
     case WRITE:
         action_place(action);
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES,

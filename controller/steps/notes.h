@@ -7,6 +7,7 @@
 
 #include "cluster/stamp.h"
 #include "controller/steps/settings.h"
+#include "controller/steps/slot_view.h"
 
 /* What delayed.c has found out about its standby. */
 struct delayed {
@@ -32,6 +33,9 @@ struct notes {
     uint64_t end;             /* Of what the source had on disk when it was asked for its timelines. */
     bool has_superuser_login; /* See run_examine_login(). */
     struct delayed delayed;
+    bool syncs_slots;               /* sync_replication_slots is on, so primary_conninfo needs a dbname. */
+    char slot[SLOT_NAME_SIZE];      /* See run_admit(). */
+    char slot_list[SLOT_LIST_SIZE]; /* See run_hold_consumers(). */
 };
 
 #endif

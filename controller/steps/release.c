@@ -4,7 +4,7 @@
 #include "controller/steps/commands.h"
 #include "controller/steps/configure.h"
 #include "controller/steps/freeze.h"
-#include "controller/steps/settings.h"
+#include "controller/steps/notes.h"
 #include "controller/steps/slots.h"
 #include "controller/steps/upstream.h"
 
@@ -22,7 +22,7 @@ static char *plain_list_format(const struct action *action, char *ret_text, size
 
 void run_release(struct action *action, int step)
 {
-    enum { START, ARCHIVE, WRITE, DROP, DROPPED };
+    enum { START, ARCHIVE, SLOTS, WRITE, DROP, DROPPED };
     const struct command *command = &action->command;
     const struct record *record = &action->record;
     char text[CONNINFO_SIZE];
@@ -31,13 +31,22 @@ void run_release(struct action *action, int step)
         assert(command->upstream < NODES_MAX); /* It was adopted. */
         action_call(action, run_claim, ARCHIVE);
         return;
-    case ARCHIVE: action_call(action, run_unfreeze_archive, WRITE); return;
+    case ARCHIVE:
+        if (release_trusts_stamp(record, &action->notes->stamp)) {
+            action_call(action, run_unfreeze_archive, SLOTS);
+        } else { /* A release would remove the evidence. */
+            action_fail(action, ERR_REFUSED,
+                        "its stamp is from before the primary's timeline, so it may have been restored from a backup:"
+                        " run `pgregent node reclone %s %s`",
+                        record->settings.cluster, action->spec->name);
+        }
+        return;
+    case SLOTS: action_call(action, run_forget_slots, WRITE); return;
     case WRITE:
         if (record->released) {
             want_reset(action, SETTING_STAMP);
             want_reset(action, SETTING_PRIMARY_CONNINFO); /* Until now a primary may need its login again. */
         }
-        want_reset(action, SETTING_PRIMARY_SLOT_NAME);
         want_reset(action, SETTING_SYNCHRONOUS_STANDBY_NAMES);
         want_reset(action, SETTING_WAL_RECEIVER_TIMEOUT);
         want_reset(action, SETTING_WAL_RETRIEVE_RETRY_INTERVAL);

@@ -68,7 +68,15 @@ char *upstream_format(const struct action *action, uint32_t upstream, const char
     /* PostgreSQL would cut a longer value. The specification's login may still work. */
     bool fits =
         conninfo_compose(&action->record, login_replaces(action, NULL), own, upstream, name, ret_text, size);
-    return fits ? ret_text : conninfo_format(&action->record, upstream, name, ret_text, size);
+    char with_dbname[CONNINFO_SIZE];
+    if (!fits) {
+        (void)conninfo_format(&action->record, upstream, name, ret_text, size);
+    }
+    if (action->notes->syncs_slots &&
+        conninfo_add_dbname(&action->record, ret_text, with_dbname, sizeof with_dbname)) {
+        (void)snprintf(ret_text, size, "%s", with_dbname);
+    }
+    return ret_text;
 }
 
 void want_upstream(struct action *action, uint32_t upstream, const char *name)

@@ -106,3 +106,16 @@ def test_apply_goes_on_while_a_node_is_down(group, servers):
     assert answer(group, "apply", "-f", path).returncode == 0
     assert "acks: 1" in group.run("spec", CLUSTER).stdout
     servers[2].start()
+
+
+@pytest.mark.usefixtures("adopted")
+def test_r15_standby_with_an_older_stamp_than_the_primary_is_refused(group, servers):
+    """It may be a restored backup of an abandoned timeline."""
+    pg1, _, pg3 = servers
+    name = pg1.value("SHOW pgregent.stamp").split("/")[0]
+    group.cli("forget", CLUSTER)
+    pg1.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/pg1/e3/r9"})
+    pg3.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/pg3/e1/r2"})
+    expect_refusal(group, "pg3: its pgregent.stamp is older than the primary's", *servers)
+    pg3.configure(**{"pgregent.stamp": None})
+    assert answer(group, "check", "-f", write(group, *servers)).returncode == 0

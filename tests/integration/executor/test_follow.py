@@ -17,7 +17,7 @@ from traffic import END_OF_WAL, STREAMING
 @pytest.mark.since(15)
 def test_r11_who_lacks_wal_that_its_primary_has_removed_needs_a_clone(servers):
     pg1, _, pg3 = servers
-    pg1.configure(wal_keep_size=0, min_wal_size="32MB")
+    pg1.configure(wal_keep_size=0, min_wal_size="32MB", max_slot_wal_keep_size=-1)  # So it gets no slot.
     pg1.sql("GRANT ALTER SYSTEM ON PARAMETER restore_command TO pgregent")
     with Leader(servers) as leader:
         leader.freeze(PG3)
@@ -36,6 +36,28 @@ def test_r11_who_lacks_wal_that_its_primary_has_removed_needs_a_clone(servers):
         with open(pg3.data / "postgresql.conf", "a", encoding="utf-8") as file:
             file.write("restore_command = 'false'\n")  # An archive might have it.
         assert leader.run("follow", PG3, upstream=PG1, deadline_ms=2000)["code"] != "REFUSED"
+
+
+@pytest.mark.versions
+def test_standby_keeps_the_wal_and_rows_that_its_own_slot_retains(servers):
+    """Here it cannot connect, so the slot stays where it was."""
+    pg1, _, pg3 = servers
+    retained = "SELECT slot_name, restart_lsn, xmin FROM pg_replication_slots WHERE xmin IS NOT NULL"
+    pg1.sql("SELECT pg_create_physical_replication_slot('own', true)")
+    pg3.configure(primary_slot_name="own", hot_standby_feedback="on")
+    wait_for(lambda: pg1.sql(retained), "pg3 uses its slot")
+    with Leader(servers) as leader:
+        leader.freeze(PG3)
+        wait_for(lambda: not pg1.value("SELECT active FROM pg_replication_slots"), "its WAL sender exits")
+        (_, *before), = pg1.sql(retained)
+        pg1.sql("CREATE TABLE later (); SELECT pg_switch_wal()")
+        pg1.sql("CHECKPOINT")
+        leader.record["settings"]["replication_user"] = "nobody"
+        assert leader.run("follow", PG3, upstream=PG1, deadline_ms=2000)["code"] == "TIMEOUT"
+        assert pg1.sql(retained) == [("pgregent_pg3", *before)]
+        leader.record["settings"]["replication_user"] = "pgregent"
+        leader.do("follow", PG3, upstream=PG1)
+    assert pg1.sql("SELECT slot_name, active FROM pg_replication_slots") == [("pgregent_pg3", True)]
 
 
 @pytest.mark.versions
@@ -107,7 +129,7 @@ def test_r9_archive_stays_cut_until_a_standby_is_on_its_primarys_timeline(server
 def test_r9_who_catches_up_from_an_archive_is_left_alone(servers, archive):
     """It was away for long, and its primary has removed what it needs next. To restore that takes its time."""
     pg1, _, pg3 = servers
-    pg1.configure(wal_keep_size=0, min_wal_size="32MB")
+    pg1.configure(wal_keep_size=0, min_wal_size="32MB", max_slot_wal_keep_size=-1)  # So it gets no slot.
     with Leader(servers) as leader:
         leader.do("follow", PG3, upstream=PG1)
         pg3.configure(recovery_prefetch="off")  # It would wait for the archive before it lets anybody in.
