@@ -7,6 +7,7 @@ import json
 import time
 
 from jepsen import ROOT, report
+from jepsen.cdc import CdcWorld
 from jepsen.faults import FAULTS
 from jepsen.run import Plan, run
 from lab import postgres
@@ -28,6 +29,8 @@ CAMPAIGNS = {
     "matrix": Plan(kinds=[kind for kind in FAULTS if "→" in kind or "↔" in kind], part=10, each_s=12),
     "failpoints": Plan(kinds=[kind for kind, fault in FAULTS.items() if fault.needs == "failpoints"], part=28,
                        is_chained=True),
+    "cdc": Plan(kinds=["O1", "F1", "P1", "N9", "P4", "N6", "O1", "N5"], each_s=8, patience_s=90, failovers=3,
+                world=CdcWorld, since=17),
     # The same harness has to find the loss in a cluster that waits for nobody, and on servers that do not sync.
     "positive": Plan(15, kinds=["F1"], cluster={"durability": {"acks": 0}}, is_control=True),
     "unsynced": Plan(15, kinds=["D1d"], patience_s=10, cluster={"fsync": "off"}, is_control=True),
@@ -43,7 +46,8 @@ def least_tried():
     spent = collections.Counter()
     for line in read_ledger():
         spent[line["campaign"]] += line["seconds"]
-    return min((name for name, plan in CAMPAIGNS.items() if not plan.is_control), key=spent.__getitem__)
+    return min((name for name, plan in CAMPAIGNS.items()
+                if not plan.is_control and plan.since <= int(postgres.version())), key=spent.__getitem__)
 
 
 def least_covered(plan):

@@ -41,6 +41,8 @@ class Plan:
     patience_s: float = 60  # So long nothing may change before the cluster is whole again.
     failovers: int = 0  # With fewer of them a run proves too little.
     cluster: dict = dataclasses.field(default_factory=dict)  # Options of World.
+    world: type = World
+    since: int = 13  # The first PostgreSQL that it can run on.
     is_control: bool = False  # It has to be invalid, and proves nothing else.
 
 
@@ -199,7 +201,7 @@ def run(directory, seed, plan):
         result["left_out"] = {kind: lacking[FAULTS[kind].needs] for kind in plan.kinds if FAULTS[kind].needs in lacking}
         has = {means: means not in lacking for means in ("disks", "clocks", "names")}
         with Lab(wires=functools.partial(Switch, seed=seed), **has) as lab:
-            world = World(lab, directory, seed, **plan.cluster)
+            world = plan.world(lab, directory, seed, **plan.cluster)
             result["began_s"] = time.time() - (time.monotonic() - world.start)
             nemesis = Nemesis(world, seed, [kind for kind in plan.kinds if kind not in result["left_out"]], plan)
             play(nemesis, result)

@@ -1,5 +1,5 @@
 """Checkers of histories. They need nothing but Python, and know nothing about how a history came about."""
-from jepsen.checker import append, ledger, promises, register
+from jepsen.checker import append, cdc, ledger, promises, register
 
 CHECKS = {
     "append": append.check,
@@ -10,9 +10,10 @@ CHECKS = {
     "snapshots": promises.check_snapshots,
     "batches": promises.check_batches,
     "sessions": promises.check_sessions,
+    "cdc": cdc.check,
 }
 TELLING = {"txn": "append", None: "append", "add": "ledger", "write": "register", "cas": "register", "transfer": "bank",
-           "advance": "order", "look": "snapshots", "load": "batches", "prepare": "batches"}
+           "advance": "order", "look": "snapshots", "load": "batches", "prepare": "batches", "publish": "cdc"}
 
 
 def recognize(history):

@@ -246,7 +246,7 @@ HOLDER = "SELECT application_name FROM pg_stat_replication JOIN pg_replication_s
 
 
 def lose_slot(world, take):
-    """A standby does, while two have to acknowledge: else there are none. @take: what somebody does, from the primary and the slot,
+    """A standby does, while two have to acknowledge. @take: what somebody does, from the primary and the slot,
     in the moment in which nobody holds it. pgregent has to put it right."""
     with contextlib.contextmanager(demand_two)(world):
         server, standby = primary_of(world), standby_of(world)
