@@ -81,6 +81,7 @@ def test_silent_name_server_holds_up_no_end(lab):
 
 
 @pytest.mark.main
+@pytest.mark.loopback
 def test_json_log_tells_a_failover_and_keeps_user_text_whole(lab):
     servers = postgres.cluster(lab)
     group = Controllers(lab, log={"level": "info", "format": "json"})

@@ -27,6 +27,7 @@ def ask_who_writes(client):
 
 @pytest.mark.versions
 @pytest.mark.parametrize("fault", ["postmaster killed", "host silent", "host paused"])
+@pytest.mark.loopback
 def test_r11_lost_primary_is_replaced_and_comes_back_as_a_standby(cluster, fault):
     """The pooler's clients keep their connections."""
     old = cluster.primary
@@ -62,6 +63,7 @@ def test_r11_server_is_found_again_whose_name_led_to_another(role):
         cluster.judge()
 
 
+@pytest.mark.loopback
 def test_r13_degrading_is_a_decision_and_taken_back(cluster):
     primary, standbys = cluster.primary, cluster.standbys
     for standby in standbys:
@@ -83,6 +85,7 @@ def add_hook(cluster, name, command, *events):
         controller.start()
 
 
+@pytest.mark.loopback
 def test_r11_every_controller_cuts_off_the_same_server(cluster):
     """A follower may learn later than its leader's request what that is about. It still knows of the last recovery."""
     traces = cluster.lab.directory / "traces"
@@ -105,6 +108,7 @@ def test_r11_every_controller_cuts_off_the_same_server(cluster):
     cluster.judge()
 
 
+@pytest.mark.loopback
 def test_r1_explain_names_the_controllers_whose_hooks_are_missing(cluster):
     """One that is gone has no say in whether a failover begins, but its pooler has to lead to the new primary."""
     add_hook(cluster, "own", "/bin/true", "veto", "switch")
@@ -162,6 +166,7 @@ def test_r12_exhausted_connections_are_no_failure(cluster):
     assert cluster.group.status()["epoch"] == epoch
 
 
+@pytest.mark.loopback
 def test_r2_list_changed_by_hand_is_put_right(cluster):
     primary = cluster.primary
     number, names = cluster.group.status()["rule"]["number"], primary.value("SHOW synchronous_standby_names")
@@ -212,6 +217,7 @@ def test_r1_cluster_without_controllers_goes_on(cluster):
 
 # --- Planned moves, and frontends
 
+@pytest.mark.loopback
 def test_r1_failover_is_complete_when_the_pooler_is_back(cluster):
     old = cluster.primary
     cluster.pooler.stop()
@@ -225,6 +231,7 @@ def test_r1_failover_is_complete_when_the_pooler_is_back(cluster):
 
 
 @pytest.mark.versions
+@pytest.mark.loopback
 def test_r11_switchover_and_back_fails_no_transaction(cluster):
     old = cluster.primary
     new = cluster.standbys[0]
