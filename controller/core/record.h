@@ -125,6 +125,7 @@ struct recovery {
     char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
     /* A switchover that rolls back on purpose once the primary is halted. Cleared if it fails before that. */
     bool restarts;
+    bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
 };
 
 struct hook_result {
@@ -202,7 +203,7 @@ struct record {
     X(BEGIN, "begin") /* recovery: kind, cause, wanted, operator, accept_loss, loss; duty: the primary's */  \
     X(AGAIN, "again") /* a new epoch of it; text; node: wanted; flag: roll-back; duty: the candidate's */    \
     X(FROZEN, "frozen")       /* node, position */                                                           \
-    X(REVOKED, "revoked")     /* text: the arithmetic */                                                     \
+    X(REVOKED, "revoked")     /* text: the arithmetic; flag: is_asynchronous */                              \
     X(CHOSEN, "chosen")       /* node, rule, position: known */                                              \
     X(PROMOTING, "promoting") /* node */                                                                     \
     X(PROMOTED, "promoted")   /* position: new timeline and switch point; parent; flag: not as frozen */     \

@@ -125,6 +125,7 @@ bool apply_frozen(struct record *record, const struct entry *entry)
 bool apply_revoked(struct record *record, const struct entry *entry)
 {
     (void)snprintf(record->recovery.arithmetic, TEXT_SIZE, "%s", entry->text);
+    record->recovery.is_asynchronous |= entry->flag;
     enter(record, STEP_REVOKED, entry);
     return true;
 }

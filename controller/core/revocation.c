@@ -169,6 +169,17 @@ static bool wait_for_revocation(struct core *core, nodeset missing)
         core->cluster);
 }
 
+/* May a primary hold commits that waited for no standby? A planned move has sent them all before its freezes. */
+static bool is_asynchronous(const struct core *core)
+{
+    const struct record *record = &core->record;
+    bool is_found = false;
+    for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
+        is_found |= rule->acks == 0;
+    }
+    return is_found && !recovery_is_planned(core);
+}
+
 static bool revoke(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
@@ -205,11 +216,13 @@ static bool revoke(struct core *core, struct commands *out)
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_REVOKED, &entry);
+    entry->flag = is_asynchronous(core);
     char names[TEXT_SIZE / 2];
     (void)snprintf(
         entry->text, sizeof entry->text, "frozen: %s; %s", view_names(core, frozen, names, sizeof names),
-        unblocked == 0 ? "no standby is left that the old primary's commits depend on"
-                       : "the old primary may still acknowledge commits, and their loss was accepted");
+        unblocked > 0 ? "the old primary may still acknowledge commits, and their loss was accepted"
+        : entry->flag ? "replication was asynchronous, so they may lack the last commits"
+                      : "no standby is left that the old primary's commits depend on");
     return true;
 }
 

@@ -211,6 +211,7 @@ static const struct field recovery_fields[] = {
     FIELD_U64(struct recovery, deadline_ms),
     FIELD_TEXT(struct recovery, skip_hooks, .since = 2),
     FIELD_BOOL(struct recovery, restarts, .since = 2),
+    FIELD_BOOL(struct recovery, is_asynchronous, .since = 2),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);

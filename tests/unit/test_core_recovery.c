@@ -827,9 +827,31 @@ static void test_row_330_names_no_trouble_of_an_earlier_epoch(void **state)
     assert_non_null(strstr(w->core.reason, "pg3 could not be detached from the old primary"));
 }
 
+static void test_r13_a_recovery_records_whether_asynchronous_commits_may_be_lost(void **state)
+{
+    (void)state;
+    for (uint32_t acks = 0; acks <= 1; acks++) {
+        struct world *w = new_world();
+        const struct recovery *recovery = &w->core.record.recovery;
+        struct spec spec = the_spec();
+        spec.settings.acks = acks;
+        apply(w, spec);
+        pass(w, 1000);
+        ask(w, REQUEST_SWITCHOVER, "pg2", false);
+        pass(w, 5000);
+        assert_false(recovery->is_asynchronous);
+        w->servers[PG2].alive = false;
+        pass(w, 5000);
+        assert_int_equal(recovery->id, 2);
+        assert_int_equal(recovery->is_asynchronous, acks == 0);
+        assert_int_equal(strstr(recovery->arithmetic, "asynchronous") != NULL, acks == 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_r13_a_recovery_records_whether_asynchronous_commits_may_be_lost),
         cmocka_unit_test(test_r5_who_is_chosen_among_equals),
         cmocka_unit_test(test_row_410_replaces_a_dead_primary_and_mends_it),
         cmocka_unit_test(test_row_350_passes_over_who_would_not_survive_a_promotion),
