@@ -2,11 +2,11 @@
 # Part of the pgbouncer hook: talks to the admin console of one PgBouncer process.
 # PROCESS is an item of PGBOUNCER_SOCKETS, or empty for the address in PGBOUNCER_ADMIN.
 
-# Sets `now_ms`, without starting a process.
-read_clock() {
-    local seconds
-    read -r seconds _ </proc/uptime
-    now_ms=$((10#${seconds/./} * 10))
+# Sets `program` to one of PostgreSQL's. Debian's wrapper in PATH takes longer than the rest of the hook.
+find_client_program() { # NAME
+    local found=(/usr/lib/postgresql/*/bin/"$1")
+    program=${found[-1]}
+    [[ -x $program ]] || program=$1
 }
 
 # Sets `processes`, without duplicates.
@@ -36,18 +36,73 @@ find_conninfo() { # PROCESS
     fi
 }
 
+# PAUSE and RELOAD close a server connection that is logging in. PgBouncer takes that for a failed login, and
+# disconnects clients until the next one succeeds. After this, the statements go on at a moment without such a login,
+# or after PATIENCE_MS.
+add_wait_for_logins() { # PATIENCE_MS
+    statements+="--wait $1"$'\n'
+}
+
+# Prints statements for psql, and reads their output from descriptor 7. It starts no process, so that no login begins
+# between the answer and the next statement.
+wait_for_logins() { # PATIENCE_MS
+    local end_ms='' fields column is_quiet
+    while :; do
+        printf '%s\n' '\o /dev/fd/7' 'SHOW POOLS;' '\qecho @END' '\o'
+        column='' is_quiet=true
+        while :; do
+            IFS=$'\x1f' read -ra fields -t "$limit" -u 7 || return 0
+            if [[ ${fields[*]} == @END ]]; then
+                break
+            elif [[ -z $column ]]; then
+                for column in "${!fields[@]}"; do
+                    [[ ${fields[column]} != sv_login ]] || break
+                done
+            elif [[ ${fields[column]:-0} != 0 ]] && ! contains "${fields[0]}" "${readers[@]}" "${others[@]}"; then
+                is_quiet=false
+            fi
+        done
+        read_clock
+        : "${end_ms:=$((now_ms + $1))}"
+        ! $is_quiet && ((now_ms < end_ms)) || return 0
+        read -rt 0.01 -u 7 || :
+    done
+}
+
+feed_statements() { # STATEMENTS
+    local line
+    while IFS= read -r line; do
+        if [[ $line =~ ^--wait\ ([0-9]+)$ ]]; then
+            wait_for_logins "${BASH_REMATCH[1]}"
+        else
+            printf '%s\n' "$line"
+        fi
+    done <<<"$1"
+}
+
 # Runs STATEMENTS in one session and sets `answer` to the output. A statement that fails does not stop the rest.
 # Returns 124 after LIMIT_MS, which by default is the time that the hook has left.
 console() { # PROCESS STATEMENTS [LIMIT_MS]
-    local conninfo now_ms limit psql=(psql /usr/lib/postgresql/*/bin/psql)
-    [[ -x ${psql[-1]} ]] || psql=(psql) # Debian's wrapper in PATH takes longer than the rest of the hook.
+    local conninfo now_ms limit program psql
+    find_client_program psql
     find_conninfo "$1"
     read_clock
     limit=${3:-$((deadline_ms - now_ms))}
     ((limit > 0)) || limit=1
     printf -v limit %d.%03d $((limit / 1000)) $((limit % 1000))
-    answer=$(PGCONNECT_TIMEOUT=2 timeout --foreground "$limit" \
-        "${psql[-1]}" -XwqA -F $'\x1f' -P footer=off -f - "$conninfo" <<<"$2" 2>&1 || exit)
+    psql=(timeout --foreground "$limit" "$program" -XwqA -F $'\x1f' -P footer=off -f - "$conninfo")
+    if [[ $2 != *--wait* ]]; then
+        answer=$(PGCONNECT_TIMEOUT=2 "${psql[@]}" <<<"$2" 2>&1 || exit)
+        return "$?"
+    fi
+    answer=$(
+        exec 7<> <(:)
+        exec 8< <(exec 2>/dev/null 9<&- && feed_statements "$2")
+        status=0
+        PGCONNECT_TIMEOUT=2 "${psql[@]}" <&8 2>&1 || status=$?
+        kill "$!" 2>/dev/null || :
+        exit "$status"
+    )
 }
 
 # Like console, but ends the hook unless the session ran as an administrator.
@@ -101,7 +156,7 @@ select_rows() { # TABLE COLUMN...
         !width { width = NF; for (i = 1; i <= NF; i++) column[$i] = i; next }
         NF == width {
             row = $column[names[1]]
-            for (i = 2; i <= count; i++) row = row FS $column[names[i]]
+            for (i = 2; i <= count; i++) row = row FS (names[i] in column ? $column[names[i]] : "")
             if (!seen[row]++) print row
         }' <<<"$answer"
 }

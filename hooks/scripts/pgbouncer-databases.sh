@@ -2,14 +2,6 @@
 # Part of the pgbouncer hook: parses the databases file and works out where each entry should lead.
 # A route is "HOST PORT", where HOST may be a comma-separated list.
 
-contains() { # WORD WORD...
-    local word
-    for word in "${@:2}"; do
-        [[ $word != "$1" ]] || return 0
-    done
-    return 1
-}
-
 # Prints the names in LIST, one per line. As in PgBouncer, a name may be in single quotes.
 split_names() { # LIST
     local rest=$1 word="^[[:space:]]*('([^']+)'|([^[:space:]]+))(.*)\$"
@@ -21,8 +13,9 @@ split_names() { # LIST
 
 # Sets `read_route`. PgBouncer has one port for a list of hosts, so standbys on another port are left out.
 find_read_route() {
-    local replica port='' hosts=''
-    for replica in ${PGREGENT_REPLICAS:-}; do
+    local replicas replica port='' hosts=''
+    choose_replicas "${PGBOUNCER_SITE:-}"
+    for replica in "${replicas[@]}"; do
         replica=${replica#*=}
         port=${port:-${replica##*:}}
         [[ ${replica##*:} != "$port" ]] || hosts+=,${replica%:*}
@@ -42,6 +35,15 @@ strip_route() { # CONNECTION_STRING
         rest=${BASH_REMATCH[4]}
     done
     [[ $rest != *[^[:space:]]* ]]
+}
+
+# An entry with the suffix is an alias for readers, unless the database itself has that name.
+is_reader() { # NAME CONNECTION_STRING
+    local dbname="(^|[[:space:]])dbname[[:space:]]*=[[:space:]]*('([^']*)'|([^[:space:]]+))"
+    contains "$1" "${listed_readers[@]}" || {
+        [[ -n ${PGBOUNCER_READONLY_SUFFIX:-} && $1 == *"$PGBOUNCER_READONLY_SUFFIX" && $2 =~ $dbname &&
+            ${BASH_REMATCH[3]}${BASH_REMATCH[4]} != "$1" ]] && ! contains "$1" "${listed_writers[@]}"
+    }
 }
 
 # Reads PGBOUNCER_INI and sets:
@@ -70,7 +72,7 @@ read_databases() {
             :
         elif [[ $line =~ $entry ]]; then
             key=${BASH_REMATCH[1]} name=${BASH_REMATCH[3]}${BASH_REMATCH[4]} value=${BASH_REMATCH[5]}
-            if contains "$name" "${listed_readers[@]}"; then
+            if is_reader "$name" "$value"; then
                 readers+=("$name") route=$read_route
             elif ((${#listed_writers[@]} == 0)) || contains "$name" "${listed_writers[@]}"; then
                 writers+=("$name") route="$PGREGENT_PRIMARY_HOST $PGREGENT_PRIMARY_PORT"

@@ -8,9 +8,12 @@ hook() is the entry for pgregent.yaml that keeps them on the primary.
 Set PGREGENT_FRONTENDS to a Debian release to use its PgBouncer and HAProxy; `tools/frontends RELEASE` unpacks them.
 """
 import contextlib
+import itertools
 import os
 import pathlib
 import shutil
+import socket
+import types
 
 import psycopg2
 
@@ -164,6 +167,13 @@ class HAProxy(Frontend):
         self.process = self.host.start([program("haproxy"), "-db", "-f", self.config], log="haproxy")
         wait_for(self._answers, "HAProxy answers")
 
+    def tell(self, command):
+        """The answer to an administrator's command."""
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.connect(str(self.host.directory / "admin.sock"))
+            connection.sendall(f"{command}\n".encode())
+            return connection.makefile().read()
+
     def _answers(self):
         with self.host.network():
             psycopg2.connect(self.dsn()).close()
@@ -172,3 +182,25 @@ class HAProxy(Frontend):
     def hook(self):
         return self._hook("haproxy", ["check", "switch", "resume", "replicas"], CONFIG=self.config, PRIMARY="write",
                           READONLY="read", SOCKET=self.host.directory / "admin.sock")
+
+
+class RelayedPgBouncer(PgBouncer):
+    """PgBouncer that reaches the primary through an HAProxy on its host, set up as in the hook pgbouncer-haproxy."""
+
+    def __init__(self, host, primary, **settings):
+        header = (SCRIPTS / "pgbouncer-haproxy").read_text().splitlines()
+        proxy = itertools.takewhile(lambda line: line.startswith("#   "), header[header.index("#   listen pg_relay"):])
+        self.relay_config = host.directory / "haproxy.cfg"
+        self.relay_config.write_text(BALANCER.partition("listen")[0].format(directory=host.directory) + "".join(
+            line[4:].replace("10.0.1.1", primary.address) + "\n" for line in proxy))
+        host.start([program("haproxy"), "-db", "-f", self.relay_config], log="haproxy")
+        wait_for((host.directory / "admin.sock").exists, "HAProxy listens")
+        super().__init__(host, types.SimpleNamespace(address="127.0.0.1", port=5000),
+                         **{"server_connect_timeout": 60, **settings})
+
+    def hook(self, local=False):
+        relay = self._hook("haproxy", [], local, CONFIG=self.relay_config, PRIMARY="pg_relay",
+                           SOCKET=self.host.directory / "admin.sock")
+        hook = super().hook(local)
+        return {**hook, "name": "relayed", "command": str(SCRIPTS / "pgbouncer-haproxy"),
+                "env": {**hook["env"], **relay["env"], "PGBOUNCER_RELAY": "127.0.0.1:5000"}}

@@ -71,6 +71,14 @@ def who(connection: Any) -> str:
         return str(cursor.fetchone()[0])
 
 
+def is_cut(connection: Any) -> bool:
+    try:
+        who(connection)
+    except psycopg2.Error:
+        return True
+    return False
+
+
 def edit(path: pathlib.Path, old: str, new: str) -> None:
     assert old in path.read_text()
     path.write_text(path.read_text().replace(old, new))

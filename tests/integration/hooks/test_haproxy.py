@@ -6,7 +6,7 @@ import psycopg2
 import pytest
 import yaml
 
-from fronts import USER, Hook, connect, example, fixture_front, fixture_trio, who  # noqa: F401
+from fronts import USER, Hook, connect, example, fixture_front, fixture_trio, is_cut, who  # noqa: F401
 from lab import frontends, postgres
 from lab.hosts import wait_for
 
@@ -34,10 +34,14 @@ class Balancer:
         self.config.write_text(proxies)
         for path in (host.directory, self.config):
             shutil.chown(path, USER, USER)
-        host.start([frontends.program("haproxy"), "-db", "-f", preamble, "-f", self.config], log="haproxy")
-        wait_for(lambda: self.tell("show info"), "HAProxy answers")
+        self.command = [frontends.program("haproxy"), "-db", "-f", preamble, "-f", self.config]
+        self.reload()
         documented = yaml.safe_load(example("haproxy", "hooks:"))["hooks"][0]["env"]
         self.hook = Hook(host, "haproxy", {**documented, "HAPROXY_SOCKET": self.socket, "HAPROXY_CONFIG": self.config})
+
+    def reload(self, *options):
+        self.process = self.host.start([*self.command, *options], log="haproxy")
+        wait_for(lambda: f"\nPid: {self.process.pid}\n" in self.tell("show info"), "HAProxy answers")
 
     def tell(self, command):
         with socket.socket(socket.AF_UNIX) as connection:
@@ -111,3 +115,50 @@ def test_disabled_and_draining_servers_stay_so(trio, front):
     assert balancer.servers()["primary"] == (pg2.address, MAINTENANCE)
     balancer.hook("switch", 2, pg2, pg3)  # For a switch, this is a move that was interrupted.
     assert who(balancer.client()) == "pg2"
+
+
+def test_standbys_come_and_go_without_server_lines(trio, front):
+    pg1, pg2, pg3 = trio
+    documented = example("haproxy", "listen pg_write")
+    balancer = Balancer(front, documented + "\n# Another service\nlisten other\n    bind :5002\n")
+    hook = balancer.hook
+    hook("replicas", 1, pg1, pg2)
+    hook("replicas", 1, *trio)
+    readers = [balancer.client(5001) for _ in range(2)]
+    assert {who(reader) for reader in readers} == {"pg2", "pg3"}
+    assert (f"{documented}    server pgregent_pg2 10.0.1.2:5432 check inter 1s\n"
+            "    server pgregent_pg3 10.0.1.3:5432 check inter 1s\n\n# Another") in balancer.config.read_text()
+
+    balancer.reload("-sf", str(balancer.process.pid))
+    assert set(balancer.servers()) == {"primary", "pgregent_pg2", "pgregent_pg3"}
+    assert hook("check", 1, *trio) == ""
+    assert hook("replicas", 1, *trio, HAPROXY_SITE="west", PGREGENT_REPLICA_SITES="pg2=east pg3=west") == ""
+    assert set(balancer.servers()) == {"primary", "pgregent_pg3"}
+    hook("replicas", 1, pg1)
+    assert set(balancer.servers()) == {"primary", "pgregent_pg1"}
+    assert who(balancer.client(5001)) == "pg1"
+
+
+@pytest.mark.parametrize("lines", [READ, READ.rpartition("    server")[0]], ids=["own line", "added"])
+def test_session_on_a_standby_that_left_has_a_grace_period(trio, front, lines):
+    pg1, pg2, pg3 = trio
+    balancer = Balancer(front, WRITE + lines)
+    hook = balancer.hook
+    hook.env["HAPROXY_DRAIN_SECONDS"] = 2
+    hook("replicas", 1, pg1, pg3)
+    staying = balancer.client(5001)
+    hook("replicas", 1, pg1, pg2)  # pg3 leaves, and is back in time.
+    leaving = balancer.client(5001)
+    hook("replicas", 1, pg1, pg3)
+    assert (who(staying), who(leaving), who(balancer.client(5001))) == ("pg3", "pg2", "pg3")
+    wait_for(lambda: is_cut(leaving), "the grace period ends", every=0.1)
+    wait_for(lambda: len(balancer.servers()) == 2, "no server is left for pg2")
+    assert who(staying) == "pg3"
+
+
+def test_server_that_haproxy_cannot_add_at_run_time_waits_for_a_reload(trio, front):
+    balancer = Balancer(front, WRITE + READ + "    balance static-rr\n")
+    assert "Reload HAProxy" in balancer.hook("switch", 2, *trio)
+    assert balancer.hook("check", 2, *trio).startswith("warning: the hook could not add pg_read/pgregent_pg3")
+    balancer.reload("-sf", str(balancer.process.pid))
+    assert balancer.hook("check", 2, *trio) == ""

@@ -9,7 +9,7 @@ import psycopg2
 import pytest
 import yaml
 
-from fronts import USER, Hook, connect, edit, example, fixture_front, fixture_trio, who  # noqa: F401
+from fronts import USER, Hook, connect, edit, example, fixture_front, fixture_trio, is_cut, who  # noqa: F401
 from lab import postgres
 from lab.frontends import PgBouncer
 from lab.hosts import wait_for
@@ -260,3 +260,30 @@ def test_keepalive_frees_the_client_that_an_unprivileged_hook_cannot(trio, front
         finally:
             front.lab.heal()
             pooler.stop()
+
+
+def test_read_pools_are_found_by_suffix_and_prefer_their_site(trio, front):
+    pg1, pg2, pg3 = trio
+    pooler, hook = start(front, trio, "app = host=10.0.1.1\nlogs_ro = dbname=logs_ro\nx_ro = dbname=app\n")
+    hook.env.update(PGBOUNCER_READONLY_SUFFIX="_ro", PGBOUNCER_SITE="west", PGREGENT_REPLICA_SITES="pg2=east pg3=west")
+    for standbys, hosts in [((pg2, pg3), pg3.address), ((pg2,), pg2.address), ((), pg1.address)]:
+        hook("replicas", 1, pg1, *standbys)
+        routes = {row[0]: row[1] for row in pooler.console("SHOW DATABASES")}
+        assert (routes["x_ro"], routes["logs_ro"]) == (hosts, pg1.address)
+
+
+def test_reader_on_a_standby_that_left_has_a_grace_period(trio, front):
+    pg1, pg2, pg3 = trio
+    pooler, hook = start(front, trio, READ_POOL + WILDCARD)
+    hook.env.update(PGBOUNCER_DRAIN_SECONDS=2,
+                    PGBOUNCER_SERVER_LOGIN=f"user=pgregent dbname=postgres password={postgres.password('pgregent')}")
+    brief, endless, staying = (client(pooler, "app_ro", autocommit=False) for _ in range(3))
+    hook("replicas", 1, pg1, pg3)
+    assert who(staying) == "pg3"
+    hook("replicas", 1, pg1, pg2)  # pg3 leaves, and is back in time.
+    assert (who(brief), who(endless)) == ("pg2", "pg2")
+    hook("replicas", 1, pg1, pg3)
+    assert who(brief) == "pg2"
+    brief.commit()
+    wait_for(lambda: is_cut(endless), "the grace period ends", every=0.1)
+    assert (who(brief), who(staying)) == ("pg3", "pg3")

@@ -1,0 +1,100 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # The pgbouncer hook declares the shared variables.
+# Part of the pgbouncer hook: ends what still reads from a server that has left the read pools, after a grace period.
+#
+# RELOAD closes a server connection when its transaction ends (its session, with session pooling). The file
+# $state.leaving has a line "ADDRESS PORT DEADLINE_MS" for each server that had such connections at the last run.
+
+# Prints the readers' server connections in `answer` that RELOAD could not close: "ADDRESS PORT PID CLIENT".
+list_stale_readers() {
+    local database status is_stale address port pid client
+    while IFS=$'\x1f' read -r database status is_stale address port pid client; do
+        if [[ $status == active && $is_stale == 1 && $address == *[.:]* ]] && contains "$database" "${readers[@]}"; then
+            echo "$address $port $pid $client"
+        fi
+    done < <(select_rows SERVERS database state close_needed addr port remote_pid link)
+}
+
+# Prints "ADDRESS PORT" for each server whose readers may stay: also a readable standby that the pools do not use now.
+list_readable_servers() {
+    local replica host
+    for replica in ${PGREGENT_REPLICAS:-=$PGREGENT_PRIMARY_HOST:$PGREGENT_PRIMARY_PORT}; do
+        host=${replica#*=}
+        host=${host%:*}
+        addresses_of "${host//[][]/}" | sed "s/\$/ ${replica##*:}/" || :
+    done
+}
+
+# Appends the servers that one process is leaving to $state.leaving.next.
+note_stale_readers() {
+    ((${#readers[@]} == 0)) || list_stale_readers >>"$state.leaving.next"
+}
+
+# After all processes have reloaded. A server keeps its deadline, and loses it by becoming readable again.
+plan_drain() {
+    local seconds address port deadline readable lines=''
+    local -A deadlines=() planned=()
+    read_seconds PGBOUNCER_DRAIN_SECONDS 60
+    if [[ -s $state.leaving.next ]] && ((seconds > 0)); then
+        read_clock
+        readable=$'\n'$(list_readable_servers)$'\n'
+        [[ ! -r $state.leaving ]] || while read -r address port deadline; do
+            # The clock begins anew when the host starts.
+            ((deadline > now_ms + seconds * 1000)) || deadlines[$address $port]=$deadline
+        done <"$state.leaving"
+        while read -r address port _; do
+            [[ $readable != *$'\n'"$address $port"$'\n'* && -z ${planned[$address $port]:-} ]] || continue
+            planned[$address $port]=true
+            lines+="$address $port ${deadlines[$address $port]:-$((now_ms + seconds * 1000))}"$'\n'
+        done <"$state.leaving.next"
+    fi
+    if [[ -n $lines ]]; then
+        replace_file "$state.leaving" later <<<"${lines%$'\n'}"
+        detach drain_after "$seconds"
+        rm -f "$state.leaving.next"
+    else
+        rm -f "$state.leaving" "$state.leaving.next"
+    fi
+}
+
+is_overdue() { # ADDRESS PORT
+    local address port deadline
+    read_clock
+    [[ -r $state.leaving ]] || return 1
+    while read -r address port deadline; do
+        [[ "$address $port" != "$1 $2" ]] || return $((now_ms < deadline))
+    done <"$state.leaving"
+    return 1
+}
+
+# KILL_CLIENT came with PgBouncer 1.24. Before that, only the server can end a single connection.
+drain_process() { # PROCESS
+    local statements='' address port pid client id program
+    local -A ids=() pids=()
+    add_shows SERVERS CLIENTS
+    console "$1" "$statements" 5000 || return 0
+    while IFS=$'\x1f' read -r client id; do
+        [[ ! $id =~ ^[0-9]+$ ]] || ids[$client]=$id
+    done < <(select_rows CLIENTS ptr id)
+    statements=
+    while read -r address port pid client; do
+        if ! is_overdue "$address" "$port"; then
+            continue
+        elif [[ -n ${ids[${client:-none}]:-} ]]; then
+            statements+="KILL_CLIENT ${ids[$client]};"$'\n'
+        elif [[ $pid =~ ^[0-9]+$ ]]; then
+            pids[$address $port]+=,$pid
+        fi
+    done < <(list_stale_readers)
+    [[ -z $statements ]] || console "$1" "$statements" 5000 || :
+    [[ -n ${PGBOUNCER_SERVER_LOGIN:-} ]] || return 0
+    find_client_program psql
+    for address in "${!pids[@]}"; do
+        timeout --foreground 10 "$program" -Xwq "$PGBOUNCER_SERVER_LOGIN hostaddr=${address% *} port=${address#* }" \
+            -c "SELECT pg_terminate_backend(pid) FROM unnest(ARRAY[${pids[$address]#,}]) AS pid" || :
+    done
+}
+
+drain_after() { # SECONDS
+    sleep "$1.05"
+    for_each drain_process "${processes[@]}"
+}
