@@ -14,7 +14,6 @@ enum {
     /* A clean shutdown archives one more segment. The old primary can confirm that once it runs again, which avoids
      * archiving it twice. */
     CONFIRMATION_WAIT_MS = 15000,
-    KEEPS_STATISTICS_SINCE = 150000, /* Earlier versions reset them when they start as a standby. */
 };
 
 /* A segment gets its status file before the flush position passes its end, so that position is read first. */
@@ -43,6 +42,12 @@ enum {
     FAILING,
     FAILED
 };
+
+/* The statistics lack the last segment, which is archived after they are saved. But a rewind or clone, which would replace
+ * the status files, discards them. So does any start as a standby before PostgreSQL 15. */
+static const char former_sql[] =
+    "SELECT string_agg(name, ' ') FROM pg_ls_archive_statusdir(), pg_stat_archiver"
+    " WHERE name ~ '^[0-9A-F]+([.]history)?[.]done$' AND last_archived_wal IS NOT NULL";
 
 static uint64_t read_number(const struct action *action, int column)
 {
@@ -158,8 +163,7 @@ static void run_look(struct action *action, int step)
         return;
     case ASK_FORMER:
         action_rescue(action, DECIDE);
-        action_ask(action, action_source(action), READ_FORMER,
-                   "SELECT last_archived_wal FROM pg_stat_archiver");
+        action_ask(action, action_source(action), READ_FORMER, "%s", former_sql);
         return;
     case READ_FORMER:
         progress_note_former(progress, record, action_text(action, 0, 0));
@@ -195,16 +199,13 @@ static void run_look(struct action *action, int step)
 static uint32_t find_former(const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
-    if (recovery->id == 0 || recovery->old_primary >= NODES_MAX ||
+    if (recovery->attempts != 1 || recovery->old_primary >= NODES_MAX ||
         recovery->old_primary == core->record.primary) {
         return NO_NODE;
     }
     struct node_status status;
     core_node_status(core, recovery->old_primary, &status);
-    return status.streaming && status.latest != NULL &&
-                   status.latest->observation.server_version >= KEEPS_STATISTICS_SINCE
-               ? recovery->old_primary
-               : NO_NODE;
+    return status.streaming ? recovery->old_primary : NO_NODE;
 }
 
 void archive_look(struct watch *watch, const struct core *core, void (*done)(struct action *action, int code))

@@ -163,18 +163,21 @@ void progress_note_primary(struct archive_progress *progress, const struct recor
     progress->timeline = has_archived_history ? record->timeline : record->timeline - 1;
 }
 
-void progress_note_former(struct archive_progress *progress, const struct record *record, const char *name)
+void progress_note_former(struct archive_progress *progress, const struct record *record, const char *names)
 {
-    uint32_t timeline;
-    uint64_t segment, end;
-    if (!segment_parse(name, progress->segment_bytes, &timeline, &segment) || segment < progress->segment ||
-        find_timeline(progress, record, progress->segment, &end) != timeline ||
-        timeline == record->timeline) {
-        return; /* It says nothing about the files that it inherited itself. */
+    /* What it marked on earlier timelines, it had only received. */
+    const struct timeline *current = record_timeline(record, record->timeline);
+    uint32_t parent = current == NULL ? 0 : current->parent;
+    char name[WAL_NAME_SIZE];
+    uint64_t end;
+    if (parent != 0 && next_history(record, progress->timeline) == parent &&
+        strstr(names, name_history(parent, name)) != NULL) {
+        progress->timeline = parent;
     }
-    progress->segment = segment < end ? segment + 1 : end;
-    if (next_history(record, progress->timeline) == timeline) {
-        progress->timeline = timeline; /* The archiver takes history files first. */
+    while (count_segments(progress, record) > 0 &&
+           find_timeline(progress, record, progress->segment, &end) == parent &&
+           strstr(names, name_segment(progress, record, progress->segment, name)) != NULL) {
+        progress->segment++;
     }
 }
 

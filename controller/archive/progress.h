@@ -44,8 +44,8 @@ json_t *progress_list_inherited(const struct archive_progress *progress, const s
 void progress_note_primary(struct archive_progress *progress, const struct record *record, uint64_t segment,
                            bool has_archived_history);
 
-/* A former primary has archived the file @name, and so all of its earlier ones. */
-void progress_note_former(struct archive_progress *progress, const struct record *record, const char *name);
+/* @names lists the files that the primary of the parent timeline has marked as archived. */
+void progress_note_former(struct archive_progress *progress, const struct record *record, const char *names);
 
 /* Settle inherited files, oldest first, by the answer of the primary's agent (agent/archive.h). */
 void progress_note_agent(struct archive_progress *progress, const struct record *record, const json_t *answer,

@@ -206,12 +206,14 @@ static void test_a_former_primary_confirms_only_its_own_timeline(void **state)
     (void)state;
     promote(2, 0xFF * SEGMENT + 160);
     promote(3, 0x101 * SEGMENT + 160);
-    progress_note_former(&progress, &record, "000000020000000100000000");
-    assert_int_equal(progress_count_inherited(&progress, &record), 4);
-    progress_note_former(&progress, &record, "000000010000000100000005"); /* It went on alone. */
+    const char *names =
+        "0000000100000000000000FE.done 00000002.history.done 0000000200000000000000FF.done 000000020000000100000001.done";
+    progress_note_former(&progress, &record, names);
     assert_int_equal(progress_count_inherited(&progress, &record), 3);
-    progress_note_former(&progress, &record, "000000020000000100000000");
-    assert_int_equal(progress_count_inherited(&progress, &record), 0);
+    progress.segment++;
+    progress_note_former(&progress, &record, names);
+    assert_int_equal(progress_count_inherited(&progress, &record), 1);
+    assert_int_equal(progress.segment, 0x100);
 }
 
 static void test_a_standby_queues_nothing(void **state)
