@@ -55,7 +55,7 @@ static bool are_named_texts(json_t *object)
     json_object_foreach(object, name, value)
     {
         if (!json_is_string(value) || !islower((unsigned char)*name) || text_starts_with(name, "include") ||
-            name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_.")] != '\0') {
+            name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_.-")] != '\0') {
             return false;
         }
     }

@@ -1,0 +1,65 @@
+/* What `pgregent join` reads: a token, a bundle, and PgBouncer's configuration. */
+#include <assert.h>
+#include <string.h>
+
+#include "setup/bundle.h"
+#include "setup/pooler_ini.h"
+#include "setup/text.h"
+#include "setup/token.h"
+#include "tests/fuzz/fuzz.h"
+
+static void check_token(const char *text)
+{
+    struct token token, again;
+    if (token_parse(text, &token)) {
+        assert(token_parse(token_format(&token), &again));
+        assert(strcmp(token_format(&token), token_format(&again)) == 0);
+    }
+}
+
+/* These members go into configuration files without quotes. */
+static void check_bundle(const char *text)
+{
+    struct bundle bundle, again;
+    if (bundle_parse(text, &bundle, NULL) != ERR_OK) {
+        return;
+    }
+    const char *const plain[] = {bundle.name,           bundle.address,
+                                 bundle.cluster,        bundle.networks,
+                                 bundle.client_method,  bundle.controller_password,
+                                 bundle.origin_address, bundle.replication_password,
+                                 bundle.pooler_password};
+    for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++) {
+        assert(strpbrk(plain[i], " \t\r\n\"\\") == NULL);
+    }
+    assert(bundle_decode(bundle_encode(&bundle), &again, NULL) == ERR_OK);
+    assert(json_equal(bundle_encode(&bundle), bundle_encode(&again)));
+}
+
+/* An edit loses no line. */
+static void check_ini(const char *text)
+{
+    json_t *entries = ini_section(text, "databases"), *value;
+    const char *edited = ini_edit(text, ini_section(text, "pgbouncer"), entries, "/routes"), *name;
+    if (edited != NULL && strstr(text, "pgregent") == NULL) {
+        assert(strcmp(ini_restore(edited), ini_restore(text)) == 0);
+    }
+    json_object_foreach(entries, name, value)
+    {
+        assert(text_starts_with(entry_reroute(json_string_value(value), "h", 1), "host=h port=1"));
+    }
+    json_t *missing = pools_missing(entries, (const char *const[]){"app", NULL}, NULL);
+    json_object_foreach(missing, name, value)
+    {
+        assert(json_object_get(entries, name) == NULL);
+    }
+}
+
+void fuzz_setup(const uint8_t *bytes, size_t length)
+{
+    const char *text = keep_memory(strndup((const char *)bytes, length));
+    check_token(text);
+    check_bundle(text);
+    check_ini(text);
+    keep_nothing();
+}

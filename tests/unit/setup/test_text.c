@@ -1,0 +1,153 @@
+/* How the set-up commands edit files and specifications. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "controller/config/specification.h"
+#include "setup/network.h"
+#include "setup/pooler_ini.h"
+#include "setup/spec_edit.h"
+#include "setup/system.h"
+#include "setup/text.h"
+
+static void test_block_is_removed_only_with_both_of_its_lines(void **state)
+{
+    (void)state;
+    assert_string_equal(block_remove(text_format("a\n%s\nb", block_format("x", "ours\n")), "x"), "a\n\nb\n");
+    assert_string_equal(block_remove("# BEGIN pgregent x\ntheirs\n", "x"), "# BEGIN pgregent x\ntheirs\n");
+    assert_string_equal(
+        block_remove(text_format("# BEGIN pgregent x\ntheirs\n%s", block_format("x", "")), "x"),
+        "# BEGIN pgregent x\ntheirs\n");
+    assert_string_equal(block_remove(block_format("y", ""), "x"), block_format("y", ""));
+}
+
+static void test_values_stay_on_their_line(void **state)
+{
+    (void)state;
+    assert_string_equal(quote_setting("it's\\\nfsync = off"), "'it\\'s\\\\\\nfsync = off'");
+    assert_string_equal(quote_yaml("a\"b"), "\"a\\\"b\"");
+}
+
+static void test_subnets(void **state)
+{
+    static const char *const bad[] = {
+        "",    "10.0.0.0",         "10.0.0.0/",       "10.0.0.0/33", "10.0.0.0/8/",
+        "all", "10.0.0.0/8 trust", "10.0.0.0/8,,::/0"};
+    (void)state;
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        assert_false(network_is_list(bad[i]));
+    }
+    assert_true(network_is_list("10.0.0.0/23,fd00::/64"));
+    assert_true(network_covers("10.0.0.0/23,fd00::/64", "10.0.1.255"));
+    assert_true(network_covers("10.0.0.0/23,fd00::/64", "fd00::12"));
+    assert_false(network_covers("10.0.0.0/23,::/0", "10.0.2.0"));
+    assert_string_equal(network_of("127.0.0.1"), "127.0.0.0/8");
+}
+
+static void test_edit_keeps_mode_link_and_first_version(void **state)
+{
+    char directory[] = "/tmp/pgregent-test-XXXXXX";
+    const char *text;
+    struct stat status;
+    (void)state;
+    assert_non_null(mkdtemp(directory));
+    const char *target = text_format("%s/target", directory), *link = text_format("%s/link", directory);
+    const char *backup = text_format("%s.before-pgregent", link);
+    assert_int_equal(file_put(target, "# caf\xe9\n", getuid(), getgid(), 0640, NULL), ERR_OK);
+    assert_int_equal(symlink(target, link), 0);
+    assert_int_equal(file_edit(link, "second", NULL), ERR_OK);
+    assert_int_equal(file_edit(link, "third", NULL), ERR_OK);
+    assert_int_equal(file_get(target, &text, NULL), ERR_OK);
+    assert_string_equal(text, "third");
+    assert_int_equal(file_get(backup, &text, NULL), ERR_OK);
+    assert_string_equal(text, "# caf\xe9\n");
+    assert_int_equal(stat(target, &status), 0);
+    assert_int_equal(status.st_mode & 0777, 0640);
+    assert_int_equal(unlink(target) | unlink(link) | unlink(backup) | rmdir(directory), 0);
+}
+
+static void test_ini_edit_comments_out_what_it_replaces(void **state)
+{
+    static const char ini[] =
+        "[databases]\napp = port=5432\nother = host=far\n[pgbouncer]\nadmin_users = me\napp = 1\n";
+    (void)state;
+    const char *edited = ini_edit(ini, keep_json(json_pack("{s:s}", "admin_users", "me, pgregent")),
+                                  keep_json(json_pack("{s:s}", "app", "")), "/routes");
+    assert_string_equal(edited,
+                        "[databases]\n;pgregent: app = port=5432\nother = host=far\n[pgbouncer]\n"
+                        "# BEGIN pgregent settings\nadmin_users = me, pgregent\n# END pgregent settings\n"
+                        ";pgregent: admin_users = me\napp = 1\n"
+                        "# BEGIN pgregent pools\n[databases]\n%include /routes\n# END pgregent pools\n");
+    assert_string_equal(ini_restore(edited), ini);
+    assert_null(ini_edit("[databases]\n", NULL, NULL, "/routes"));
+}
+
+static void test_rerouting_keeps_other_options(void **state)
+{
+    (void)state;
+    assert_string_equal(entry_reroute("password='a'' host=x' port = 1 pool_size=5 host=old", "new", 2),
+                        "host=new port=2 password='a'' host=x' pool_size=5");
+    assert_string_equal(entry_option("password='host=x' host='/run/p g'", "host"), "/run/p g");
+    assert_null(entry_option("password='host=x'", "host"));
+}
+
+static void test_pools_take_no_name_that_is_in_use(void **state)
+{
+    static const char *const databases[] = {"app", "shop", "shop_ro", "odd name", "pgbouncer", "far", NULL};
+    (void)state;
+    json_t *entries = ini_section("* = host=p\napp = host=p dbname=real\n", "databases");
+    json_t *reserved = ini_section("far = host=elsewhere\n", "databases");
+    json_t *missing = pools_missing(entries, databases, reserved);
+    assert_string_equal(pools_format(missing),
+                        "shop = host=p\nshop_ro = host=p\napp_ro = host=p dbname=real\n"
+                        "shop_ro_ro = host=p dbname=shop_ro\n");
+    assert_int_equal(json_object_update(entries, missing), 0);
+    assert_int_equal(json_object_size(pools_missing(entries, databases, reserved)), 0);
+}
+
+/* As the controllers would print it. */
+static const char *normalize(const char *text)
+{
+    static struct spec spec;
+    struct error err = {0};
+    (void)spec_parse(text, strlen(text), "test", &spec, &err);
+    assert_string_equal(err.message, "");
+    return keep_memory(spec_write(&spec));
+}
+
+static void test_spec_edits_fit_what_the_controllers_print(void **state)
+{
+    (void)state;
+    const char *one =
+        normalize("cluster: main\nnodes: [{name: db1, host: 10.0.0.11}]\ndurability: {acks: 2}");
+    const char *two =
+        spec_add(spec_add(one, "nodes", "_db", "host: 10.0.0.12"), "frontends", "db1", "dsn: port=1");
+    two = normalize(two);
+    assert_int_equal(spec_count(two, "nodes"), 2);
+    assert_true(spec_has(two, "nodes", "_db") && spec_has(two, "frontends", "db1"));
+    assert_false(spec_has(two, "nodes", "db") || spec_has(two, "frontends", "_db"));
+    assert_string_equal(spec_remove(two, "frontends", "_db"), two);
+    assert_string_equal(spec_remove(spec_remove(two, "nodes", "_db"), "frontends", "db1"), one);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_block_is_removed_only_with_both_of_its_lines),
+        cmocka_unit_test(test_values_stay_on_their_line),
+        cmocka_unit_test(test_subnets),
+        cmocka_unit_test(test_edit_keeps_mode_link_and_first_version),
+        cmocka_unit_test(test_ini_edit_comments_out_what_it_replaces),
+        cmocka_unit_test(test_rerouting_keeps_other_options),
+        cmocka_unit_test(test_pools_take_no_name_that_is_in_use),
+        cmocka_unit_test(test_spec_edits_fit_what_the_controllers_print),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
