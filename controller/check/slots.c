@@ -164,6 +164,14 @@ void slots_judge(struct action *action)
         judge_grants(action, has_cdc);
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (view_of(action, i) != NULL && view_of(action, i)->syncs_slots &&
+            record->nodes[i].spec.replicate_from[0] != '\0') {
+            finding_set_fix(
+                finding_add(action, FINDING_WARNING, EFFECT_SHOWN, i,
+                            "a cascading standby cannot synchronize slots, so its copies would hold back"
+                            " VACUUM for good"),
+                "Set sync_replication_slots = off on this node and reload.");
+        }
         if (view_of(action, i) == NULL || (i != record->primary && !is_candidate(action, i))) {
             continue;
         }

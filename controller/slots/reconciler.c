@@ -18,7 +18,7 @@
 #define MEMO "slots"
 
 enum {
-    CONSUMERS_EVERY_MS = 1000, /* A primary with logical consumers: see pace.c. */
+    WATCHED_EVERY_MS = 1000, /* See needs_watching() and pace.h. */
     EVERY_MS = 5000,
     ROUND_DEADLINE_MS = 3000,
     VIEW_LIFE_MS = 4 * EVERY_MS,
@@ -53,6 +53,7 @@ struct cluster {
 
     bool has_news; /* A view is newer than the memo. */
     bool is_saving;
+    bool is_watched;
     bool wakes_standbys; /* At the primary's next view. */
     unsigned n_releases; /* `forget --release` is under way. */
     uint64_t attached_ms;
@@ -146,15 +147,26 @@ static bool has_same_slots(const struct slot_view *a, const struct slot_view *b)
     return is_same;
 }
 
+/* Does the primary have consumers, or a standby's slot that is not in use? */
+static bool needs_watching(const struct slot_view *primary, const struct settings *settings)
+{
+    bool does = slot_view_holds_consumers(primary, settings);
+    for (unsigned i = 0; i < primary->n_slots; i++) {
+        const struct slot *slot = &primary->slots[i];
+        does |= slot_is_outside(slot, settings) || (slot_is_ours(slot->name) && !slot->is_active);
+    }
+    return does;
+}
+
 static void note_primary(struct cluster *cluster, const struct record *record, const struct slot_view *view)
 {
     struct watch *watch = &cluster->watches[record->primary];
     if (cluster->wakes_standbys || watch->seen_ms == 0 || !has_same_slots(view, &watch->view)) {
         wake(cluster, ~NODE_BIT(record->primary));
     }
-    if (slot_view_holds_consumers(view, &record->settings) &&
-        watch->due_ms > now_ms(cluster) + CONSUMERS_EVERY_MS) {
-        watch->due_ms = now_ms(cluster) + CONSUMERS_EVERY_MS;
+    cluster->is_watched = needs_watching(view, &record->settings);
+    if (cluster->is_watched && watch->due_ms > now_ms(cluster) + WATCHED_EVERY_MS) {
+        watch->due_ms = now_ms(cluster) + WATCHED_EVERY_MS;
     }
     cluster->wakes_standbys &= watch->due_ms == 0; /* This round began before the request. */
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -371,7 +383,10 @@ static void tick(void *self, const struct core *core)
         return;
     }
     note_record(cluster, core);
-    nodeset usable = note_nodes(cluster, core);
+    nodeset streamed = cluster->streaming, usable = note_nodes(cluster, core);
+    if (cluster->streaming != streamed) {
+        wake(cluster, NODE_BIT(core->record.primary));
+    }
     if (cluster->has_news && !cluster->is_saving) {
         update_memo(cluster, &core->record);
     }
@@ -380,7 +395,7 @@ static void tick(void *self, const struct core *core)
         if ((usable & NODE_BIT(i)) == 0) {
             watch->due_ms = 1; /* As soon as it can be, but nothing waits for that. */
         } else if (watch->round == NULL && !cluster->is_saving && watch->due_ms <= now_ms(cluster)) {
-            watch->due_ms = now_ms(cluster) + EVERY_MS;
+            watch->due_ms = now_ms(cluster) + (cluster->is_watched ? WATCHED_EVERY_MS : EVERY_MS);
             start_round(cluster, core, i);
         }
     }

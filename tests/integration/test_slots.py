@@ -8,7 +8,6 @@ from lab import postgres
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.hosts import Lab, wait_for
 
-pytestmark = pytest.mark.versions
 SETTINGS = {"failover": {"cooldown": "0s"}, "switchover": {"deadline": "60s"}}
 SEGMENT = 16 << 20
 
@@ -88,6 +87,20 @@ def test_a_standbys_own_slot_is_adopted_and_the_others_get_one(site):
     assert "max_slot_wal_keep_size is unlimited" in site.said("check")
 
 
+def test_standbys_that_stream_give_up_their_slots_and_get_them_back(site):
+    """The second half is what happens after an upgrade from a release that gave them none."""
+    primary, *standbys = site.wait_whole()
+    for server in site.servers:
+        server.configure(max_slot_wal_keep_size="1GB")
+    site.apply(mode="off")
+    wait_for(lambda: not any(map(slots, site.servers)), "no slot is left", every=0.2)
+    site.apply()
+    wait_for(lambda: in_use(primary) == {f"pgregent_{it.name}" for it in standbys}, "both use a slot", every=0.2)
+    for server in site.servers:
+        server.configure(max_slot_wal_keep_size=None)
+
+
+@pytest.mark.versions
 def test_pg_receivewal_continues_without_a_gap(site):
     """It is away during a switchover and a failover, while checkpoints remove all WAL that no slot retains."""
     first, second, third = site.wait_whole()

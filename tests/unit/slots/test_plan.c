@@ -1,0 +1,208 @@
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/slots/plan.h"
+#include "tests/unit/slots/world.h"
+
+/* "drop barman; advance pgregent_pg3 104" */
+static const char *plan_for(struct site *site, uint32_t node)
+{
+    static const char *const verbs[] = {"create", "reserve", "drop", "advance", "list", "attach", "snapshot"};
+    static char text[1024];
+    struct slots_plan plan;
+    slots_plan_make(&site->world, node, &plan);
+    text[0] = '\0';
+    FILE *out = fmemopen(text, sizeof text, "w");
+    for (unsigned i = 0; i < plan.n; i++) {
+        const struct slot_change *change = &plan.changes[i];
+        char list[SLOT_LIST_SIZE];
+        (void)fprintf(out, "%s%s %s%s", i > 0 ? "; " : "", verbs[change->kind], change->name,
+                      slot_list_format(&site->record, change->nodes, list, sizeof list));
+        if (change->kind == CHANGE_ADVANCE) {
+            (void)fprintf(out, " %u", (unsigned)(change->lsn / SEGMENT(1)));
+        }
+    }
+    (void)fclose(out);
+    return text;
+}
+
+#define assert_plan(node, expected) assert_string_equal(plan_for(site, node), expected)
+
+static void test_a_cluster_in_order_is_left_alone(void **state)
+{
+    struct site *site = *state;
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        assert_plan(i, "");
+    }
+}
+
+static void test_an_unbounded_cluster_without_slots_gets_none_until_it_has_a_limit(void **state)
+{
+    struct site *site = *state;
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        site->views[i].n_slots = 0;
+        site->views[i].primary_slot_name[0] = '\0';
+    }
+    assert_plan(PG1, "");
+    assert_plan(PG2, "");
+    site->views[PG1].is_bounded = true;
+    assert_plan(PG1, "create pgregent_pg2; create pgregent_pg3");
+    site->views[PG1].n_free = 3; /* A clone must still get one. */
+    assert_plan(PG1, "create pgregent_pg2");
+    site_slot(site, PG1, "pgregent_pg2")->lsn = 0;
+    assert_plan(PG2, "reserve pgregent_pg1; attach pgregent_pg2");
+    site->views[PG2].is_delayed = true;
+    assert_plan(PG2, "reserve pgregent_pg1");
+}
+
+static void test_a_copy_passes_neither_the_original_nor_replay(void **state)
+{
+    struct site *site = *state;
+    site_slot(site, PG1, "barman")->lsn = SEGMENT(104) + 500;
+    assert_plan(PG2, ""); /* The memo comes first. */
+    site_remember(site);
+    assert_plan(PG2, "reserve barman");
+    (void)site_slot(site, PG2, "barman");
+    site->views[PG2].lsn = SEGMENT(102) + 1;
+    assert_plan(PG2, "advance barman 102");
+    site->views[PG2].lsn = SEGMENT(110);
+    assert_plan(PG2, "advance barman 104");
+    site_slot(site, PG2, "barman")->is_active = true;
+    assert_plan(PG2, "");
+}
+
+static void test_copies_are_bounded_and_the_original_is_not_touched(void **state)
+{
+    struct site *site = *state;
+    site->record.settings.slots_max_wal_bytes = SEGMENT(10);
+    site_slot(site, PG1, "barman")->lsn = SEGMENT(50);
+    site_remember(site);
+    site_slot(site, PG2, "barman")->lsn = SEGMENT(50);
+    assert_plan(PG1, "");
+    assert_plan(PG2, "advance barman 90");
+    site->world.views[PG1] = NULL;
+    assert_plan(PG2, "advance barman 90");
+    site->views[PG2].is_bounded = true;
+    assert_plan(PG2, "");
+}
+
+static void test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced(void **state)
+{
+    struct site *site = *state;
+    struct slot *slot = site_slot(site, PG1, "pgregent_pg3");
+    slot->is_active = false;
+    site->world.now_ms += HOUR_MS;
+    assert_plan(PG1, "");
+    slot->has_xmin = true;
+    assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
+    slot->has_xmin = false;
+    site->views[PG1].lsn = SEGMENT(100 + 641);
+    assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
+    slot->lsn = 0;
+    assert_plan(PG2, "drop pgregent_pg3");
+}
+
+static void test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_way(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    site_slot(site, PG1, "pgregent_pg3")->has_xmin = true;
+    site_slot(site, PG1, "carried")->kind = site_slot(site, PG2, "carried")->kind = SLOT_FAILOVER;
+    site_slot(site, PG1, "left")->kind = SLOT_FAILOVER;
+    site_slot(site, PG1, "left")->has_xmin = true;
+    site_slot(site, PG1, "plain")->kind = SLOT_LOGICAL;
+    site_promote(site, PG2);
+    assert_plan(PG1, "drop carried; list ; drop pgregent_pg3; reserve pgregent_pg3");
+    site->world.now_ms += HOUR_MS;
+    assert_plan(PG1, "drop carried; drop left; list ; drop pgregent_pg3; reserve pgregent_pg3");
+}
+
+static void test_only_copies_are_dropped_with_the_original(void **state)
+{
+    struct site *site = *state;
+    (void)site_slot(site, PG1, "barman");
+    (void)site_slot(site, PG3, "barman"); /* The operator's. */
+    site_remember(site);
+    (void)site_slot(site, PG2, "barman");
+    site_drop(site, PG1, "barman");
+    site_remember(site);
+    assert_plan(PG2, "drop barman");
+    assert_plan(PG3, "");
+}
+
+static void test_a_physical_slot_without_a_copy_is_created_again(void **state)
+{
+    struct site *site = *state;
+    (void)site_slot(site, PG1, "barman");
+    site_remember(site);
+    site_promote(site, PG2);
+    site_remember(site);
+    assert_plan(PG2, "reserve barman");
+}
+
+static void test_leftovers_are_dropped_in_time(void **state)
+{
+    struct site *site = *state;
+    (void)site_slot(site, PG2, "pgregent_removed");
+    (void)site_slot(site, PG2, "pgregentcascade_pg3");
+    (void)site_slot(site, PG2, "pg3");
+    (void)site_slot(site, PG2, "local");
+    assert_plan(PG2, "drop pgregent_removed");
+    site->world.now_ms += HOUR_MS;
+    assert_plan(PG2, "drop pgregent_removed; drop pgregentcascade_pg3; drop pg3");
+}
+
+static void test_the_primary_follows_a_cascading_standby(void **state)
+{
+    struct site *site = *state;
+    site->world.upstreams[PG3] = PG2;
+    site->views[PG1].lsn = SEGMENT(110);
+    site_slot(site, PG1, "pgregent_pg3")->is_active = false;
+    *site_slot(site, PG2, "pgregentcascade_pg3") =
+        (struct slot){.name = "pgregentcascade_pg3", .is_active = true, .lsn = SEGMENT(108)};
+    assert_plan(PG1, "advance pgregent_pg3 108");
+}
+
+static void test_slot_synchronization_is_helped_along(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    site->views[PG2].has_dbname = false;
+    assert_plan(PG2, "attach pgregent_pg2");
+    *site_slot(site, PG1, "cdc") = (struct slot){.name = "cdc", .kind = SLOT_FAILOVER, .is_active = true};
+    *site_slot(site, PG2, "cdc") =
+        (struct slot){.name = "cdc", .kind = SLOT_FAILOVER, .is_synced = true, .is_temporary = true};
+    assert_plan(PG1, "snapshot ");
+}
+
+static void test_mode_off_takes_everything_back(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    site->record.settings.slots_mode = SLOTS_OFF;
+    site_slot(site, PG1, "pgregent_pg3")->is_active = false;
+    assert_plan(PG1, "drop pgregent_pg3; list ");
+    assert_plan(PG2, "drop pgregent_pg1; drop pgregent_pg3; attach ");
+    site->record.settings.acks = 2; /* R9 */
+    assert_plan(PG1, "list ");
+    assert_plan(PG2, "drop pgregent_pg1; drop pgregent_pg3");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_cluster_in_order_is_left_alone),
+        TEST(test_an_unbounded_cluster_without_slots_gets_none_until_it_has_a_limit),
+        TEST(test_a_copy_passes_neither_the_original_nor_replay),
+        TEST(test_copies_are_bounded_and_the_original_is_not_touched),
+        TEST(test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced),
+        TEST(test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_way),
+        TEST(test_only_copies_are_dropped_with_the_original),
+        TEST(test_a_physical_slot_without_a_copy_is_created_again),
+        TEST(test_leftovers_are_dropped_in_time),
+        TEST(test_the_primary_follows_a_cascading_standby),
+        TEST(test_slot_synchronization_is_helped_along),
+        TEST(test_mode_off_takes_everything_back),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
