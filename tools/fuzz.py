@@ -39,6 +39,7 @@ TARGETS = {
     "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked",
     "conninfo": "pg_conninfo_format conninfo_park",
     "probe": "fields_encode",
+    "setup": "token_format bundle_encode ini_edit pools_missing",
     "spec": "check_frontend spec_write",
     "timestamp": "timestamp_parse",
     "vote": "vote_load logfile_next",
