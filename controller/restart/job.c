@@ -11,6 +11,7 @@ void job_end(void *data, int code, const char *text)
 {
     struct job *job = data;
     job->state = JOB_DONE;
+    job->action = NULL;
     job->code = code;
     (void)snprintf(job->text, sizeof job->text, "%s", code == ERR_OK ? "" : text);
 }
@@ -41,7 +42,15 @@ void job_run(struct job *job, const struct reconciler_host *host, const struct c
         action->replicas |= status.readable ? NODE_BIT(i) : 0;
     }
     job->state = JOB_RUNNING;
+    job->action = action;
     executor_enter(action);
+}
+
+void job_cancel(struct job *job)
+{
+    if (job->action != NULL) {
+        action_cancel(job->action, ERR_CANCELED, "the rolling restart was interrupted");
+    }
 }
 
 struct request *job_new_request(const struct core *core, enum request_kind kind, const char *operator_name)

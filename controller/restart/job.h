@@ -10,7 +10,8 @@ enum job_state { JOB_IDLE, JOB_RUNNING, JOB_DONE };
 
 struct job {
     enum job_state state;
-    int code; /* enum error_code */
+    struct action *action; /* Of job_run(), while it runs. */
+    int code;              /* enum error_code */
     char text[PLAN_WHY_SIZE];
     uint64_t patience_ms;                  /* For run_await_readers(). */
     nodeset nodes;                         /* For run_survey_restart(), */
@@ -20,6 +21,9 @@ struct job {
 /* Runs @run, which finds @job in action->data. @claims: it begins with run_claim() on @node. */
 void job_run(struct job *job, const struct reconciler_host *host, const struct core *core, routine run,
              uint32_t node, uint64_t deadline_ms, bool claims);
+
+/* Ends the action of job_run(), if there is one. The job is done a little later. */
+void job_cancel(struct job *job);
 
 /* For job_request(), once the caller has filled in the rest. */
 struct request *job_new_request(const struct core *core, enum request_kind kind, const char *operator_name);

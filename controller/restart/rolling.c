@@ -94,10 +94,9 @@ static void retry_after(const struct turn *turn, uint64_t pause_ms)
 }
 
 /* Why no further server may be stopped; NULL: the restart goes on. */
-static const char *find_interruption(const struct turn *turn)
+static const char *find_interruption(const struct record *record)
 {
-    const struct record *record = &turn->core->record;
-    if (record_is_unsettled(record) || record_find(record, turn->restart->primary) != record->primary) {
+    if (record_is_unsettled(record) || record_find(record, record->restart.primary) != record->primary) {
         return "a failover began";
     }
     return record->paused ? "the cluster was paused" : NULL;
@@ -106,7 +105,7 @@ static const char *find_interruption(const struct turn *turn)
 /* For the phases in which every server runs. Returns whether it has ended the restart. */
 static bool end_if_interrupted(const struct turn *turn)
 {
-    const char *interruption = find_interruption(turn);
+    const char *interruption = find_interruption(&turn->core->record);
     if (turn->restart->is_cancelled) {
         enter(turn, RESTART_NONE);
     } else if (interruption != NULL) {
@@ -235,7 +234,7 @@ static void tick_stopping_standby(const struct turn *turn)
     if (turn->has_result) {
         note_error(turn);
         enter(turn, turn->job->code == ERR_OK ? RESTART_RETURNING : RESTART_STARTING);
-    } else if (turn->restart->is_cancelled || find_interruption(turn) != NULL) {
+    } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
         enter(turn, RESTART_STARTING);
     } else {
         run(turn, run_restart_standby, LONG_PATIENCE_MS, true, "it stops and starts");
@@ -345,7 +344,7 @@ static void tick_returning(const struct turn *turn)
         judge_postmaster(turn);
     } else if (turn->rolling->stage == UNVERIFIED) {
         run(turn, run_verify_restart, SQL_TIMEOUT_MS, false, "");
-    } else if (turn->restart->is_cancelled || find_interruption(turn) != NULL) {
+    } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
         complete_step(turn); /* The next step, if any, says why it ends. */
     } else if (!fitness_of_node(core, turn->node, why, sizeof why)) {
         wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, why);
@@ -410,6 +409,10 @@ static void tick_phase(const struct turn *turn)
 void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core)
 {
     const struct restart *restart = &core->record.restart;
+    bool is_preparing = restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING;
+    if (is_preparing && (restart->is_cancelled || find_interruption(&core->record) != NULL)) {
+        job_cancel(&rolling->job); /* A new primary may need the standby that is leaving. */
+    }
     if (!core->leads || rolling->job.state == JOB_RUNNING) {
         return;
     }

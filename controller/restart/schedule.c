@@ -26,8 +26,7 @@ void scheduler_tick(struct scheduler *scheduler, const struct reconciler_host *h
     if (job->state == JOB_RUNNING) {
         return;
     }
-    bool is_due = core->leads && schedule_is_pending(schedule) &&
-                  core->wall_ms >= schedule->at_ms;
+    bool is_due = core->leads && schedule_is_pending(schedule) && core->wall_ms >= schedule->at_ms;
     if (!is_due || scheduler->term != core->term || scheduler->at_ms != schedule->at_ms) {
         scheduler->term = core->term;
         scheduler->at_ms = schedule->at_ms;

@@ -24,7 +24,7 @@ static void on_exit_of(uv_process_t *process, int64_t exit_code, int signal)
 
 static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
 {
-    struct stream *stream = handle->data;
+    struct captured *stream = handle->data;
     (void)suggested;
     *ret_buffer =
         uv_buf_init(stream->text + stream->length, (unsigned)(sizeof stream->text - stream->length - 1));
@@ -32,7 +32,7 @@ static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
 
 static void on_output(uv_stream_t *handle, ssize_t n, const uv_buf_t *buffer)
 {
-    struct stream *stream = handle->data;
+    struct captured *stream = handle->data;
     (void)buffer;
     if (n < 0) {
         uv_close((uv_handle_t *)handle, NULL);
@@ -49,7 +49,7 @@ static void on_written(uv_write_t *request, int status)
     uv_close((uv_handle_t *)request->handle, NULL);
 }
 
-static void open_stream(struct world *world, struct stream *stream)
+static void open_stream(struct world *world, struct captured *stream)
 {
     assert_int_equal(uv_pipe_init(&world->loop, &stream->pipe, 0), 0);
     stream->pipe.data = stream;

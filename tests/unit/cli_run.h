@@ -6,7 +6,7 @@
 
 enum { EXIT_DONE, EXIT_FAILED, EXIT_USAGE, EXIT_REFUSED, EXIT_UNKNOWN };
 
-struct stream {
+struct captured {
     uv_pipe_t pipe;
     char text[32768];
     size_t length;
@@ -15,7 +15,7 @@ struct stream {
 struct run {
     uv_process_t process;
     uv_pipe_t in;
-    struct stream out, err;
+    struct captured out, err;
     unsigned n_open; /* Streams and the process. */
     int64_t exit_code;
     bool is_done;

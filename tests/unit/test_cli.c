@@ -122,6 +122,14 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"pause main --reason a\nb", "single line"},
         {"pause main --reason " FIFTY FIFTY FIFTY FIFTY FIFTY FIFTY, "300 bytes, and the limit is 255"},
         {"resume " FIFTY, "the limit for a name is 40"},
+        {"switchover main --at noon", "--at: expected a time such as"},
+        {"switchover main --at 2001-01-01T00:00Z", "is in the past"},
+        {"switchover main --at +1h --dry-run", "cannot be combined"},
+        {"switchover main --cancel --to pg2", "without other options"},
+        {"restart main --cancel --dry-run", "without other options"},
+        {"restart main --node=", "--node needs a name"},
+        {"ui --port 70000", "expected a number up to 65535"},
+        {"archive main", "usage: pgregent archive acknowledge CLUSTER"},
         {"controller add c4", "usage: pgregent controller add NAME --peer HOST:PORT --api HOST:PORT"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -517,6 +525,35 @@ static void test_certificates_take_no_controller(void **state)
     expect_nothing_asked(world);
 }
 
+static void test_a_scheduled_switchover_reaches_the_leader_whole(void **state)
+{
+    struct world *world = *state;
+    world->code = ERR_OK;
+    world->text = "version 9";
+    pgregent_on_terminal(world, NULL, "n\n", EXIT_REFUSED, "switchover main --at 2999-01-31T02:30+01");
+    expect_text(run.out.text, "to the best standby at 2999-01-31 01:30:00 UTC, in ");
+    expect_nothing_asked(world);
+    pgregent(world, EXIT_DONE, "switchover main --at +50s --to pg2 --deadline 20s --skip-hook vip");
+    assert_int_equal(world->request.kind, REQUEST_SCHEDULE);
+    assert_string_equal(world->request.schedule.node, "pg2");
+    assert_string_equal(world->request.schedule.skip_hooks, "vip");
+    assert_int_equal(world->request.schedule.deadline_ms, 20000);
+    pgregent(world, EXIT_DONE, "switchover main --cancel");
+    assert_int_equal(world->request.schedule.at_ms, 0);
+}
+
+static void test_a_restart_that_is_not_confirmed_stays_a_plan(void **state)
+{
+    struct world *world = *state;
+    world->code = ERR_OK;
+    world->text = "{\"plan\": \"pg1.1\", \"steps\": [{\"node\": \"pg2\", \"role\": \"standby\"}], \"warnings\": [\"w\"]}";
+    pgregent_on_terminal(world, "NO_COLOR=1", "n\n", EXIT_REFUSED, "restart main --node pg2 --pending");
+    expect_text(run.out.text, "1. standby pg2\r\nwarning: w");
+    assert_int_equal(world->request.kind, REQUEST_RESTART);
+    assert_true(world->request.flag && world->request.pending_only);
+    assert_string_equal(world->request.node, "pg2");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_open, world_close)
 
 int main(void)
@@ -541,6 +578,8 @@ int main(void)
         TEST(test_apply_shows_the_difference_first),
         TEST(test_a_file_at_home_spares_the_options),
         TEST(test_certificates_take_no_controller),
+        TEST(test_a_scheduled_switchover_reaches_the_leader_whole),
+        TEST(test_a_restart_that_is_not_confirmed_stays_a_plan),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,11 +14,19 @@
 
 #include "base/file.h"
 #include "cli_run.h"
+#include "controller/restart/view.h"
 
 #define NOW_MS INT64_C(1769829165000) /* 2026-01-31 03:12:45 UTC */
 #define LSN    UINT64_C(0x5000000)
 
 enum { MINUTE_MS = 60000 };
+
+static const struct core *reported;
+
+static void report(struct reconciler_report *ret_report)
+{
+    restart_report(reported, "its readers finish their transactions", ret_report);
+}
 
 static int set_up(void **state)
 {
@@ -26,6 +34,8 @@ static int set_up(void **state)
     struct world *world = *state;
     struct core *core = &world->core;
     (void)snprintf(world->raft.group, sizeof world->raft.group, "8bbf");
+    reported = core;
+    world->report = report;
     core->leads = true;
     core->self = 1;
     core->last_tick_ms = core->now_ms;
@@ -179,6 +189,69 @@ static void test_recloning(void **state)
     expect_golden(world, "re-cloning", EXIT_DONE);
 }
 
+static void test_planned_work(void **state)
+{
+    struct world *world = *state;
+    for (uint32_t node = PG1; node <= PG2; node++) {
+        (void)snprintf(world->core.seen[node].observation.pending_restart, TEXT_SIZE, "max_connections%s",
+                       node == PG1 ? "" : ",shared_buffers");
+    }
+    world->core.record.schedule =
+        (struct scheduled_switchover){.at_ms = NOW_MS + 90 * (int64_t)MINUTE_MS, .node = "pg2", .operator_name = "alice"};
+    expect_golden(world, "planned-work", EXIT_DONE);
+}
+
+static const struct restart restart_of_all = {.id = 1,
+                                              .n_steps = 3,
+                                              .steps = {{.node = "pg2"}, {.node = "pg3"}, {.node = "pg1"}},
+                                              .n_done = 1,
+                                              .primary = "pg1",
+                                              .operator_name = "alice",
+                                              .time_ms = NOW_MS};
+
+static void test_restarting(void **state)
+{
+    struct world *world = *state;
+    world->core.record.restart = restart_of_all;
+    world->core.record.restart.phase = RESTART_LEAVING;
+    keep_standbys(world, NODE_BIT(PG2));
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    expect_golden(world, "restarting", EXIT_DONE);
+}
+
+static void test_restart_failed(void **state)
+{
+    struct world *world = *state;
+    struct restart *restart = &world->core.record.restart;
+    *restart = restart_of_all;
+    (void)snprintf(restart->failure, sizeof restart->failure,
+                   "pg3 is down and did not start: agent: FATAL: could not access file \"pg_cron\"");
+    (void)snprintf(restart->held_node, sizeof restart->held_node, "pg3");
+    (void)snprintf(restart->held, sizeof restart->held, "max_connections=50 max_wal_senders=");
+    world_see(world, PG3, VERDICT_DOWN, LSN);
+    keep_standbys(world, NODE_BIT(PG2));
+    expect_golden(world, "restart-failed", EXIT_DONE);
+}
+
+static void report_clone(struct reconciler_report *ret_report)
+{
+    report_node_member(ret_report, "pg2", "lag_seconds", json_real(12.4));
+    report_node_member(ret_report, "pg3", "progress",
+                       json_pack("{s:s, s:s, s:I, s:I, s:i, s:i}", "operation", "clone", "phase", "copying", "bytes",
+                                 (json_int_t)1200 << 20, "total_bytes", (json_int_t)4000 << 20, "bytes_per_second",
+                                 50 << 20, "remaining_seconds", 56));
+}
+
+static void test_clone_progress(void **state)
+{
+    struct world *world = *state;
+    world->report = report_clone;
+    world_see(world, PG3, VERDICT_DOWN, LSN);
+    keep_standbys(world, NODE_BIT(PG2));
+    world->core.record.nodes[PG3].duty = DUTY_RECLONE;
+    expect_golden(world, "clone-progress", EXIT_DONE);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, world_close)
 
 int main(void)
@@ -187,6 +260,8 @@ int main(void)
         TEST(test_healthy),   TEST(test_one_standby_down), TEST(test_commits_waiting),
         TEST(test_degraded),  TEST(test_failover_blocked), TEST(test_one_controller_down),
         TEST(test_no_quorum), TEST(test_paused),           TEST(test_recloning),
+        TEST(test_planned_work), TEST(test_restarting), TEST(test_restart_failed),
+        TEST(test_clone_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
