@@ -42,6 +42,7 @@ static void show_overview(void)
     }
     (void)printf(
         "\nThe first six can also be set in ~/.config/pgregent.yaml, or as PGREGENT_ENDPOINTS and so on.\n"
+        "Without that file, /etc/pgregent/cli.yaml is used if you may read it.\n"
         "Set NO_COLOR to turn colors off.\n\n"
         "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 refused, nothing was changed; 4 no answer from a "
         "leader.\n");

@@ -143,22 +143,23 @@ void show_problem(FILE *out, const json_t *problem)
                 text_of(problem, "hint"));
 }
 
-/* Returns how many there are. */
+/* Returns how many are more than a notice. */
 static size_t show_problems(const json_t *cluster)
 {
     bool has_problems = has(cluster, "problems");
     const json_t *list = json_object_get(cluster, has_problems ? "problems" : "warnings"), *item;
-    size_t i;
+    size_t i, n_notices = 0;
     say("%s", json_array_size(list) == 0 ? "" : "\n");
     json_array_foreach(list, i, item)
     {
         if (has_problems) {
             show_problem(stdout, item);
+            n_notices += strcmp(text_of(item, "level"), "notice") == 0;
         } else if (json_is_string(item)) {
             say_problem(stdout, "warning", json_string_value(item), "", "");
         }
     }
-    return json_array_size(list);
+    return json_array_size(list) - n_notices;
 }
 
 static void format_lag(const json_t *node, char *ret_text, size_t size)
