@@ -8,7 +8,7 @@
 
 #include "base/certificates.h"
 #include "base/failpoint.h"
-#include "paths.h"
+#include "setup/install_paths.h"
 #include "setup/setup.h"
 
 #define SERVER_CA_DIR CA_DIR "/server"

@@ -1,7 +1,7 @@
 /* The steps that configure and start the agent and the controller, and this host's part of the specification. */
 #include <string.h>
 
-#include "paths.h"
+#include "setup/install_paths.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/spec_edit.h"

@@ -1,6 +1,7 @@
 /* Inspects the host and decides what to do with it. Nothing here changes anything. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "setup/network.h"
 #include "setup/pooler.h"
@@ -294,6 +295,11 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
     } else {
         rv = refuse_data(setup, "holds data, and its server is not running",
                          "Start it, so that pgregent can look at it. ", err);
+    }
+    int fd = rv == ERR_OK && !server_is_running(setup) ? network_connect("127.0.0.1", host->port) : -1;
+    if (fd >= 0) {
+        (void)close(fd);
+        rv = error_set(err, ERR_REFUSED, "another server listens on port %d\nHINT: Stop it.", host->port);
     }
     if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
         host->aside = text_format("%s.before-pgregent", host->data_dir);
