@@ -3,15 +3,9 @@
 cluster: main
 
 nodes:
-  - name: pg1
-    host: 10.0.0.11
-    host_ops: {data_dir: /var/lib/postgresql/15/main, service: postgresql@15-main, ssh: root@10.0.0.11}
-  - name: pg2
-    host: 10.0.0.12
-    host_ops: {data_dir: /var/lib/postgresql/15/main, service: postgresql@15-main, ssh: root@10.0.0.12}
-  - name: pg3
-    host: 10.0.0.13
-    host_ops: {data_dir: /var/lib/postgresql/15/main, service: postgresql@15-main, ssh: root@10.0.0.13}
+  - {name: pg1, host: 10.0.0.11}
+  - {name: pg2, host: 10.0.0.12}
+  - {name: pg3, host: 10.0.0.13}
 
 durability:
   acks: 1 # Each commit waits for one standby.
