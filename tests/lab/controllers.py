@@ -52,7 +52,7 @@ class Controller:
         self.program, self.user = BUILD / "controller/pgregentd", "root"
         self.environment = {}
         self.config = config  # As in pgregent.yaml; read at each start.
-        self.journal = host.directory / "journal" if keeps_journal else None
+        self.journal = host.directory / "journal" if keeps_journal and os.environ.get("PGREGENT_JOURNAL") != "0" else None
         self.process = None
         self.crashes = []  # How processes of it ended that should not have.
         self._looked_at = None
