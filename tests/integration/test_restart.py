@@ -16,13 +16,13 @@ from lab.writer import Writer, check
 
 
 class Site:
-    """Three servers, their controllers and a pooler. The tests of this file use it one after the other."""
+    """Servers, their controllers and a pooler. The tests of this file use it one after the other."""
 
-    def __init__(self, lab):
-        self.servers = postgres.cluster(lab)
+    def __init__(self, lab, count=3):
+        self.servers = postgres.cluster(lab, count)
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), *self.servers)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[self.pooler.hook(), *node_hooks(lab)])
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), *node_hooks(lab)], keeps_journal=False)
         self.group.start()
         self.group.apply(*self.servers, switchover={"pause_deadline": "20s", "deadline": "60s"})
 
@@ -87,7 +87,7 @@ class Site:
         status = self.group.status()
         assert status["primary"] == before
         lists = re.findall(r'parameter "synchronous_standby_names" changed to "(.*)"', self.logs())
-        assert lists and all("ANY 1" in names for names in lists)
+        assert (lists or len(self.servers) == 2) and all("ANY 1" in names for names in lists)
         verdict = check(writes, *[server for server in self.servers if server.name == before])
         assert verdict.sound, verdict
 
@@ -256,3 +256,13 @@ def test_a_primary_that_does_not_start_is_replaced_and_its_schedule_dropped(site
     assert check(writes, next(server for server in site.servers if server.name == status["primary"])).sound
     assert {operation.kind for operation in writes} == {"ok"}
     assert "became the primary" in status["scheduled_switchover"]["failure"]
+
+
+@pytest.mark.on_request
+def test_commits_wait_for_the_only_standby_and_the_plan_says_so(lab):
+    pair = Site(lab, count=2)
+    pair.configure(max_connections=300)
+    with pair.undisturbed():
+        assert "warning: commits wait while pg2 is down" in pair.restart()
+    assert pair.show("max_connections") == 2 * ["300"]
+    pair.group.stop()
