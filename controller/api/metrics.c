@@ -31,7 +31,8 @@ static void write_controller(FILE *out, const struct raftlog_status *raft, const
     (void)fputs("} 1\n", out);
     exposition_family(out, "pgregent_event_subscribers_dropped_total", "counter",
                       "Subscribers that were disconnected because they did not read.");
-    (void)fprintf(out, "pgregent_event_subscribers_dropped_total %llu\n", (unsigned long long)stream->n_dropped);
+    (void)fprintf(out, "pgregent_event_subscribers_dropped_total %llu\n",
+                  (unsigned long long)stream->n_dropped);
 #define METRIC(name, help, value)                                                                            \
     write_help(out, name, help);                                                                             \
     (void)fprintf(out, "%s %.17g\n", name, (double)(value))
@@ -43,8 +44,10 @@ static void write_controller(FILE *out, const struct raftlog_status *raft, const
     METRIC("pgregent_applied_index", "Last entry applied to the cluster state.", raft->applied_index);
     METRIC("pgregent_connected_peers", "Controllers that this one is connected to.", count_connected(raft));
     METRIC("pgregent_controllers", "Voting controllers in the group.", n_voters);
-    METRIC("pgregent_controllers_connected", "Voting controllers that this one reaches, itself included.", n_up);
-    METRIC("pgregent_event_subscribers", "Subscribers to this controller's event stream.", stream->n_subscriptions);
+    METRIC("pgregent_controllers_connected", "Voting controllers that this one reaches, itself included.",
+           n_up);
+    METRIC("pgregent_event_subscribers", "Subscribers to this controller's event stream.",
+           stream->n_subscriptions);
     METRIC("pgregent_log_sync_max_seconds", "Longest write to disk in the last minute or two.",
            (double)raft->sync_max_us / 1e6);
     METRIC("pgregent_log_free_bytes", "Free space on the disk of the Raft log.", raft->free_bytes);
@@ -144,6 +147,8 @@ static void write_nodes(FILE *out, const struct core *const *cores, unsigned n)
     METRIC("pgregent_node_primary", "1: the node is the primary.", slot == core->record.primary)
     METRIC("pgregent_node_synchronous", "1: the node is in the synchronous set.", status.synchronous)
     METRIC("pgregent_node_streaming", "1: the node streams from the primary.", status.streaming)
+    METRIC("pgregent_node_delayed", "1: the node has a recovery_min_apply_delay.",
+           core_keeps_delay(core, slot))
     METRIC("pgregent_node_lag_bytes", "WAL that the node has yet to replay.", lag_of(core, &status))
 #undef METRIC
 }
