@@ -157,9 +157,9 @@ groups:
           description: Its consumer has missed changes. "pgregent status {{ $labels.cluster }}" names the slot.
 
       - alert: PgregentSlotNotReady
-        expr: max by (job, cluster, slot) (pgregent_slot_ready and on (job, instance) pgregent_leader == 1) == 0
+        expr: min by (job, cluster, slot) (pgregent_slot_ready and on (job, instance) pgregent_leader == 1) == 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Slot {{ $labels.slot }} of {{ $labels.cluster }} would not survive a failover
+          summary: Slot {{ $labels.slot }} of {{ $labels.cluster }} may not survive a failover
           description: Run "pgregent status {{ $labels.cluster }}" for the reason.

@@ -324,7 +324,7 @@ tests:
       - series: pgregent_slot_ready{job="pgregent",instance="c1",cluster="main",node="pg2",slot="cdc"}
         values: 1x9 0x17
       - series: pgregent_slot_ready{job="pgregent",instance="c1",cluster="main",node="pg3",slot="cdc"}
-        values: 0x9 0x17
+        values: 1x9 1x17
     alert_rule_test:
       - {eval_time: 24m30s, alertname: PgregentSlotNotReady}
       - eval_time: 25m
@@ -332,7 +332,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: pgregent, cluster: main, slot: cdc}
             exp_annotations:
-              summary: Slot cdc of main would not survive a failover
+              summary: Slot cdc of main may not survive a failover
               description: Run "pgregent status main" for the reason.
 
   - name: a follower that is cut off raises nothing

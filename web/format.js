@@ -1,9 +1,9 @@
 // Numbers and times as text.
 
-/** @param {number} count */
-export function bytes(count) {
+/** @param {number} size */
+export function bytes(size) {
   const units = ["B", "kB", "MB", "GB", "TB"];
-  const power = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), units.length - 1);
+  const power = Math.min(Math.floor(Math.log2(Math.max(size, 1)) / 10), units.length - 1);
   const value = count / 1024 ** power;
   return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${units[power]}`;
 }

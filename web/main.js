@@ -59,8 +59,7 @@ function clusterPage(cluster) {
     problems(cluster, details && details.explanation),
     tag("div.columns", { "data-key": "columns" },
       h("div.stack", topology(cluster), details && [timeline(details), events(details)]),
-      h("div.stack", details && [controllers(cluster, details), poolers(cluster, details)],
-        slots(cluster), archive(cluster))));
+      h("div.stack", details && controllers(cluster, details), poolers(cluster), slots(cluster), archive(cluster))));
 }
 
 function render() {

@@ -1,12 +1,10 @@
 // What surrounds the nodes: controllers, poolers, slots, the archive, and recent events.
 import { h } from "./dom.js";
 import { bytes, count, duration, time } from "./format.js";
-import { isUnsettled } from "./summary.js";
 import { badge, healthBadge, note, panel, table } from "./widgets.js";
 
 const OPINION_LASTS_MS = 10e3;
 const EVENTS_SHOWN = 12;
-const FRONTEND_PREFIX = "frontend:";
 
 /**
  * @param {Cluster} cluster
@@ -38,38 +36,26 @@ export function controllers(cluster, { explanation }) {
 
 /**
  * @param {Cluster} cluster
- * @param {HookRun[]} runs Of one hook, oldest first.
+ * @param {Pooler} pooler
  */
-function routing(cluster, runs) {
-  const failed = runs.find((run) => run.state !== "done" && run.epoch === cluster.epoch);
-  const switched = runs.filter((run) => run.event === "switch").pop();
-  if (failed) {
-    return [badge("error", `${failed.event} ${failed.state}`), h("p.note", failed.output)];
+function redirection(cluster, pooler) {
+  if (pooler.state === "done") {
+    const verb = pooler.kind === "frontend" ? "confirmed on" : "pointed at";
+    return [badge("good", `${verb} ${cluster.primary}`), h("p.note", time(pooler.time))];
   }
-  if (isUnsettled(cluster) || !switched || switched.state !== "done" || switched.epoch < cluster.committed_epoch) {
-    return badge("warning", "not redirected yet");
+  if (pooler.state === "none") {
+    return h("span.note", "none on record");
   }
-  const verb = switched.name.startsWith(FRONTEND_PREFIX) ? "confirmed on" : "pointed at";
-  return [badge("good", `${verb} ${cluster.primary}`), h("p.note", time(switched.time))];
+  return [badge(pooler.state === "pending" ? "warning" : "error", pooler.state), h("p.note", pooler.error)];
 }
 
-/**
- * The controllers know a pooler by its switch hook, and by the check of a frontend that follows it.
- * @param {Cluster} cluster
- * @param {Details} details
- */
-export function poolers(cluster, { hooks }) {
-  const runs = hooks.filter((run) => ["switch", "resume", "replicas"].includes(run.event))
-    .sort((a, b) => a.epoch - b.epoch);
-  const switches = runs.filter((run) => run.event === "switch");
-  // A hook that sat out a whole finished recovery has been removed.
-  const isClosed = cluster.recovery === null || cluster.recovery.step === "closed";
-  const newest = Math.max(...switches.map((run) => run.epoch));
-  const names = [...new Set(switches.filter((run) => !isClosed || run.epoch === newest).map((run) => run.name))].sort();
-  return panel("poolers", "Poolers and balancers", names.length === 0
-    ? note("No switch hook has run.")
-    : table(["Hook or frontend", "Last redirection"], names.map((name) =>
-      [name.replace(FRONTEND_PREFIX, "frontend "), routing(cluster, runs.filter((run) => run.name === name))])));
+/** @param {Cluster} cluster */
+export function poolers(cluster) {
+  const list = cluster.poolers || [];
+  return panel("poolers", "Poolers and balancers", list.length === 0
+    ? note("No switch hook or frontend is reported.")
+    : table(["Name", "Last redirection"], list.map((it) =>
+      [[it.name, " ", h("span.note", it.kind)], redirection(cluster, it)])));
 }
 
 /** @param {Slot} slot */

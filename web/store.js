@@ -42,9 +42,9 @@ export function isStale() {
  * @returns {Promise<Details>}
  */
 async function loadDetails(cluster) {
-  const [history, explanation, hooks, notices] = await Promise.all(
-    ["history", "explain", "hooks", "events"].map((part) => get(`${clusterPath(cluster)}/${part}`)));
-  return { cluster, history, explanation, hooks, notices };
+  const [history, explanation, notices] = await Promise.all(
+    ["history", "explain", "events"].map((part) => get(`${clusterPath(cluster)}/${part}`)));
+  return { cluster, history, explanation, notices };
 }
 
 /** @returns {Promise<Caller | null>} Null from release 0.1.0, which leaves the page read-only. */
@@ -61,7 +61,7 @@ async function load() {
     const details = selected ? await loadDetails(selected.cluster) : null;
     Object.assign(store, { caller, clusters, details, error: null, updatedAt: began });
   } catch (error) {
-    store.error = error instanceof ApiError ? error : new ApiError(0, String(error), null);
+    Object.assign(store, { error: error instanceof ApiError ? error : new ApiError(0, String(error), null) });
   }
 }
 

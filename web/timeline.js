@@ -21,7 +21,7 @@ function redirections(it) {
 
 /** @param {Recovery} it */
 function mayHaveLost(it) {
-  return it.accept_loss || it.asynchronous === true;
+  return it.accept_loss || it.asynchronous === true || it.loss !== null;
 }
 
 /**
@@ -53,7 +53,7 @@ function verdict(it) {
   if (STEPS.indexOf(it.step) < STEPS.indexOf("committed")) {
     return badge("warning", "not finished");
   }
-  return it.asynchronous
+  return mayHaveLost(it)
     ? badge("warning", "asynchronous: commits may be lost")
     : badge("good", "no acknowledged commit lost");
 }
@@ -100,7 +100,7 @@ function cause(it) {
       h("p.note", `${witness.controller || "a former controller"} `,
         healthBadge(witness.health), " ", witness.message)),
     it.again && h("p", `${it.rolled_back ? "Rolled back" : `Attempt ${it.attempts}`}: ${it.again}`),
-    it.loss && h("p", h("strong", "Accepted loss: "), it.loss)));
+    it.loss && h("p", h("strong", "Possible loss: "), it.loss)));
 }
 
 /**

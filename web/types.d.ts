@@ -23,6 +23,7 @@ interface Cluster {
   writes?: { accepted: boolean | null; reason: string | null };
   problems?: Problem[];
   controllers?: Controller[];
+  poolers?: Pooler[];
   slots?: Slot[] | null;
   archive?: Archive | null;
   pause?: object | null;
@@ -66,6 +67,14 @@ interface Controller {
   version: string | null;
 }
 
+interface Pooler {
+  name: string;
+  kind: string;
+  state: string;
+  time: string | null;
+  error: string | null;
+}
+
 interface Slot {
   name: string;
   kind: string;
@@ -105,16 +114,7 @@ interface Recovery {
   arithmetic: string | null;
   positions: { node: string; timeline: number; lsn: string | null }[];
   steps: { step: string; time: string; after_ms: number }[];
-  hooks: HookRun[];
-}
-
-interface HookRun {
-  name: string;
-  event: string;
-  epoch: number;
-  state: string;
-  time: string | null;
-  output: string | null;
+  hooks: { name: string; event: string; state: string }[];
 }
 
 interface Explanation {
@@ -134,6 +134,5 @@ interface Details {
   cluster: string;
   history: Recovery[];
   explanation: Explanation;
-  hooks: HookRun[];
   notices: Notice[];
 }

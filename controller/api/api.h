@@ -16,6 +16,7 @@
 #include "controller/api/stream.h"
 #include "controller/check/check.h"
 #include "controller/check/readiness.h"
+#include "controller/config/config.h"
 #include "controller/core/core.h"
 #include "controller/reconcile/report.h"
 #include "raftlog/raftlog.h"
@@ -31,7 +32,8 @@ struct api_call {
     size_t length;
     bool is_forwarded; /* By another controller, which took this one for the leader. */
     char last_event_id[EVENT_ID_SIZE];
-    struct subscription *subscription; /* For GET /v1/events to fill; NULL: the caller cannot take a stream. */
+    struct subscription
+        *subscription; /* For GET /v1/events to fill; NULL: the caller cannot take a stream. */
 };
 
 enum api_member_change { API_MEMBER_ADD, API_MEMBER_REMOVE, API_MEMBER_TRANSFER };
@@ -44,7 +46,8 @@ typedef void (*api_answer_cb)(void *ctx, int status, const char *body);
 /* Each callback is called exactly once, from within the call or later from the loop. */
 struct api_source {
     void *data;
-    struct feed *feed; /* Must last until the API is closed. */
+    const struct config *config; /* For its hooks; may be NULL. */
+    struct feed *feed;           /* Must last until the API is closed. */
     /* How many clusters there are; fills at most @max. */
     unsigned (*clusters)(void *data, const struct core **ret_cores, unsigned max);
     const struct core *(*cluster)(void *data, const char *name); /* NULL: there is none. */

@@ -71,17 +71,17 @@ static struct cluster_counters *get_cluster(struct counters *counters, const cha
 }
 
 /* NULL: there are too many. */
-static struct hook_series *get_hook(struct cluster_counters *cluster, const struct hook_result *hook)
+static struct hook_series *get_hook(struct cluster_counters *cluster, const char *name, enum hook_event event)
 {
     struct hook_series **at = &cluster->hooks;
     unsigned n = 0;
-    for (; *at != NULL && ((*at)->event != hook->event || strcmp((*at)->name, hook->name) != 0); n++) {
+    for (; *at != NULL && ((*at)->event != event || strcmp((*at)->name, name) != 0); n++) {
         at = &(*at)->next;
     }
     if (*at == NULL && n < HOOK_SERIES_MAX) {
         *at = allocate(sizeof **at);
-        (*at)->event = hook->event;
-        (void)memcpy((*at)->name, hook->name, HOOK_NAME_SIZE);
+        (*at)->event = event;
+        (void)snprintf((*at)->name, HOOK_NAME_SIZE, "%s", name);
     }
     return *at;
 }
@@ -148,7 +148,7 @@ void counters_add(struct counters *counters, const struct entry *entry, const st
     const struct recovery *recovery = &record->recovery;
     enum kind kind = kind_of(recovery);
     for (unsigned i = 0; entry->kind == ENTRY_HOOKS && i < entry->n_hooks; i++) {
-        struct hook_series *hook = get_hook(cluster, &entry->hooks[i]);
+        struct hook_series *hook = get_hook(cluster, entry->hooks[i].name, entry->hooks[i].event);
         if (hook != NULL && entry->hooks[i].attempts > 0) {
             hook->failures += !entry->hooks[i].done;
             if (is_timed(hook)) {
@@ -263,7 +263,25 @@ static void write_hook_failures(FILE *out, const char *name, const struct cluste
     }
 }
 
-void counters_write(struct counters *counters, FILE *out, const struct core *const *cores, unsigned n)
+static void add_configured_hooks(struct cluster_counters *cluster, const struct api_source *source,
+                                 const struct settings *settings)
+{
+    for (int event = HOOK_NONE + 1; event < HOOK_EVENT_NR; event++) {
+        json_t *names = hook_names(source, cluster->cluster, (enum hook_event)event);
+        for (size_t i = 0; i < json_array_size(names); i++) {
+            (void)get_hook(cluster, json_string_value(json_array_get(names, i)), (enum hook_event)event);
+        }
+        json_decref(names);
+    }
+    for (unsigned i = 0; i < settings->n_frontends; i++) {
+        char name[HOOK_NAME_SIZE];
+        (void)snprintf(name, sizeof name, FRONTEND_PREFIX "%s", settings->frontends[i].name);
+        (void)get_hook(cluster, name, HOOK_SWITCH);
+    }
+}
+
+void counters_write(struct counters *counters, const struct api_source *source, FILE *out,
+                    const struct core *const *cores, unsigned n)
 {
     static const struct {
         const char *name, *type, *help;
@@ -280,12 +298,8 @@ void counters_write(struct counters *counters, FILE *out, const struct core *con
         {"pgregent_hook_failures_total", "counter", "Recorded runs of a hook that failed.",
          write_hook_failures},
     };
-    /* A follower exports the hooks' series too, so that they exist when it takes over. */
     for (unsigned i = 0; i < n; i++) {
-        struct cluster_counters *cluster = get_cluster(counters, cores[i]->cluster);
-        for (unsigned j = 0; j < cores[i]->record.n_ledger; j++) {
-            (void)get_hook(cluster, &cores[i]->record.ledger[j]);
-        }
+        add_configured_hooks(get_cluster(counters, cores[i]->cluster), source, &cores[i]->record.settings);
     }
     for (size_t f = 0; f < sizeof families / sizeof families[0]; f++) {
         exposition_family(out, families[f].name, families[f].type, families[f].help);

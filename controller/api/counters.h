@@ -10,6 +10,8 @@
 #include "controller/api/feed.h"
 #include "controller/core/core.h"
 
+struct api_source;
+
 struct counters {
     struct cluster_counters *clusters; /* Owned list. */
 };
@@ -22,6 +24,7 @@ void counters_add(struct counters *counters, const struct entry *entry, const st
                   const struct record *record);
 
 /* Series start at zero before anything is counted, because rate() misses the first sample of a series. */
-void counters_write(struct counters *counters, FILE *out, const struct core *const *cores, unsigned n);
+void counters_write(struct counters *counters, const struct api_source *source, FILE *out,
+                    const struct core *const *cores, unsigned n);
 
 #endif

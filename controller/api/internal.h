@@ -132,6 +132,10 @@ const char *recovery_title(const struct recovery *recovery);
 /* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
 json_t *show_last_recovery(const struct record *record);
 
+/* The hooks that this controller has for @event, by their names in the ledger. */
+json_t *hook_names(const struct api_source *source, const char *cluster, enum hook_event event);
+json_t *show_poolers(const struct api_source *source, const struct core *core);
+
 /* The name of the controller with this Raft id; null where it has left the group. */
 json_t *member_name(const struct api_source *source, uint32_t id);
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft);

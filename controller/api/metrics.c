@@ -208,7 +208,7 @@ void metrics_show(struct exchange *exchange)
     write_clusters(out, source, cores, n);
     write_nodes(out, cores, n);
     write_statuses(out, exchange->api, cores, n);
-    counters_write(&source->feed->counters, out, cores, n);
+    counters_write(&source->feed->counters, source, out, cores, n);
     (void)fclose(out);
     answer_text(exchange, 200, text);
     free(text);

@@ -649,7 +649,7 @@ components:
     Cluster:
       type: object
       required: [cluster, epoch, committed_epoch, phase, primary, leader, term, rule, failover_ready, nodes, hooks,
-                 recovery, warnings, writes, busy, pause, problems, controllers]
+                 recovery, warnings, writes, busy, pause, problems, controllers, poolers]
       properties:
         cluster: {type: string}
         epoch: {type: integer, description: It rises with each attempt at a failover or switchover.}
@@ -669,11 +669,12 @@ components:
         pause: {$ref: "#/components/schemas/Pause"}
         problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Errors first.}
         controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
+        poolers: {type: array, items: {$ref: "#/components/schemas/Pooler"}}
         slots:
           type: array
           nullable: true
           items: {$ref: "#/components/schemas/Slot"}
-          description: The replication slots of outside consumers. Null if they are unknown or not managed.
+          description: The replication slots of outside consumers. Only the leader knows them.
         consumers_wait_for:
           type: array
           nullable: true
@@ -810,6 +811,20 @@ components:
         time: {$ref: "#/components/schemas/Time"}
         output: {$ref: "#/components/schemas/Text"}
 
+    Pooler:
+      type: object
+      description: "A hook for the event switch, or a frontend that the leader checks after those hooks."
+      required: [name, kind, state, time, error]
+      properties:
+        name: {type: string}
+        kind: {type: string, enum: [hook, frontend]}
+        state:
+          type: string
+          enum: [none, pending, done, retrying, failed]
+          description: Of its redirection in this epoch. It is not a live check.
+        time: {$ref: "#/components/schemas/Time"}
+        error: {$ref: "#/components/schemas/Text"}
+
     Slot:
       type: object
       required: [name, kind, state, active, retained_bytes, ready_on]
@@ -910,8 +925,8 @@ components:
     Recovery:
       type: object
       required: [id, kind, step, over, unfinished, epoch, attempts, cause, evidence, again, operator, accept_loss,
-                 loss, rolled_back, restart, old_primary, new_primary, rule, timeline, switch_lsn, arithmetic,
-                 positions, steps, skip_hooks, hooks]
+                 loss, rolled_back, restart, asynchronous, old_primary, new_primary, rule, timeline, switch_lsn,
+                 arithmetic, positions, steps, skip_hooks, hooks]
       properties:
         id: {type: integer}
         kind: {$ref: "#/components/schemas/Kind"}
@@ -928,6 +943,7 @@ components:
         loss: {type: string, nullable: true, description: What may have been lost.}
         rolled_back: {type: boolean}
         restart: {type: boolean, description: The primary was restarted in place.}
+        asynchronous: {type: boolean, description: "Commits waited for no standby, so the last ones may be lost."}
         old_primary: {$ref: "#/components/schemas/Text"}
         new_primary: {$ref: "#/components/schemas/Text"}
         rule: {type: integer}

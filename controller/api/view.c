@@ -289,6 +289,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy",
         is_busy(core), "pause", show_pause(core), "problems", problems, "controllers",
         show_controllers(source, &raft));
+    (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
     reports_merge(source, core, cluster, gauges);
     return cluster;
 }

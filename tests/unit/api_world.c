@@ -271,6 +271,7 @@ int world_open(void **state)
         .listen = world->address, .ca = ca, .certificate = certificate, .key = key};
     const struct api_source source = {.data = world,
                                       .feed = world->feed,
+                                      .config = &world->config,
                                       .clusters = clusters,
                                       .cluster = cluster,
                                       .raft = raft,

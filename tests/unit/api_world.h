@@ -21,6 +21,7 @@ struct world {
     struct core core;
     struct raftlog_status raft;
     struct feed *feed;
+    struct config config; /* Without hooks. */
 
     /* What the leader's core, a look at the nodes, and the leader as seen from a follower answer: */
     int code;

@@ -250,6 +250,29 @@ static void test_reconcilers_add_to_status_and_metrics(void **state)
            "pgregent_b{cluster=\"main\"} 0.25\n");
 }
 
+static void test_poolers_show_the_redirection_of_this_epoch(void **state)
+{
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    world->config.hooks[world->config.n_hooks++] =
+        (struct hook_config){.name = "pool", .events = 1U << HOOK_SWITCH, .run_on = RUN_ON_EVERY};
+    record->settings.frontends[record->settings.n_frontends++] = (struct frontend_spec){.name = "app"};
+    const struct hook_result runs[] = {
+        {.name = "pool@c1", .event = HOOK_SWITCH, .epoch = 7, .done = true},
+        {.name = "pool@c2", .event = HOOK_RESUME, .epoch = 7, .output = "timeout"},
+        {.name = "pool@c2", .event = HOOK_SWITCH, .epoch = 7, .done = true},
+        {.name = "pool@c3", .event = HOOK_SWITCH, .epoch = 6, .done = true},
+        {.name = "frontend:app", .event = HOOK_SWITCH, .epoch = 7, .done = true}};
+    (void)memcpy(record->ledger, runs, sizeof runs);
+    record->n_ledger = sizeof runs / sizeof runs[0];
+    expect_member(world, "GET " CLUSTER, "poolers/0/state", "done");
+    expect_member(world, "GET " CLUSTER, "poolers/1/state", "retrying");
+    expect_member(world, "GET " CLUSTER, "poolers/1/error", "timeout");
+    expect_member(world, "GET " CLUSTER, "poolers/2/state", "none");
+    expect_member(world, "GET " CLUSTER, "poolers/3/name", "app");
+    expect_member(world, "GET " CLUSTER, "poolers/3/state", "done");
+}
+
 static void test_a_frozen_controller_counts_as_down(void **state)
 {
     struct world *world = *state;
@@ -756,6 +779,7 @@ int main(void)
         TEST(test_writes_are_judged_by_the_setting_in_force),
         TEST(test_readiness_is_the_same_everywhere),
         TEST(test_reconcilers_add_to_status_and_metrics),
+        TEST(test_poolers_show_the_redirection_of_this_epoch),
         TEST(test_a_frozen_controller_counts_as_down),
         TEST(test_history_shows_each_step),
         TEST(test_balancers_are_sent_where_they_should_go),

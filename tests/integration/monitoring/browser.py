@@ -74,7 +74,7 @@ class Browser(webdriver.Remote):
         """Returns all of the element's text once it contains `text`."""
         def look():
             shown = self.execute_script("return document.querySelector(arguments[0]).innerText", selector)
-            assert text in shown
+            assert text in shown, shown
             return shown
         return wait_for(look, f"{selector} shows {text!r}", every=0.2)
 

@@ -1,6 +1,5 @@
 """The web page, the event stream, the metrics and the OpenAPI description, all on one cluster."""
 import contextlib
-import copy
 import http.server
 import json
 import re
@@ -40,10 +39,10 @@ class Watched:
         self.group = Controllers(lab, hooks=[pooler.hook(), *node_hooks(lab)], keeps_journal=False)
         self.group.start()
         self.api, self.prometheus = Api(self.group), Prometheus(self.group)
-        self.group.apply(*self.servers.values(), **SETTINGS,
-                         frontends=[{"name": "app", "dsn": pooler.dsn("pgregent").replace("password", "application_name")}])
+        frontend = {"name": "app", "dsn": f"host={pooler.host.address} port={pooler.port} user=pgregent dbname=app"}
+        self.group.apply(*self.servers.values(), **SETTINGS, frontends=[frontend])
         # Prometheus must have seen the counters at zero.
-        self.prometheus.wait_result("count(count by (instance) (pgregent_hook_duration_seconds_count)) == 3")
+        self.prometheus.wait_result("count(count by (instance) (pgregent_recoveries_total)) == 3")
 
     def status(self):
         return self.api.get(MAIN)
@@ -105,8 +104,7 @@ def test_page_watches_a_failover_and_performs_a_switchover(watched, browser, ui)
     assert ui.token not in browser.current_url
     browser.wait_text("#readiness", "Ready")
     wait_for(lambda: browser.count("#topology .link.sync") == 2, "two synchronous standbys", every=0.2)
-    for panel, text in [("controllers", "leader"), ("poolers", f"confirmed on {old.name}"), ("slots", "backup"),
-                        ("archive", "archiving")]:
+    for panel, text in [("controllers", "leader"), ("poolers", "pgbouncer"), ("slots", "backup"), ("archive", "archiving")]:
         browser.wait_text(f"#{panel}", text)
     watched.look()
 
@@ -321,7 +319,7 @@ def test_real_answers_are_as_described(watched):
             api.get(f"{MAIN}/nodes/{server.name}/{check}", expect=None)
     api.get(f"{MAIN}/history/1")
     spec = api.get(f"{MAIN}/spec")
-    changed = copy.deepcopy(yaml.safe_load(spec["specification"]))
+    changed = yaml.safe_load(spec["specification"])
     changed["durability"]["degrade_after"] = "1min"
     assert api.post("/v1/apply", {"specification": yaml.safe_dump(changed), "dry_run": True,
                                   "if_revision": spec["revision"]})["changes"]

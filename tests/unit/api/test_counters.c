@@ -68,7 +68,8 @@ static void test_only_the_leader_counts(void **state)
     struct world *world = *state;
     const struct hook_result failed = {.name = "vip", .event = HOOK_SWITCH, .attempts = 1, .took_ms = 1500};
     world->raft.is_leader = false;
-    world->core.record.ledger[world->core.record.n_ledger++] = failed;
+    world->config.hooks[world->config.n_hooks++] =
+        (struct hook_config){.name = "vip", .events = 1U << HOOK_SWITCH};
     feed_step(world, STEP_BEGUN, 1000);
     feed_step(world, STEP_COMMITTED, 2000);
     feed_hook(world, &failed);
