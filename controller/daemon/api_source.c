@@ -236,6 +236,7 @@ struct api_source api_source_of(struct api_parts *parts)
 {
     return (struct api_source){.data = parts,
                                .feed = parts->clusters->feed,
+                               .config = parts->config,
                                .clusters = list_clusters,
                                .cluster = find_cluster,
                                .raft = get_raft,
