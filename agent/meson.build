@@ -1,0 +1,15 @@
+agent_needs = [cluster_dep, keys_dep, pg_dep]
+agent_library = static_library('agent',
+  # The agent's own process.
+  'config.c', 'control.c', 'operation.c',
+  # Its workers.
+  'archive.c', 'check.c', 'clone.c', 'copy.c', 'job.c', 'journal.c', 'node.c', 'own_files.c', 'places.c', 'primary.c',
+  'program.c', 'rewind.c', 'shutdown.c', 'startup.c', 'unit.c', 'verbs.c', 'wal.c',
+  # Both.
+  'files.c', 'lock.c', 'postmaster.c', 'settings.c',
+  c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
+agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)
+
+pgregent_agent = executable('pgregent-agent', 'main.c',
+  c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
+  dependencies: agent_dep, install: true, install_dir: get_option('sbindir'))

@@ -41,7 +41,7 @@ char *agent_address(const struct node_spec *node, char ret_address[AGENT_ADDRESS
 {
     bool is_ipv6 = strchr(node->host, ':') != NULL;
     (void)snprintf(ret_address, AGENT_ADDRESS_SIZE, "%s%s%s:%" PRIu16, is_ipv6 ? "[" : "", node->host,
-                   is_ipv6 ? "]" : "", (uint16_t)AGENT_PORT);
+                   is_ipv6 ? "]" : "", (uint16_t)(node->agent_port != 0 ? node->agent_port : AGENT_PORT));
     return ret_address;
 }
 

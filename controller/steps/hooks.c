@@ -250,7 +250,7 @@ static unsigned list_nodes(const struct hook_job *job, const struct node_spec **
 {
     const struct record *record = &job->action->record;
     unsigned n = 0;
-    for (uint32_t i = 0; i < NODES_MAX && (job->node != NULL || job->event == HOOK_CHECK); i++) {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (record->nodes[i].spec.name[0] != '\0' &&
             (i == record->primary || !is_switchover_check(job->action, job->event))) {
             ret_nodes[n++] = &record->nodes[i].spec;
@@ -263,10 +263,11 @@ static unsigned list_nodes(const struct hook_job *job, const struct node_spec **
 static uint64_t switchover_deadline_ms(const struct hook_job *job)
 {
     const struct record *record = &job->action->record;
-    if (job->event == HOOK_DEMOTE && record->recovery.deadline_ms != 0) {
+    bool is_step = job->event == HOOK_DEMOTE || job->event == HOOK_PAUSE;
+    if (is_step && record->recovery.deadline_ms != 0) {
         return record->recovery.deadline_ms;
     }
-    bool is_switchover = job->event == HOOK_DEMOTE || is_switchover_check(job->action, job->event);
+    bool is_switchover = is_step || is_switchover_check(job->action, job->event);
     return is_switchover ? record->settings.switchover_deadline_ms : 0;
 }
 

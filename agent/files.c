@@ -1,0 +1,275 @@
+#define _GNU_SOURCE /* syncfs() */
+#include "agent/files.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+
+char *text_format(char *ret_text, size_t size, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(ret_text, size, format, args);
+    va_end(args);
+    return ret_text;
+}
+
+bool starts_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+bool ends_with(const char *text, const char *suffix)
+{
+    return strlen(text) >= strlen(suffix) && strcmp(text + strlen(text) - strlen(suffix), suffix) == 0;
+}
+
+/* --- Lists */
+
+void names_add(struct names *names, const char *name)
+{
+    char **list = realloc(names->list, (names->n + 2) * sizeof *list);
+    assert(list != NULL);
+    list[names->n++] = allocate_copy(name, strlen(name) + 1);
+    list[names->n] = NULL;
+    names->list = list;
+}
+
+bool names_have(const struct names *names, const char *name)
+{
+    for (size_t i = 0; i < names->n; i++) {
+        if (strcmp(names->list[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void names_release(struct names *names)
+{
+    for (size_t i = 0; i < names->n; i++) {
+        free(names->list[i]);
+    }
+    free(names->list);
+    *names = (struct names){0};
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+bool directory_list(const char *directory, struct names *ret_names)
+{
+    *ret_names = (struct names){0};
+    DIR *stream = opendir(directory);
+    if (stream == NULL) {
+        return false;
+    }
+    const struct dirent *entry;
+    while (errno = 0, (entry = readdir(stream)) != NULL) {
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            names_add(ret_names, entry->d_name);
+        }
+    }
+    int error = errno;
+    (void)closedir(stream);
+    if (error != 0) {
+        names_release(ret_names);
+    } else if (ret_names->n > 0) {
+        qsort(ret_names->list, ret_names->n, sizeof *ret_names->list, compare_names);
+    }
+    errno = error;
+    return error == 0;
+}
+
+/* --- Paths */
+
+bool path_exists(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0;
+}
+
+bool path_is_link(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
+}
+
+bool path_is_same(const char *a, const char *b)
+{
+    struct stat one, other;
+    return stat(a, &one) == 0 && stat(b, &other) == 0 && one.st_dev == other.st_dev &&
+           one.st_ino == other.st_ino;
+}
+
+char *path_normalize(char *path)
+{
+    size_t used = 0;
+    assert(*path == '/');
+    for (const char *part = path + strspn(path, "/"); *part != '\0'; part += strspn(part, "/")) {
+        size_t length = strcspn(part, "/");
+        if (length == 2 && starts_with(part, "..")) {
+            while (used > 0 && path[--used] != '/') {
+            }
+        } else if (length != 1 || *part != '.') {
+            path[used++] = '/';
+            (void)memmove(path + used, part, length);
+            used += length;
+        }
+        part += length;
+    }
+    path[used > 0 ? used : 1] = '\0';
+    return path;
+}
+
+bool link_read(const char *directory, const char *name, char ret_target[PATH_MAX])
+{
+    char target[PATH_MAX] = "", parent[PATH_MAX];
+    char *link = TEXT("%s/%s", directory, name);
+    if (readlink(link, target, sizeof target - 1) < 0 || realpath(dirname(link), parent) == NULL) {
+        return false;
+    }
+    (void)path_normalize(text_format(ret_target, PATH_MAX, "%s/%s", *target == '/' ? "" : parent, target));
+    return true;
+}
+
+/* --- Reading and writing */
+
+static bool close_keeping_errno(int fd, bool is_good)
+{
+    int error = errno;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    errno = error;
+    return is_good;
+}
+
+long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t size)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    long length = fd < 0 ? -1 : pread(fd, ret_bytes, size, (off_t)offset);
+    (void)close_keeping_errno(fd, true);
+    return length;
+}
+
+static char *read_text(const char *path, uint64_t offset, char *ret_text, size_t size)
+{
+    long length = file_read_at(path, offset, ret_text, size - 1);
+    ret_text[length > 0 ? length : 0] = '\0';
+    return ret_text;
+}
+
+char *file_head(const char *path, char *ret_text, size_t size)
+{
+    return read_text(path, 0, ret_text, size);
+}
+
+char *file_tail(const char *path, char *ret_text, size_t size)
+{
+    struct stat status;
+    uint64_t length = stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
+    return read_text(path, length >= size ? length - size + 1 : 0, ret_text, size);
+}
+
+const char *last_lines(const char *text, unsigned n)
+{
+    size_t at = strlen(text);
+    at -= at > 0; /* Its final line break begins no line. */
+    while (at > 0 && (text[at - 1] != '\n' || --n > 0)) {
+        at--;
+    }
+    return text + at;
+}
+
+static bool write_all(int fd, const char *text)
+{
+    for (size_t left = strlen(text); left > 0;) {
+        ssize_t written = write(fd, text, left);
+        if (written < 0) {
+            return false;
+        }
+        text += written;
+        left -= (size_t)written;
+    }
+    return true;
+}
+
+bool file_replace(const char *path, const char *text, bool is_durable)
+{
+    struct stat old;
+    const char *temporary = TEXT("%s.new", path);
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    bool is_written = fd >= 0 && (stat(path, &old) != 0 || fchmod(fd, old.st_mode & 0777) == 0) &&
+                      write_all(fd, text) && (!is_durable || fsync(fd) == 0);
+    return close_keeping_errno(fd, is_written) && rename(temporary, path) == 0 &&
+           (!is_durable || path_sync(dirname(TEXT("%s", path))));
+}
+
+bool path_sync(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    return close_keeping_errno(fd, fd >= 0 && fsync(fd) == 0);
+}
+
+bool file_system_sync(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    return close_keeping_errno(fd, fd >= 0 && syncfs(fd) == 0);
+}
+
+/* --- Trees */
+
+bool tree_remove(const char *path)
+{
+    struct stat status;
+    struct names names;
+    if (lstat(path, &status) != 0) {
+        return errno == ENOENT;
+    }
+    if (!S_ISDIR(status.st_mode)) {
+        return unlink(path) == 0;
+    }
+    if ((status.st_mode & S_IRWXU) != S_IRWXU) {
+        (void)chmod(path, S_IRWXU);
+    }
+    bool is_removed = directory_list(path, &names);
+    for (size_t i = 0; is_removed && i < names.n; i++) {
+        is_removed = tree_remove(TEXT("%s/%s", path, names.list[i]));
+    }
+    names_release(&names);
+    return is_removed && rmdir(path) == 0;
+}
+
+struct tree_size tree_measure(const char *path)
+{
+    struct stat status;
+    struct names names;
+    struct tree_size size = {0};
+    if (lstat(path, &status) != 0) {
+        return size;
+    }
+    if (!S_ISDIR(status.st_mode)) {
+        return (struct tree_size){(uint64_t)status.st_size, (uint64_t)status.st_blocks * 512};
+    }
+    (void)directory_list(path, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        struct tree_size part = tree_measure(TEXT("%s/%s", path, names.list[i]));
+        size.apparent_bytes += part.apparent_bytes;
+        size.allocated_bytes += part.allocated_bytes;
+    }
+    names_release(&names);
+    return size;
+}

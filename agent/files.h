@@ -1,0 +1,64 @@
+/* Blocking work on files and paths. A function that returns false has set errno. */
+#ifndef AGENT_FILES_H
+#define AGENT_FILES_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A formatted path or other short text that lives until the end of the enclosing block. */
+#define TEXT(...) text_format((char[PATH_MAX]){0}, PATH_MAX, __VA_ARGS__)
+char *text_format(char *ret_text, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+bool starts_with(const char *text, const char *prefix);
+bool ends_with(const char *text, const char *suffix);
+
+/* A list of strings that it owns. All zeroes is an empty one. */
+struct names {
+    size_t n;
+    char **list; /* Ends with NULL, unless n is 0. */
+};
+
+void names_add(struct names *names, const char *name);
+bool names_have(const struct names *names, const char *name);
+void names_release(struct names *names);
+
+/* The entries of @directory, sorted. After an error the list is empty. */
+bool directory_list(const char *directory, struct names *ret_names);
+
+bool path_exists(const char *path); /* A dangling link does. */
+bool path_is_link(const char *path);
+bool path_is_same(const char *a, const char *b); /* Both lead to one file. */
+
+/* Removes ".", ".." and repeated slashes from an absolute path, without following links. */
+char *path_normalize(char *path);
+
+/* Where the link @directory/@name points, as an absolute path. */
+bool link_read(const char *directory, const char *name, char ret_target[PATH_MAX]);
+
+/* Up to @size bytes from @offset; their number, or -1. */
+long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t size);
+
+/* The start of a file, or its end, as a string; "" if it cannot be read. */
+char *file_head(const char *path, char *ret_text, size_t size);
+char *file_tail(const char *path, char *ret_text, size_t size);
+
+/* The last @n lines of @text. */
+const char *last_lines(const char *text, unsigned n);
+
+/* Replaces the content in one step, and keeps the mode. With @is_durable it is on disk afterwards. */
+bool file_replace(const char *path, const char *text, bool is_durable);
+
+bool path_sync(const char *path);
+bool file_system_sync(const char *path); /* Much faster than syncing a data directory file by file. */
+
+/* Does not follow links. A path that does not exist is no error. */
+bool tree_remove(const char *path);
+
+struct tree_size {
+    uint64_t apparent_bytes, allocated_bytes;
+};
+struct tree_size tree_measure(const char *path);
+
+#endif

@@ -1,0 +1,85 @@
+/* One request, carried out by a worker process with plain blocking calls.
+ *
+ * A worker is independent of the agent that started it: it outlives a broken connection and the agent's restart.
+ * It can also be killed at any point, so every step is safe to repeat (journal.h). A failure ends the process
+ * through job_try_later() or job_refuse(), and the kernel releases what it held. */
+#ifndef AGENT_JOB_H
+#define AGENT_JOB_H
+
+#include <jansson.h>
+
+#include "agent/config.h"
+#include "agent/files.h"
+#include "cluster/agent_protocol.h"
+#include "cluster/stamp.h"
+
+enum { WORKER_FD = 3 }; /* A socket to the agent: the configuration and the request in, the answer out. */
+
+/* Base backups and pg_rewind's callers skip names with PostgreSQL's prefix for temporary files. */
+#define WORK_DIRECTORY "pgsql_tmp.pgregent"
+
+struct job {
+    const struct agent_config *config;
+    const char *node; /* config->node */
+
+    /* From the request. */
+    const char *verb;
+    uint32_t epoch;
+    const char *stamp_text; /* "" if it has none. */
+    struct stamp stamp;
+    uint64_t system_identifier;
+    const json_t *arguments; /* May be NULL. */
+    uint64_t deadline_ms;    /* clock_now_ms() */
+
+    json_t *result; /* For the verb to set. */
+    /* Runs once before a failure is reported. If it fails too, the first failure stands. */
+    void (*on_failure)(struct job *job);
+
+    /* Set by node_locate(). */
+    char data[PATH_MAX];  /* data_dir, without links */
+    char work[PATH_MAX];  /* WORK_DIRECTORY in it */
+    char place[PATH_MAX]; /* Where the server's files are: @data, or below @work; "" if there are none. */
+    char bin[PATH_MAX];
+    unsigned version; /* 15; 0 if there are no files. */
+
+    bool has_awaited_clone; /* Another worker was making the same clone when this one began. */
+
+    /* Private. */
+    enum agent_code code;
+    char output[4096];
+    uint64_t started_ms;
+    const char *phase;
+    uint64_t phase_ms, phase_bytes;
+};
+
+/* Adds a line to the answer and to the agent's log. The second is a finding of `check`. */
+void job_say(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void job_warn(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Adds lines of another program's output. */
+void job_quote(struct job *job, const char *lines);
+
+/* These answer the request and end the process. The message follows "NODE: ". */
+_Noreturn void job_finish(struct job *job);
+_Noreturn void job_try_later(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+_Noreturn void job_refuse(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Unless @is_done, fails with "could not @action @path" and errno. */
+void job_require(struct job *job, bool is_done, const char *action, const char *path);
+
+/* Has the controller stopped waiting? That includes a restart of the agent. */
+bool job_is_abandoned(void);
+
+uint64_t job_remaining_ms(const struct job *job);
+
+/* Sleeps, or fails with "@what within the timeout". The second also fails once the job is abandoned. */
+void job_wait(struct job *job, unsigned ms, const char *what);
+void job_wait_attended(struct job *job, unsigned ms, const char *what);
+
+/* Publishes the progress of a repair. @phase is a literal; @total_bytes 0 is unknown. */
+void job_progress(struct job *job, const char *phase, uint64_t bytes, uint64_t total_bytes);
+
+/* A point at which a test may kill the worker. */
+void job_step(struct job *job, const char *name);
+
+#endif

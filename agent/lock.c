@@ -1,0 +1,66 @@
+#include "agent/lock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "agent/files.h"
+
+static int held_fd = -1;
+
+static int open_lock(const char *state_dir)
+{
+    return open(TEXT("%s/operation.lock", state_dir), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+}
+
+/* The file has the length 1 while it is in use, which needs no space on a full disk. */
+bool lock_try(const char *state_dir, bool *ret_was_broken)
+{
+    int fd = open_lock(state_dir);
+    if (fd < 0) {
+        return false;
+    }
+    if (fcntl(fd, F_SETLK, &(struct flock){.l_type = F_WRLCK}) != 0) {
+        int error = errno == EACCES ? EAGAIN : errno;
+        (void)close(fd);
+        errno = error;
+        return false;
+    }
+    held_fd = fd;
+    *ret_was_broken = lseek(fd, 0, SEEK_END) != 0;
+    return ftruncate(fd, 1) == 0;
+}
+
+void lock_release(void)
+{
+    if (held_fd >= 0) {
+        int failed = ftruncate(held_fd, 0);
+        (void)failed; /* The next holder then looks for leftovers in vain. */
+        (void)close(held_fd);
+        held_fd = -1;
+    }
+}
+
+pid_t lock_holder(const char *state_dir)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+    int fd = open_lock(state_dir);
+    if (fd < 0) {
+        return 0;
+    }
+    bool is_held = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    (void)close(fd);
+    return is_held && lock.l_pid > 0 ? lock.l_pid : 0;
+}
+
+json_t *lock_read_progress(const char *state_dir)
+{
+    char text[512];
+    json_t *progress = json_loads(file_head(TEXT("%s/" PROGRESS_FILE, state_dir), text, sizeof text), 0, NULL);
+    if (progress != NULL && json_integer_value(json_object_get(progress, "pid")) != lock_holder(state_dir)) {
+        json_decref(progress);
+        return NULL;
+    }
+    (void)json_object_del(progress, "pid");
+    return progress;
+}

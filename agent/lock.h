@@ -1,0 +1,22 @@
+/* Only one worker at a time changes the node. The lock is a POSIX record lock: children do not inherit it, and
+ * the kernel releases it when its holder dies. */
+#ifndef AGENT_LOCK_H
+#define AGENT_LOCK_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+#define PROGRESS_FILE "progress" /* In state_dir. */
+
+/* False with errno EAGAIN: another worker holds it. @ret_was_broken: its last holder was killed. */
+bool lock_try(const char *state_dir, bool *ret_was_broken);
+void lock_release(void);
+
+/* 0: nobody. Not for the holder: closing the file would release its lock. */
+pid_t lock_holder(const char *state_dir);
+
+/* What the holder last gave to job_progress(), or NULL. */
+json_t *lock_read_progress(const char *state_dir);
+
+#endif

@@ -1,0 +1,198 @@
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "agent/agent.h"
+#include "agent/job.h"
+#include "agent/operation.h"
+#include "agent/verbs.h"
+#include "base/certificate_check.h"
+
+enum { EXIT_BAD_CONFIGURATION = 2, RECOVER_TIMEOUT_MS = 60000 };
+
+static const char usage[] = "usage: pgregent-agent [--config FILE] [--check-config]\n"
+                            "\n"
+                            "  --config FILE    default: /etc/pgregent/agent.yaml\n"
+                            "  --check-config   check the file and the certificates, then exit\n"
+                            "  --version        print the version\n"
+                            "  --help           print this text\n";
+
+static const char *config_path = "/etc/pgregent/agent.yaml";
+static struct agent agent;
+
+static void print_warning(const char *message)
+{
+    (void)fprintf(stderr, "pgregent-agent: warning: %s\n", message);
+}
+
+static int load(struct agent_config *ret_config, struct tls_context **ret_tls, void (*warn)(const char *),
+                struct error *err)
+{
+    static const char *const protocols[] = {AGENT_PROTOCOL, AGENT_PEER_PROTOCOL, NULL};
+    const struct certificate_use use = {.name = ret_config->node,
+                                        .agent_of = ret_config->cluster,
+                                        .ca = ret_config->tls_ca,
+                                        .certificate = ret_config->tls_cert,
+                                        .key = ret_config->tls_key};
+    int rv = agent_config_load(config_path, ret_config, err);
+    rv = rv == ERR_OK ? certificate_check(&use, warn, err) : rv;
+    rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, ret_tls, err) : rv;
+    if (rv == ERR_OK) {
+        (void)text_format(ret_config->group, sizeof ret_config->group, "%s", tls_context_identity(*ret_tls)->group);
+    }
+    return rv;
+}
+
+static bool needs_restart(const struct agent_config *a, const struct agent_config *b)
+{
+    return strcmp(a->cluster, b->cluster) != 0 || strcmp(a->node, b->node) != 0 || strcmp(a->listen, b->listen) != 0 ||
+           strcmp(a->state_dir, b->state_dir) != 0 || strcmp(a->health_listen, b->health_listen) != 0 ||
+           a->health_tls != b->health_tls;
+}
+
+static void on_reload(uv_signal_t *handle, int signal)
+{
+    struct agent_config config;
+    struct tls_context *tls = NULL;
+    struct error err = {0};
+    (void)handle;
+    (void)signal;
+    int rv = load(&config, &tls, NULL, &err);
+    if (rv == ERR_OK && needs_restart(&agent.config, &config)) {
+        rv = error_set(&err, ERR_INVALID,
+                       "a change of cluster, node, listen, state_dir, health.listen or health.tls needs a restart");
+    }
+    if (rv != ERR_OK) {
+        tls_context_free(tls);
+        log_error("config.refused",
+                  "message=\"%s\" msg=\"the configuration was not reloaded; the previous one stays in force\"",
+                  err.message);
+        return;
+    }
+    if (!tls_context_equals(agent.tls, tls)) {
+        control_disconnect_all();
+    }
+    tls_context_free(agent.tls);
+    agent.tls = tls;
+    agent.config = config;
+    log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"", config_path);
+}
+
+/* Workers and the server go on, and nothing here has to be saved. */
+static void on_stop(uv_signal_t *handle, int signal)
+{
+    (void)signal;
+    log_info("agent.stopping", "node=%s msg=\"shutting down\"", agent.config.node);
+    uv_stop(handle->loop);
+}
+
+static void watch_signals(void)
+{
+    static const int numbers[] = {SIGHUP, SIGTERM, SIGINT};
+    static uv_signal_t handles[sizeof numbers / sizeof numbers[0]];
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        (void)uv_signal_init(agent.loop, &handles[i]);
+        (void)uv_signal_start(&handles[i], numbers[i] == SIGHUP ? on_reload : on_stop, numbers[i]);
+    }
+}
+
+/* The descriptor stays open, and holds the lock, until the process ends. */
+static int claim_state_dir(struct error *err)
+{
+    const char *directory = agent.config.state_dir;
+    int fd = mkdir(directory, 0700) == 0 || errno == EEXIST
+                 ? open(TEXT("%s/agent.lock", directory), O_RDWR | O_CREAT | O_CLOEXEC, 0600)
+                 : -1;
+    if (fd < 0) {
+        return error_set(err, ERR_IO, "state_dir: %s: %s", directory, strerror(errno));
+    }
+    return fcntl(fd, F_SETLK, &(struct flock){.l_type = F_WRLCK}) == 0
+               ? ERR_OK
+               : error_set(err, ERR_REFUSED, "state_dir: another agent uses %s", directory);
+}
+
+/* So that an operator can start the server even while no controller runs. */
+static void recover_files(void)
+{
+    struct error err;
+    if (path_exists(TEXT("%s/" WORK_DIRECTORY "/journal", agent.config.data_dir))) {
+        json_t *request = json_pack("{s:s, s:i}", "verb", VERB_RECOVER, "timeout_ms", RECOVER_TIMEOUT_MS);
+        (void)operation_start(agent.loop, &agent.config, request, NULL, NULL, &err);
+        json_decref(request);
+    }
+}
+
+static void warn_of_environment(void)
+{
+    struct stat status;
+    if (stat(agent.config.data_dir, &status) != 0) {
+        print_warning(TEXT("postgres.data_dir: %s: %s", agent.config.data_dir, strerror(errno)));
+    } else if (status.st_uid != geteuid()) {
+        print_warning(TEXT("the agent must run as the owner of %s; check as that user", agent.config.data_dir));
+    }
+}
+
+static int run(void)
+{
+    struct error err = {0};
+    log_configure(agent.config.log_level, agent.config.log_format == AGENT_LOG_JSON);
+    agent.loop = uv_default_loop();
+    watch_signals();
+    if (claim_state_dir(&err) != ERR_OK || control_open(&agent, &err) != ERR_OK) {
+        log_error("agent.refused", "message=\"%s\" msg=\"the agent could not start\"", err.message);
+        return EXIT_FAILURE;
+    }
+    recover_files();
+    log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"", agent.config.cluster,
+             agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
+    (void)uv_run(agent.loop, UV_RUN_DEFAULT);
+    if (resolve_is_busy()) {
+        _exit(EXIT_SUCCESS); /* exit() would wait for the name server. */
+    }
+    return EXIT_SUCCESS;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'}, {"check-config", no_argument, NULL, 'k'},
+        {"worker", no_argument, NULL, 'w'},       {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'V'},      {NULL, 0, NULL, 0}};
+    struct error err = {0};
+    bool only_checks = false;
+    (void)signal(SIGPIPE, SIG_IGN);
+    for (int option; (option = getopt_long(argc, argv, "c:h", options, NULL)) != -1;) {
+        switch (option) {
+        case 'c': config_path = optarg; break;
+        case 'k': only_checks = true; break;
+        case 'w': worker_main();
+        case 'h': return fputs(usage, stdout) < 0;
+        case 'V': return puts("pgregent-agent " PGREGENT_VERSION) < 0;
+        default: return EXIT_BAD_CONFIGURATION;
+        }
+    }
+    if (optind < argc) {
+        (void)fputs(usage, stderr);
+        return EXIT_BAD_CONFIGURATION;
+    }
+    if (load(&agent.config, &agent.tls, print_warning, &err) != ERR_OK) {
+        (void)fprintf(stderr, "pgregent-agent: %s\n", err.message);
+        return EXIT_BAD_CONFIGURATION;
+    }
+    if (only_checks) {
+        warn_of_environment();
+        return printf("%s: good\n", config_path) < 0;
+    }
+    if (geteuid() == 0) {
+        (void)fputs("pgregent-agent: must not run as root; start it as the owner of the data directory\n", stderr);
+        return EXIT_BAD_CONFIGURATION;
+    }
+    return run();
+}

@@ -1,0 +1,11 @@
+/* The entries of a data directory that belong to the node rather than to the cluster: its configuration, keys
+ * and logs. A rewind or clone leaves them where they are, and drops the primary's entries of the same names. */
+#ifndef AGENT_OWN_FILES_H
+#define AGENT_OWN_FILES_H
+
+#include "agent/files.h"
+
+/* Top-level names in @data, which has no links in it. Some may not exist. @config_file may be NULL. */
+void own_files_list(const char *data, const char *config_file, struct names *ret_own);
+
+#endif

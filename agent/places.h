@@ -1,0 +1,28 @@
+/* The WAL and the tablespaces of a server may be on other disks. A clone gets a new directory on each of them,
+ * and the links change together with the other files. The file `places` in WORK_DIRECTORY lists these
+ * directories until the clone is installed. */
+#ifndef AGENT_PLACES_H
+#define AGENT_PLACES_H
+
+#include "agent/job.h"
+
+/* Refuses if a mount point is among the files that a repair has to move. */
+void places_require_movable(struct job *job);
+
+/* Records a new directory, not yet created, where the node's @link leads. If the node has no such link, it is in
+ * @location, where the primary has it. */
+char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
+
+/* The bytes available on the disks of the data directory and the recorded places together. */
+uint64_t places_free_bytes(const struct job *job);
+
+/* Forgets the recorded places, and with @removes also their contents. */
+void places_forget(struct job *job, bool removes);
+
+/* Removes what the server in old/ has on other disks. Its links stay. */
+void places_clear_old(struct job *job);
+
+/* Writes the server in @directory to all its disks. */
+void places_sync(struct job *job, const char *directory);
+
+#endif

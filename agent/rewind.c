@@ -1,0 +1,333 @@
+#include "agent/rewind.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/clone.h"
+#include "agent/journal.h"
+#include "agent/node.h"
+#include "agent/places.h"
+#include "agent/postmaster.h"
+#include "agent/primary.h"
+#include "agent/server.h"
+#include "agent/settings.h"
+#include "agent/wal.h"
+#include "base/memory.h"
+
+#define NEEDS_CLONE ": it needs a clone"
+
+enum { SHUTDOWN_BUDGET_MS = 40000, PAGE_ADDRESS_OFFSET = 8 };
+
+struct rejoin {
+    struct job *job;
+    struct primary primary;
+    struct wal wal;
+    enum control_state state;
+    uint32_t timeline; /* The node's. */
+};
+
+/* --- Has it diverged? */
+
+static bool was_in_recovery(const struct rejoin *rejoin)
+{
+    return rejoin->state == CONTROL_SHUT_DOWN_IN_RECOVERY || rejoin->state == CONTROL_IN_CRASH_RECOVERY ||
+           rejoin->state == CONTROL_IN_ARCHIVE_RECOVERY;
+}
+
+/* The end of what the primary shares with the node's timeline; 0 if it was never on that. */
+static uint64_t find_limit(struct rejoin *rejoin)
+{
+    if (rejoin->timeline == rejoin->primary.position.timeline) {
+        return rejoin->primary.position.lsn;
+    }
+    char *history = primary_history(rejoin->job, &rejoin->primary);
+    uint64_t limit = history_find_end(history, rejoin->timeline);
+    free(history);
+    return limit;
+}
+
+/* pg_rewind compares only the numbers of timelines (R10). */
+static bool has_own_timeline(const struct rejoin *rejoin)
+{
+    return (rejoin->timeline == rejoin->primary.position.timeline && !was_in_recovery(rejoin)) ||
+           primary_has_other_timeline(rejoin->job, rejoin->timeline,
+                                      settings_read_stamp(rejoin->job->data).rule_number);
+}
+
+/* Does a record begin at @lsn that was never completed? It may be longer than a segment. The server would then ask
+ * the primary for what follows its part, instead of what took the record's place. Recycled segments hold old
+ * bytes, but each page tells its address: if the next one's is right, the WAL goes on. */
+static bool has_partial_record(const struct rejoin *rejoin, uint64_t lsn)
+{
+    const struct wal *wal = &rejoin->wal;
+    uint64_t next = (lsn / wal->page_bytes + 1) * wal->page_bytes, address = 0;
+    if (rejoin->state == CONTROL_SHUT_DOWN || rejoin->timeline == rejoin->primary.position.timeline) {
+        return false;
+    }
+    if (next % wal->segment_bytes == 0) {
+        next -= wal->page_bytes; /* The next segment may be missing: rather one rewind too many. */
+    }
+    return wal_read(wal, (struct position){rejoin->timeline, next + PAGE_ADDRESS_OFFSET}, &address, sizeof address) &&
+           address == next;
+}
+
+/* Has the primary the same WAL before @lsn? A former primary has sent it all of that. But an old copy that was
+ * started as a primary has written other records at the same positions. The last pages are enough, because each
+ * record has a checksum. A primary that no longer has them cannot lead the node on from there. */
+static bool shares_wal(struct rejoin *rejoin, uint64_t lsn)
+{
+    const struct wal *wal = &rejoin->wal;
+    char name[SEGMENT_NAME_SIZE];
+    uint64_t last = (lsn - 1) % wal->segment_bytes;
+    uint64_t offset = last < wal->page_bytes ? 0 : (last / wal->page_bytes - 1) * wal->page_bytes;
+    size_t length = last + 1 - offset;
+    struct position start = {wal_newest_timeline_at(wal, lsn - 1), lsn - length};
+    char *theirs = primary_ask(
+        rejoin->job, &rejoin->primary,
+        TEXT("SELECT encode(pg_read_binary_file('pg_wal/' || name, %" PRIu64 ", %zu, false), 'hex')"
+             " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
+             offset, length, wal_segment_name(wal, start, name) + 8));
+    if (theirs == NULL) {
+        job_try_later(rejoin->job, "cannot read the WAL of %s: %s. Check the login and grants of rewind.user",
+                      rejoin->primary.name, rejoin->primary.error);
+    }
+    unsigned char *ours = allocate(length);
+    bool is_same = strlen(theirs) == 2 * length && wal_read(wal, start, ours, length);
+    for (size_t i = 0; is_same && i < length; i++) {
+        is_same = strtoul((char[]){theirs[2 * i], theirs[2 * i + 1], '\0'}, NULL, 16) == ours[i];
+    }
+    free(ours);
+    free(theirs);
+    return is_same;
+}
+
+/* --- pg_rewind */
+
+static void await_source(struct rejoin *rejoin)
+{
+    struct job *job = rejoin->job;
+    struct primary *primary = &rejoin->primary;
+    char *checkpoint = primary_ask(job, primary,
+                                   "SELECT timeline_id FROM pg_control_checkpoint() WHERE has_function_privilege("
+                                   "'pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')");
+    if (checkpoint == NULL) {
+        job_try_later(job, "pg_rewind cannot log in to %s: %s. Check rewind.user and pg_hba.conf", primary->name,
+                      primary->error);
+    }
+    if (*checkpoint == '\0') {
+        job_try_later(job, "pg_rewind needs EXECUTE on pg_read_binary_file(). Grant it to rewind.user");
+    }
+    /* Until the checkpoint after its promotion, pg_rewind before 16 takes the new primary for the old one. */
+    if (job->version < 16 && strtoul(checkpoint, NULL, 10) != primary->position.timeline) {
+        job_try_later(job, "waiting for %s to complete its first checkpoint as the primary", primary->name);
+    }
+    free(checkpoint);
+}
+
+/* pg_rewind wants a server that was shut down cleanly. It sees a standby's surplus only after a checkpoint of its
+ * own. The checkpoints of this run must not remove the WAL that pg_rewind reads. */
+static void finish_recovery(struct job *job)
+{
+    struct program program = {.has_no_deadline = true};
+    job_require(job,
+                tree_remove(TEXT("%s/standby.signal", job->data)) && tree_remove(TEXT("%s/recovery.signal", job->data)),
+                "remove the signal files from", job->data);
+    if (server_run_postgres(job, ARGUMENTS("--single"),
+                            ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
+                            &program) != 0) {
+        job_quote(job, last_lines(program.output, 5));
+        job_try_later(job, "crash recovery before the rewind failed: %s", last_lines(program.output, 1));
+    }
+    job_step(job, "rewind.recovered");
+}
+
+static bool on_progress(struct job *job, void *data, const char *line)
+{
+    uint64_t bytes, total_bytes;
+    (void)data;
+    if (!progress_parse(line, &bytes, &total_bytes)) {
+        return false;
+    }
+    job_progress(job, "rewinding", bytes, total_bytes);
+    return true;
+}
+
+static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry, struct program *ret_program)
+{
+    struct job *job = rejoin->job;
+    char source[CONNINFO_TEXT_SIZE];
+    *ret_program = (struct program){
+        .password = login_format(primary_database(job, &rejoin->primary), NULL, source),
+        .arguments = ARGUMENTS(TEXT("%s/pg_rewind", job->bin), "--source-server", source, "--target-pgdata", target,
+                               "--no-ensure-shutdown", "--no-sync", is_dry ? "--dry-run" : "--progress"),
+        .has_no_deadline = true,
+        .on_line = on_progress};
+    int status = program_run(job, ret_program);
+    ret_program->arguments = NULL;
+    return status;
+}
+
+/* A dry run, while the files are still in place. */
+static struct position find_divergence(struct rejoin *rejoin)
+{
+    static const char at[] = "diverged at WAL location ", on[] = " on timeline ";
+    struct program dry;
+    struct position parted = {0};
+    /* An entry of another type than the primary's is one of the node's own links, which pg_rewind will not see. */
+    if (run_pg_rewind(rejoin, rejoin->job->data, true, &dry) != 0 && strstr(dry.output, "is of different type") == NULL &&
+        strstr(dry.output, "is not a regular file") == NULL && strstr(dry.output, "is not a directory") == NULL) {
+        job_refuse(rejoin->job, "cannot be rewound, so it needs a clone: %s", last_lines(dry.output, 2));
+    }
+    const char *lsn = strstr(dry.output, at), *timeline = lsn == NULL ? NULL : strstr(lsn, on);
+    if (timeline == NULL ||
+        !lsn_parse(TEXT("%.*s", (int)strcspn(lsn + strlen(at), " "), lsn + strlen(at)), &parted.lsn)) {
+        job_refuse(rejoin->job, "has diverged, but pg_rewind finds no point of divergence" NEEDS_CLONE);
+    }
+    parted.timeline = (uint32_t)strtoul(timeline + strlen(on), NULL, 10);
+    return parted;
+}
+
+/* pg_rewind brings the WAL that the primary has. A primary that was just cloned has none from before, and a
+ * checkpoint may have removed it: the server would start, and wait for it for ever. */
+static bool lacks_wal(struct rejoin *rejoin, const struct wal *wal, struct position parted)
+{
+    struct backup_label label;
+    char name[SEGMENT_NAME_SIZE];
+    if (!backup_label_read(wal->directory, &label)) {
+        return true;
+    }
+    for (uint64_t segment = label.start.lsn / wal->segment_bytes; segment < parted.lsn / wal->segment_bytes; segment++) {
+        if (wal_newest_timeline_at(wal, segment * wal->segment_bytes) == 0) {
+            return true;
+        }
+    }
+    if (parted.timeline != rejoin->primary.position.timeline) {
+        return wal_newest_timeline_at(wal, parted.lsn) <= parted.timeline; /* A later one has what follows. */
+    }
+    /* It was this node that left the timeline, and a file of that name may be its own. */
+    char *found = primary_ask(rejoin->job, &rejoin->primary,
+                              TEXT("SELECT name FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name = '%s'",
+                                   wal_segment_name(wal, parted, name)));
+    bool is_missing = found == NULL || *found == '\0';
+    free(found);
+    return is_missing;
+}
+
+static void rewind_files(struct rejoin *rejoin)
+{
+    struct job *job = rejoin->job;
+    struct program program;
+    struct wal wal = rejoin->wal;
+    const char *old = wal.directory = TEXT("%s/old", job->work);
+    places_require_movable(job);
+    await_source(rejoin);
+    job_progress(job, "rewinding", 0, 0);
+    if (rejoin->state != CONTROL_SHUT_DOWN) {
+        finish_recovery(job);
+    }
+    struct position parted = find_divergence(rejoin);
+    clone_remove_leftovers(job);
+    journal_move_out(job);
+    journal_write(job, JOURNAL_DAMAGED);
+    job_step(job, "rewind.begun");
+    if (run_pg_rewind(rejoin, old, false, &program) != 0) {
+        job_quote(job, last_lines(program.output, 5));
+        job_refuse(job, "pg_rewind failed part-way" NEEDS_CLONE);
+    }
+    job_step(job, "rewind.copied");
+    if (lacks_wal(rejoin, &wal, parted)) {
+        job_refuse(job, "needs WAL that %s has already removed" NEEDS_CLONE, rejoin->primary.name);
+    }
+    if (!wal_remove_future_prepared(job, &wal)) {
+        job_refuse(job, "could lose prepared transactions, because its checkpoint is unreadable" NEEDS_CLONE);
+    }
+    job_progress(job, "installing", 0, 0);
+    journal_make_standby(job, old, rejoin->primary.conninfo);
+    places_sync(job, old);
+    journal_write(job, JOURNAL_MOVING);
+    job_step(job, "rewind.finished");
+    journal_recover(job);
+    job_say(job, "rewound to timeline %u", parted.timeline);
+}
+
+/* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed
+ * recovers from its own WAL before it streams. */
+static void prepare(struct rejoin *rejoin)
+{
+    struct job *job = rejoin->job;
+    char lsn[LSN_TEXT_SIZE];
+    primary_identify(job, &rejoin->primary);
+    rejoin->state = control_read_state(job->data);
+    if (!wal_open(job, job->data, &rejoin->wal) || (rejoin->timeline = wal_newest_timeline(&rejoin->wal)) == 0) {
+        job_try_later(job, "cannot read pg_control or the WAL in %s. Check its disks, or run \"pgregent node reclone\"",
+                      job->data);
+    }
+    uint64_t limit = find_limit(rejoin);
+    if (has_own_timeline(rejoin)) {
+        job_refuse(job, "was promoted to a timeline %u of its own" NEEDS_CLONE, rejoin->timeline);
+    }
+    if (limit != 0 && !was_in_recovery(rejoin) && !shares_wal(rejoin, limit)) {
+        job_refuse(job, "its WAL before %s differs from the primary's, or the primary has removed that WAL" NEEDS_CLONE,
+                   lsn_format(limit, lsn, sizeof lsn));
+    }
+    if (limit == 0 || wal_has_record(job, &rejoin->wal, (struct position){rejoin->timeline, limit}) ||
+        has_partial_record(rejoin, limit)) {
+        rewind_files(rejoin);
+        return;
+    }
+    journal_make_standby(job, job->data, rejoin->primary.conninfo);
+    /* Its old primary may have archived what it wrote alone. The controllers give the archive back later (R9). */
+    if (rejoin->timeline != rejoin->primary.position.timeline) {
+        journal_set_restore_command(job, job->data, "");
+    }
+}
+
+/* --- The verb */
+
+/* The leader that asked may be deposed, and no other knows that the standby was stopped. After finish_recovery()
+ * it has a record of its own and no standby.signal, and must stay down. */
+static void restart_standby(struct job *job)
+{
+    if (journal_has_server(job) && path_exists(TEXT("%s/standby.signal", job->data))) {
+        server_start_without_waiting(job);
+    }
+}
+
+void verb_rejoin(struct job *job)
+{
+    struct rejoin rejoin = {.job = job};
+    struct postmaster postmaster;
+    char conninfo[SETTING_VALUE_SIZE], reason[START_REASON_SIZE];
+    primary_choose_login(job, &rejoin.primary);
+    if (!journal_has_server(job)) {
+        job_refuse(job, "a rewind or clone was interrupted" NEEDS_CLONE);
+    }
+    node_verify_programs(job);
+    bool is_running = postmaster_read(job->data, &postmaster);
+    bool is_standby = path_exists(TEXT("%s/standby.signal", job->data));
+    /* An earlier request may have done the work, and the server is still recovering. */
+    if (strcmp(postmaster.status, "starting") != 0 || !is_standby ||
+        strcmp(settings_read(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", conninfo),
+               rejoin.primary.conninfo) != 0) {
+        /* Without a new primary, the old one may be needed for a rollback and has to stay up. */
+        primary_identify(job, &rejoin.primary);
+        server_stop_fast(job, SHUTDOWN_BUDGET_MS);
+        if (node_has_newer_orders(job)) {
+            server_start(job);
+            job_refuse(job, "was reconfigured while it was being stopped, and was started again");
+        }
+        job->on_failure = is_running && is_standby ? restart_standby : NULL;
+        prepare(&rejoin);
+        job->on_failure = NULL;
+    }
+    job_progress(job, "starting", 0, 0);
+    enum start_outcome outcome = server_try_start(job, reason);
+    if (outcome == START_UNRECOVERABLE) {
+        job_refuse(job, "cannot recover from its files" NEEDS_CLONE);
+    }
+    if (outcome != START_READY) {
+        job_try_later(job, "%s", reason);
+    }
+    clone_remove_leftovers(job);
+}

@@ -1,0 +1,44 @@
+/* PostgreSQL's configuration files, read and written without a running server. */
+#ifndef AGENT_SETTINGS_H
+#define AGENT_SETTINGS_H
+
+#include "agent/files.h"
+#include "cluster/stamp.h"
+
+#define AUTO_CONF "postgresql.auto.conf"
+
+/* Values of synchronous_standby_names that no standby satisfies. */
+#define NAMES_FENCED "ANY 1 (pgregent_fenced)"
+#define NAMES_NOBODY "ANY 1 (pgregent_none)"
+
+enum { SETTING_VALUE_SIZE = 2048 };
+
+struct setting_line {
+    char name[64]; /* In lower case. */
+    char value[SETTING_VALUE_SIZE];
+};
+
+/* Reads "name = 'value'" in any of PostgreSQL's spellings, up to the end of the line. False: there is none. */
+bool setting_parse(const char *line, struct setting_line *ret_setting);
+
+/* The last value of @name in the file @path; "" if it has none. */
+char *settings_read(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE]);
+
+/* The stamp in @directory's postgresql.auto.conf; all empty if it has none. */
+struct stamp settings_read_stamp(const char *directory);
+
+/* A list of edits ends with a NULL name. */
+struct setting_edit {
+    const char *name;
+    const char *value;   /* NULL removes the setting. */
+    const char *only_if; /* Not NULL: only lines with this value are removed. */
+};
+
+/* Writes @from with @edits to @to, atomically and durably. The two may be the same, and @from may be missing.
+ * False: see errno. */
+bool settings_edit(const char *from, const char *to, const struct setting_edit *edits);
+
+/* How many standbys a commit waits for under this synchronous_standby_names. */
+unsigned settings_count_acks(const char *names);
+
+#endif

@@ -1,0 +1,223 @@
+#include <signal.h>
+#include <string.h>
+
+#include "agent/postmaster.h"
+#include "agent/server.h"
+#include "agent/settings.h"
+#include "agent/unit.h"
+#include "agent/wal.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+
+enum {
+    KILL_AFTER_MS = 1000,  /* For a process that is stopped or blocks signals. The postmaster gets twice as long. */
+    FIRST_LOOK_MS = 250,   /* Most shutdowns are over by then. */
+    LOOK_EVERY_MS = 100,
+    AFTER_CHECKPOINT_MS = 1000,
+    DEFAULT_DEMOTE_MS = 10000,
+    TITLE_SIZE = 256,
+};
+
+/* What a fast shutdown was waiting for when it was escalated; empty if it was not. */
+struct obstacles {
+    char titles[TITLE_SIZE];
+    bool has_walsender;
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+void server_end_processes(struct job *job)
+{
+    struct processes left;
+    struct postmaster postmaster;
+    uint64_t begin = clock_now_ms();
+    (void)postmaster_read(job->data, &postmaster);
+    while (processes_of_server(job->data, &left) > 0) {
+        uint64_t waited = clock_now_ms() - begin;
+        for (size_t i = 0; i < left.n; i++) {
+            /* The postmaster removes its lock files once its children are gone. */
+            bool is_spared = left.pids[i] == postmaster.pid && waited < 2 * KILL_AFTER_MS;
+            (void)kill(left.pids[i], waited < KILL_AFTER_MS || is_spared ? SIGQUIT : SIGKILL);
+        }
+        if (waited > 3 * KILL_AFTER_MS) { /* Even a job whose time is up finishes the escalation. */
+            job_wait(job, 0, TEXT("PostgreSQL process %d did not exit after SIGKILL", left.pids[0]));
+        }
+        uv_sleep(5);
+    }
+}
+
+/* The title of a process that a shutdown waits for, without "postgres: " and the cluster's name; else NULL. */
+static const char *read_title(pid_t pid, char ret_text[TITLE_SIZE])
+{
+    if (!starts_with(file_head(TEXT("/proc/%d/cmdline", pid), ret_text, TITLE_SIZE), "postgres: ") ||
+        strstr(ret_text, ": logger") != NULL || strstr(ret_text, ": io worker") != NULL ||
+        strstr(ret_text, ": stats collector") != NULL) { /* These end last. */
+        return NULL;
+    }
+    for (size_t end = strlen(ret_text); ret_text[end - 1] == ' ' && end > strlen("postgres: "); end--) {
+        ret_text[end - 1] = '\0';
+    }
+    const char *title = ret_text + strlen("postgres: ");
+    size_t word = strcspn(title, " ");
+    return word > 0 && title[word - 1] == ':' && title[word] == ' ' ? title + word + 1 : title;
+}
+
+/* The shutdown checkpoint waits for logical walsenders and base backups. Ending them keeps the shutdown clean. */
+static void end_other_walsenders(struct job *job)
+{
+    static const char *const activities[] = {"START_REPLICATION", "idle", "BASE_BACKUP", "sending backup"};
+    struct processes children;
+    char text[TITLE_SIZE];
+    (void)processes_of_server(job->data, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        const char *title = read_title(children.pids[i], text);
+        const char *rest = title == NULL ? NULL : strstr(title, "walsender ");
+        for (size_t a = 0; rest != NULL && a < sizeof activities / sizeof activities[0]; a++) {
+            if (strstr(rest, activities[a]) != NULL) {
+                job_say(job, "terminating a process that delays the shutdown: %s", title);
+                (void)kill(children.pids[i], SIGTERM);
+                break;
+            }
+        }
+    }
+}
+
+static struct obstacles find_obstacles(const struct job *job)
+{
+    struct obstacles obstacles = {0};
+    struct processes children;
+    char text[TITLE_SIZE];
+    (void)processes_of_server(job->data, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        const char *title = read_title(children.pids[i], text);
+        size_t used = strlen(obstacles.titles);
+        if (title != NULL) {
+            (void)text_format(obstacles.titles + used, sizeof obstacles.titles - used, "%s%s",
+                              used > 0 ? ", " : "", title);
+            obstacles.has_walsender |= strstr(title, "walsender") != NULL;
+        }
+    }
+    if (*obstacles.titles == '\0') {
+        (void)text_format(obstacles.titles, sizeof obstacles.titles, "the postmaster");
+    }
+    return obstacles;
+}
+
+static bool has_checkpointed(const struct job *job)
+{
+    enum control_state state = control_read_state(job->data);
+    return state == CONTROL_SHUT_DOWN || state == CONTROL_SHUT_DOWN_IN_RECOVERY;
+}
+
+static bool is_asynchronous(const struct job *job)
+{
+    return json_is_true(json_object_get(job->arguments, "asynchronous"));
+}
+
+/* The limits are those of docs/ssh-node.md, "Shutdowns". */
+static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms)
+{
+    uint64_t begin = clock_now_ms(), next = FIRST_LOOK_MS, checkpointed = 0;
+    for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
+        uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
+        if (waited < next) {
+            continue;
+        }
+        next = waited + LOOK_EVERY_MS;
+        if (has_checkpointed(job)) {
+            /* Only the archiver and walsenders are left. An asynchronous standby gets all the time there is. */
+            if (!is_asynchronous(job) || !find_obstacles(job).has_walsender) {
+                checkpointed = checkpointed != 0 ? checkpointed : waited;
+                limit = least(limit, checkpointed + AFTER_CHECKPOINT_MS);
+            }
+        } else if (control_read_state(job->data) != CONTROL_SHUTTING_DOWN) {
+            if (waited >= least(budget_ms / 8, 1000)) {
+                end_other_walsenders(job);
+            }
+            limit = least(budget_ms / 4, 10000);
+        }
+        if (waited >= limit) {
+            struct obstacles obstacles = find_obstacles(job);
+            return process_runs_in(postmaster, job->data) ? obstacles : (struct obstacles){0};
+        }
+    }
+    return (struct obstacles){0};
+}
+
+/* @budget_ms 0: an immediate shutdown. */
+static struct obstacles stop(struct job *job, uint64_t budget_ms)
+{
+    struct obstacles obstacles = {0};
+    struct postmaster postmaster;
+    if (postmaster_read(job->data, &postmaster)) {
+        if (budget_ms > 0) {
+            (void)kill(postmaster.pid, SIGINT);
+            job_step(job, "server.stopping");
+            obstacles = await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)));
+        }
+        if (*obstacles.titles != '\0') {
+            job_say(job, "the fast shutdown was waiting for %s; shutting down immediately", obstacles.titles);
+        }
+        if (process_runs_in(postmaster.pid, job->data)) {
+            (void)kill(postmaster.pid, SIGQUIT);
+        }
+    }
+    server_end_processes(job);
+    unit_stop(job); /* So that systemd does not start it again. */
+    job_step(job, "server.stopped");
+    return obstacles;
+}
+
+void server_stop_fast(struct job *job, uint64_t budget_ms)
+{
+    (void)stop(job, budget_ms);
+}
+
+void server_stop_immediately(struct job *job)
+{
+    (void)stop(job, 0);
+}
+
+/* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
+ * replication is asynchronous. */
+void verb_demote(struct job *job)
+{
+    uint64_t budget_ms = json_count_at(job->arguments, "switchover_deadline_ms");
+    struct obstacles obstacles = stop(job, budget_ms != 0 ? budget_ms : DEFAULT_DEMOTE_MS);
+    bool is_escalated = *obstacles.titles != '\0';
+    const char *cause = TEXT("%s%.100s", is_escalated ? " because of " : "", obstacles.titles);
+    if (has_checkpointed(job) && !obstacles.has_walsender) {
+        if (is_escalated) {
+            job_say(job, "stopped after its shutdown checkpoint, without waiting for %s", obstacles.titles);
+        }
+    } else if (is_asynchronous(job)) {
+        job_try_later(job, "did not shut down cleanly%s. Replication is asynchronous, so the standbys may lack commits",
+                      cause);
+    } else {
+        job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
+    }
+}
+
+/* standby.signal may be newer than the server, which is a primary then. */
+static bool runs_as_standby(const struct job *job)
+{
+    struct postmaster postmaster;
+    return postmaster_read(job->data, &postmaster) && path_exists(TEXT("%s/standby.signal", job->data)) &&
+           control_read_state(job->data) == CONTROL_IN_ARCHIVE_RECOVERY;
+}
+
+/* A node that has become a standby since may hold the last copy of an acknowledged commit, and is spared. */
+void verb_fence(struct job *job)
+{
+    static const struct setting_edit fence[] = {{.name = "synchronous_standby_names", .value = NAMES_FENCED},
+                                                {.name = "default_transaction_read_only", .value = "on"},
+                                                {.name = NULL}};
+    const char *settings = TEXT("%s/" AUTO_CONF, job->data);
+    if (!runs_as_standby(job)) {
+        server_stop_immediately(job);
+        job_require(job, settings_edit(settings, settings, fence), "write", settings);
+    }
+}
