@@ -23,7 +23,5 @@ hooks:
       PGBOUNCER_ADMIN: host=127.0.0.1 port=6432 user=pgregent dbname=pgbouncer passfile=/etc/pgregent/pgpass
       PGBOUNCER_INI: /etc/pgbouncer/pgregent/databases.ini
 
-  # Stop, start, rewind and clone PostgreSQL on the servers, over ssh.
-  - {name: server, command: /usr/lib/pgregent/hooks/ssh-node, events: [check, demote, start], timeout: 30s}
-  - {name: rejoin, command: /usr/lib/pgregent/hooks/ssh-node, events: [rejoin], timeout: 1h}
-  - {name: reclone, command: /usr/lib/pgregent/hooks/ssh-node, events: [reclone], timeout: 12h}
+# Stop, start, rewind and clone PostgreSQL through pgregent-agent on each server's host.
+agents: {enabled: true}

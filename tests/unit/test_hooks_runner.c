@@ -304,6 +304,7 @@ static void test_environment_names_what_the_event_is_about(void **state)
         "PGREGENT_NODE_HOST=10.0.1.1",
         "PGREGENT_NODE_PORT=5432",
         "PGREGENT_REPLICAS=pg1=10.0.1.1:5432 pg3=[fd00::3]:5432",
+        "PGREGENT_REPLICA_SITES=",
         "PGREGENT_NODE_DATA_DIR=/data",
         "PGREGENT_NODE_SSH=pg1",
         "PGREGENT_PRIMARY_CONNINFO=host=10.0.1.2 application_name=pg1_e7",

@@ -1,4 +1,4 @@
-"""The hook that works on a server's host, against PostgreSQL itself: rewind, clone, stop, start, fence."""
+"""The contract of ssh-node and pgregent-agent, against PostgreSQL itself: rewind, clone, stop, start, fence."""
 import concurrent.futures
 import os
 import pathlib
@@ -11,29 +11,18 @@ import psycopg2
 import pytest
 
 from lab import postgres
-from lab.controllers import node_hooks
 from lab.hosts import Lab, wait_for
-from runner import run
+from node_ways import act, fixture_way, is_agent, is_unstartable, ssh_only, work_directory  # noqa: F401
 
 # Debian's unit ignores that a server did not start.
 SYSTEMCTL = """#!/bin/sh
+[ "$1" != --no-ask-password ] || shift
 case $1 in
     start) {owner} --log {data}.log start || : ;;
     stop) {owner} stop || : ;;
     show) [ -e {data}/postmaster.pid ] && echo running || echo failed ;;
 esac
 """
-
-
-def act(server, event, epoch, primary, host=None, **variables):
-    """The hook about one node, run on the host of the new primary, which reaches it as over ssh, or on @host."""
-    lab = server.host.lab
-    return run(host or primary.host, node_hooks(lab)[0], event, epoch, primary, **{
-        "PGREGENT_NODE_NAME": server.name, "PGREGENT_NODE_HOST": server.address, "PGREGENT_NODE_DATA_DIR": server.data,
-        "PGREGENT_NODE_BIN_DIR": postgres.programs(),
-        "PGREGENT_PRIMARY_CONNINFO": postgres.standby_source(lab, primary, f"{server.name}_e{epoch}"),
-        "PGREGENT_STAMP": f"lab/main/{server.name}/e{epoch}/r1",
-        "PGREGENT_REWIND_USER": "rewinder", "PGREGENT_REWIND_PASSFILE": postgres.passfile(lab), **variables})
 
 
 def promote(server):
@@ -293,6 +282,7 @@ def test_r10_a_timeline_of_its_own_needs_a_clone(servers):
     assert_follows(pg3, pg1, 4)
 
 
+@ssh_only
 def test_a_rewind_outlives_its_hook_and_the_next_waits_for_it(servers, programs):
     replace(programs, "pg_rewind", f"""
         case "$*" in *--dry-run*) ;; *) kill -KILL $(ps -o ppid= $PPID) && sleep 1 ;; esac
@@ -343,8 +333,9 @@ def test_a_server_that_never_starts_with_its_files_is_mended_by_a_clone(servers,
     pg3.stop()
     (pg3.data / "backup_label").write_text("nonsense")
     postgres.give(pg3.data / "backup_label")
+    become = "" if is_agent() else "runuser -u postgres --"
     (programs / "systemctl").write_text(SYSTEMCTL.format(
-        owner=f"runuser -u postgres -- {postgres.program('pg_ctl')} --pgdata {pg3.data} --silent", data=pg3.data))
+        owner=f"{become} {postgres.program('pg_ctl')} --pgdata {pg3.data} --silent", data=pg3.data))
     (programs / "systemctl").chmod(0o755)
     variables = {"host": pg3.host, "SSH_NODE_MODE": "local", "PATH": f"{programs}:/usr/sbin:/usr/bin",
                  "PGREGENT_NODE_SERVICE": service}
@@ -362,7 +353,7 @@ def test_an_interrupted_rewind_is_never_started_and_mended_by_a_clone(servers, p
     diverge(pg1, pg2, pg3)
     promote(pg2)
     assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 1
-    assert not pg1.data.exists()
+    assert is_unstartable(pg1)
     assert act(pg1, "start", 2, pg2) == 2
     assert act(pg1, "rejoin", 2, pg2) == 2
     assert act(pg1, "reclone", 2, pg2) == 0
@@ -377,11 +368,12 @@ def test_a_power_cut_during_a_rewind_leaves_the_settings():
         except OSError as failure:
             pytest.skip(f"this machine gives us no disks: {failure}")
         programs, steps = link_programs(lab), lab.directory / "steps"
+        mark = work_directory(pg1) / "mark"
         steps.touch()
         postgres.give(steps)
         replace(programs, "pg_rewind", f"""
             case "$*" in *--dry-run*) exec {postgres.program("pg_rewind")} "$@" ;; esac
-            touch {pg1.data}.pgregent/new && sync {pg1.data}.pgregent/new  # Takes all names to the disk, and no other content.
+            touch {mark} && sync {mark}  # Takes all names to the disk, and no other content.
             echo begun >{steps} && exec sleep 60""")
         diverge(pg1, pg2, pg3)
         promote(pg2)
@@ -415,7 +407,7 @@ def test_a_clone_that_was_cut_off_is_done_again(servers, programs):
     assert act(pg1, "reclone", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 1
     assert act(pg1, "reclone", 2, pg2) == 0
     assert_follows(pg1, pg2, 2)
-    assert [path.name for path in pg1.data.with_name("data.pgregent").iterdir() if path.is_dir()] == ["own"]
+    assert [path.name for path in work_directory(pg1).glob("*") if path.is_dir()] == ([] if is_agent() else ["own"])
 
 
 @pytest.mark.versions
@@ -430,9 +422,10 @@ def test_a_clone_whose_settings_are_too_low_is_not_copied_again(servers, program
     settings.write_text(enough)
     assert act(pg2, "reclone", 2, pg1, PGREGENT_NODE_BIN_DIR=programs) == 0
     assert pg2.value("SELECT pg_is_in_recovery()")
-    assert not pg2.data.with_name("data.pgregent").joinpath("old").exists()
+    assert not (work_directory(pg2) / "old").exists()
 
 
+@ssh_only
 def test_a_mount_point_in_a_data_directory_is_refused_at_once(servers):
     """It would come along when the directory is renamed, and could not be removed."""
     pg1, pg2, _ = servers
@@ -554,7 +547,7 @@ def test_a_clone_does_not_replace_a_server_that_was_given_its_place_meanwhile(se
     before = pg1.postmaster
     assert act(pg1, "reclone", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 2
     assert pg1.postmaster == before and pg1.value("SELECT NOT pg_is_in_recovery()")
-    assert not pg1.data.with_name("data.pgregent").joinpath("clone").exists()
+    assert not list(work_directory(pg1).glob("*/PG_VERSION"))
 
 
 @pytest.mark.parametrize("stamp", ["e3/r1", "e2/r2"])
@@ -568,6 +561,7 @@ def test_what_comes_late_leaves_a_server_alone_that_has_newer_orders(servers, ev
     assert pg1.postmaster == before and pg1.value("SELECT NOT pg_is_in_recovery()")
 
 
+@ssh_only
 @pytest.mark.parametrize("event", ["reclone", "start"])
 def test_a_server_that_was_started_before_its_directory_was_moved_away_is_ended(servers, programs, event):
     """It lives on there, and keeps the port: the clone cannot be started, nor any later one."""
@@ -581,6 +575,7 @@ def test_a_server_that_was_started_before_its_directory_was_moved_away_is_ended(
     assert_follows(pg1, pg2, 2)
 
 
+@ssh_only
 def test_a_server_that_was_started_before_it_was_rewound_is_ended(servers, programs):
     """Likewise."""
     pg1, pg2, pg3 = servers
@@ -597,6 +592,7 @@ def test_a_server_that_was_started_before_it_was_rewound_is_ended(servers, progr
     assert_follows(pg1, pg2, 2)
 
 
+@ssh_only
 def test_a_server_on_the_same_machine_is_reached_without_ssh(servers):
     pg1, pg2, _ = servers
     here = {"host": pg1.host, "SSH_NODE_MODE": "local", "HOOK_SSH": "false"}

@@ -1,4 +1,4 @@
-"""ssh-node acts only on the intended node, keeps what belongs to that node, and ends every shutdown."""
+"""ssh-node and the agent act only on the intended node, keep what belongs to that node, and end every shutdown."""
 import os
 import shutil
 import signal
@@ -10,7 +10,8 @@ import pytest
 from lab import postgres, sshd
 from lab.controllers import Controllers, node_hooks
 from lab.hosts import wait_for
-from test_node import act, assert_follows, diverge, link_programs, promote, replace
+from node_ways import act, fixture_way, is_agent, ssh_only, work_directory  # noqa: F401
+from test_node import assert_follows, diverge, link_programs, promote, replace
 
 EVENTS = ("fence", "demote", "start", "rejoin", "reclone")
 
@@ -60,6 +61,7 @@ def said(capsys):
     return capsys.readouterr().out
 
 
+@ssh_only
 @pytest.mark.main
 def test_host_ops_that_lead_to_another_server_are_refused(servers, capsys):
     pg1, pg2, pg3 = servers
@@ -100,9 +102,31 @@ def test_host_ops_that_lead_to_another_server_are_refused(servers, capsys):
     assert act(pg2, "start", 2, pg1, PGREGENT_NODE_PORT=5432, SSH_NODE_PORT_FORWARDED=1) == 0
 
 
+def test_a_directory_of_another_node_cluster_or_group_is_refused(servers, capsys):
+    pg1, pg2, _ = servers
+    before = [server.postmaster for server in servers]
+    for text, variables, reason in (("none", {"PGREGENT_NODE_PORT": 5433}, "uses port 5432, not 5433"),
+                                    ("none", {"PGREGENT_SYSTEM_IDENTIFIER": 1}, "its system identifier is"),
+                                    ("lab/main/pg1/e1/r1", {}, "stamped for node pg1"),
+                                    ("lab/other/pg2/e1/r1", {}, "stamped for cluster other"),
+                                    ("others/main/pg2/e1/r1", {}, "controller group others")):
+        stamp(pg2, text)
+        for event in EVENTS if is_agent() else ["reclone"]:  # The test above has the others.
+            assert act(pg2, event, 2, pg1, **variables) == 2, event
+            assert reason in said(capsys), event
+    for event in ("rejoin", "reclone"):
+        assert act(pg1, event, 2, pg1) == 2
+        assert "pg1 is the primary" in said(capsys)
+    assert [server.postmaster for server in servers] == before
+    stamp(pg2)
+    assert act(pg2, "start", 1, pg1) == 0  # No refused request has left its epoch.
+
+
 def test_a_unit_of_another_data_directory_is_refused(servers, lab, capsys):
     pg1, pg2, pg3 = servers
     programs, calls = link_programs(lab), lab.directory / "calls"
+    calls.touch()
+    postgres.give(calls)
     configuration = lab.directory / "etc"
     configuration.mkdir()
     (configuration / "postgresql.conf").write_text(f"data_directory = '{pg1.data}'\nof_another_version = on\n")
@@ -119,7 +143,8 @@ def test_a_unit_of_another_data_directory_is_refused(servers, lab, capsys):
     for name, properties in units.items():
         (programs / f"{name}.unit").write_text(properties)
     (programs / "systemctl").write_text(
-        f'#!/bin/bash\nif [ "$1" = show ]; then cat "{programs}/${{*: -1}}.unit"; else echo "$@" >>{calls}; fi\n')
+        '#!/bin/bash\n[ "$1" != --no-ask-password ] || shift\n'
+        f'if [ "$1" = show ]; then cat "{programs}/${{*: -1}}.unit"; else echo "$@" >>{calls}; fi\n')
     (programs / "systemctl").chmod(0o755)
     for name in units:
         status = act(pg2, "demote", 2, pg1, PATH=f"{programs}:/usr/sbin:/usr/bin", PGREGENT_NODE_SERVICE=name)
@@ -128,6 +153,7 @@ def test_a_unit_of_another_data_directory_is_refused(servers, lab, capsys):
     assert calls.read_text() == "stop own\n"
 
 
+@ssh_only
 def test_check_verifies_host_ops_on_each_host(servers, lab):
     """Also before adoption, and with a configuration that does not list the event."""
     _, pg2, pg3 = servers
@@ -161,6 +187,7 @@ def test_check_verifies_host_ops_on_each_host(servers, lab):
     assert group.status()["primary"] == "pg2"
 
 
+@ssh_only
 def test_check_only_warns_of_a_host_that_is_down(servers, lab, capsys):
     pg1, _, pg3 = servers
     lab.isolate(pg3.host)
@@ -217,6 +244,7 @@ def test_rewind_and_clone_keep_what_belongs_to_the_node(servers, lab):
         assert pg1.value("SHOW restore_command") == ("false" if event == "rejoin" else "")
 
 
+@ssh_only
 @pytest.mark.parametrize("event", ["rejoin", "reclone"])
 def test_a_repair_that_is_killed_at_any_rename_is_resumed(servers, lab, event):
     """Each try gets one rename further. A rewind that was cut off ends in a clone."""
@@ -255,8 +283,9 @@ def test_the_owner_may_log_in_and_keeps_its_password_off_command_lines(servers, 
     for name in ("psql", "pg_rewind", "pg_basebackup"):
         replace(programs, name, f'case "$*" in *secret*) exit 9 ;; esac\nexec {postgres.program(name)} "$@"')
 
-    assert act(pg1, "fence", 2, pg2, HOOK_SSH=login(lab, "nobody")) == 2
-    assert "may not enter" in said(capsys)
+    if not is_agent():
+        assert act(pg1, "fence", 2, pg2, HOOK_SSH=login(lab, "nobody")) == 2
+        assert "may not enter" in said(capsys)
     for epoch, event in enumerate(("rejoin", "reclone"), 2):
         assert act(pg1, event, epoch, pg2, HOOK_SSH=login(lab, "postgres"), PGREGENT_NODE_BIN_DIR=programs,
                    PGREGENT_PRIMARY_ROUTE=f"host='{pg2.address}' hostaddr='' application_name='pg1_e{epoch}'") == 0
@@ -293,7 +322,7 @@ def test_a_prepared_transaction_survives_rewind_and_clone(servers, lab):
         {psql} "SELECT pg_current_xact_id()"
         {psql} "BEGIN; CREATE TABLE cloned (); PREPARE TRANSACTION 'cloned'"
         {psql} CHECKPOINT
-        cp {pg2.data}/pg_twophase/* {beside(pg3)}/clone/pg_twophase""")
+        cp {pg2.data}/pg_twophase/* {work_directory(pg3)}/{"new" if is_agent() else "clone"}/pg_twophase""")
     assert act(pg3, "reclone", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 0
     for server in pg1, pg3:
         assert_follows(server, pg2, 2)
@@ -391,6 +420,7 @@ def assert_no_fast_checkpoint(server):
     assert "FAST" not in log.upper() and "starting: immediate" not in log and "checkpoint complete" not in log
 
 
+@ssh_only
 def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(servers, lab):
     """The switchover also has to pass a hook that is down."""
     pg2 = servers[1]
@@ -404,6 +434,7 @@ def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(s
     wait_for(group.is_whole, "pg1 is cloned", timeout=60)
 
 
+@ssh_only
 @pytest.mark.versions
 def test_a_rewind_requests_no_fast_checkpoint_of_a_busy_primary(servers, lab):
     pg1, pg2, _ = servers
