@@ -556,6 +556,7 @@ static void close_slots(void *self)
 }
 
 const struct reconciler slots_reconciler = {
+    .name = "slots",
     .open = open_slots,
     .tick = tick,
     .report = report,

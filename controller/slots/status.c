@@ -89,7 +89,7 @@ bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, c
             (void)snprintf(
                 ret_why, size,
                 "replication slot \"%s\" would be left behind: %s %s. HINT: %s To switch over without the"
-                " slot, add it to slots.ignore in the specification.",
+                " slot, add --skip-hook slots, or list it under slots.ignore in the specification.",
                 slot->name, name_of(world, candidate), obstacle.cause, obstacle.hint);
             return true;
         }

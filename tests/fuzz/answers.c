@@ -36,6 +36,7 @@ static struct paragraph {
 static unsigned n_paragraphs;
 static struct hook_run *hook_run; /* Pending, or NULL. */
 static bool is_done;
+static int server_version;
 
 int __wrap_pg_session_open(uv_loop_t *loop, const struct pg_target *target, uint64_t deadline_ms,
                            pg_session_cb on_open, void *data, struct pg_session **ret_session);
@@ -67,6 +68,13 @@ int __wrap_pg_session_query(struct pg_session *session, struct pg_query *query, 
     session->query = query;
     (void)snprintf(session->sql, sizeof session->sql, "%s", sql);
     return ERR_OK;
+}
+
+int __wrap_pg_session_server_version(const struct pg_session *session);
+int __wrap_pg_session_server_version(const struct pg_session *session)
+{
+    assert(!session->is_closed);
+    return server_version;
 }
 
 void __wrap_pg_session_close(struct pg_session *session);
@@ -263,7 +271,7 @@ static void read_paragraphs(char *text)
 }
 
 /* The input begins with the name of the command; any other word stands for the check. More words in that line set the scene: those
- * above, and "hook" for one that is configured. */
+ * above, "hook" for one that is configured, and "newest" for PostgreSQL 18. */
 void fuzz_answers(const uint8_t *bytes, size_t length)
 {
     enum { TURNS = 300 }; /* Some commands look again until their deadline. */
@@ -285,6 +293,7 @@ void fuzz_answers(const uint8_t *bytes, size_t length)
     char *line = strsep(&rest, "\n");
     const char *name = strsep(&line, " "), *words = line == NULL ? "" : line;
     read_paragraphs(rest);
+    server_version = strstr(words, "newest") != NULL ? 180000 : 150000;
     bool is_closed = false;
     static const struct hook_config hook = {.name = "any", .events = UINT32_MAX, .timeout_ms = 1000};
     const struct executor_options options = {.loop = &loop,

@@ -111,10 +111,11 @@ def test_apply_goes_on_while_a_node_is_down(group, servers):
 @pytest.mark.usefixtures("adopted")
 def test_r15_standby_with_an_older_stamp_than_the_primary_is_refused(group, servers):
     """It may be a restored backup of an abandoned timeline."""
-    pg1, _, pg3 = servers
+    pg1, pg2, pg3 = servers
     name = pg1.value("SHOW pgregent.stamp").split("/")[0]
     group.cli("forget", CLUSTER)
-    pg1.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/pg1/e3/r9"})
+    for server in pg1, pg2:
+        server.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/{server.name}/e3/r9"})
     pg3.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/pg3/e1/r2"})
     expect_refusal(group, "pg3: its pgregent.stamp is older than the primary's", *servers)
     pg3.configure(**{"pgregent.stamp": None})

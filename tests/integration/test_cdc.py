@@ -136,6 +136,7 @@ def test_a_slot_that_is_not_ready_bars_a_switchover_but_no_failover(site):
     assert refused.returncode == 3 and f'"{late.slot}" would be left behind: {unready.name}' in refused.stderr
     assert f'"{late.slot}" would be left behind by a promotion of {unready.name}' in \
         " ".join(site.group.run("status", CLUSTER).stdout.split())
+    site.group.cli("switchover", CLUSTER, "--to", unready.name, "--dry-run", "--skip-hook", "slots")
     assert "sync_replication_slots = on" in site.group.run("check", CLUSTER).stdout
 
     nodes = site.group.specification(*site.servers)["nodes"]

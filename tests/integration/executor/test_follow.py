@@ -52,10 +52,10 @@ def test_standby_keeps_the_wal_and_rows_that_its_own_slot_retains(servers):
         (_, *before), = pg1.sql(retained)
         pg1.sql("CREATE TABLE later (); SELECT pg_switch_wal()")
         pg1.sql("CHECKPOINT")
-        leader.record["settings"]["replication_user"] = "nobody"
+        pg1.sql("SET synchronous_commit = local; ALTER ROLE replicator NOLOGIN")
         assert leader.run("follow", PG3, upstream=PG1, deadline_ms=2000)["code"] == "TIMEOUT"
         assert pg1.sql(retained) == [("pgregent_pg3", *before)]
-        leader.record["settings"]["replication_user"] = "pgregent"
+        pg1.sql("SET synchronous_commit = local; ALTER ROLE replicator LOGIN")
         leader.do("follow", PG3, upstream=PG1)
     assert pg1.sql("SELECT slot_name, active FROM pg_replication_slots") == [("pgregent_pg3", True)]
 

@@ -16,6 +16,7 @@ def test_r2_install_ends_walsenders_that_may_count_as_before(servers):
 
     def listed():
         return set(pg1.sql("SELECT pid FROM pg_stat_replication WHERE sync_priority = 1"))
+    pg1.configure(max_slot_wal_keep_size=-1)  # So only R9 gives the standbys slots.
     archive_as_superuser(pg1)  # It is in no list, and may stay.
     with Leader(servers) as leader:
         one, two = rule(PG1, [PG2, PG3], number=1), rule(PG1, [PG2, PG3], number=2, acks=2)

@@ -162,8 +162,11 @@ def test_check_asks_the_hooks(hooked):
 
 def test_r15_survey_finds_the_primary_and_the_highest_epoch(servers, leader):
     servers[PG3].configure(**{"pgregent.stamp": "group/main/pg3/e7/r12"})
+    assert "restored backup" in leader.run("survey")["result"]["text"]  # The primary has no stamp to compare it with.
+    servers[PG1].configure(**{"pgregent.stamp": "group/main/pg1/e6/r11"})
     survey = leader.do("survey")["survey"]
-    assert survey == {"system_identifier": int(leader.record["system_identifier"]), "epoch": 7, "rule_number": 12}
+    assert survey == {"system_identifier": int(leader.record["system_identifier"]), "epoch": 7, "rule_number": 12,
+                      "first_rule_number": 11}
 
 
 def damage_stamp(servers, _record):
