@@ -153,6 +153,29 @@ static void test_r2_a_list_changed_by_hand_is_seen(void **state)
     AWAIT(!primary->settings_damaged);
 }
 
+static void test_lag_grows_while_replay_is_paused(void **state)
+{
+    (void)state;
+    const struct observation *standby = &last[STANDBY];
+    pg_server_run(&servers[STANDBY], "psql -c \"SELECT pg_wal_replay_pause()\"");
+    AWAIT(standby->replay_lag_known && standby->replay_lag_ms >= 1000);
+    pg_server_run(&servers[STANDBY], "psql -c \"SELECT pg_wal_replay_resume()\"");
+    AWAIT(standby->replay_lag_known && standby->replay_lag_ms == 0);
+    assert_false(last[PRIMARY].replay_lag_known);
+}
+
+static void test_settings_that_wait_for_a_restart_are_named(void **state)
+{
+    (void)state;
+    assert_string_equal(last[STANDBY].pending_restart, "");
+    pg_server_run(&servers[STANDBY], "psql -c \"ALTER SYSTEM SET max_connections = 99\" "
+                                     "-c \"ALTER SYSTEM SET cluster_name = other\" -c \"SELECT pg_reload_conf()\"");
+    AWAIT(strcmp(last[STANDBY].pending_restart, "cluster_name,max_connections") == 0);
+    pg_server_run(&servers[STANDBY], "psql -c \"ALTER SYSTEM RESET max_connections\" "
+                                     "-c \"ALTER SYSTEM RESET cluster_name\" -c \"SELECT pg_reload_conf()\"");
+    AWAIT(strstr(last[STANDBY].pending_restart, "max_connections") == NULL);
+}
+
 /* To this session it is an hour earlier: what the standby heard just now comes from the future. */
 static void test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages(void **state)
 {
@@ -410,6 +433,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_r2_what_the_servers_say),
         TEST(test_r2_a_list_changed_by_hand_is_seen),
+        TEST(test_lag_grows_while_replay_is_paused),
+        TEST(test_settings_that_wait_for_a_restart_are_named),
         TEST(test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages),
         TEST(test_r12_postmaster_killed),
         TEST(test_r12_one_backend_crashed),

@@ -1,0 +1,63 @@
+"""Hundreds of clients on few server connections, through a switchover and a slow failover. bench/clients.py has 10,000."""
+import concurrent.futures
+
+from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.crowd import Crowd
+from lab.frontends import PgBouncer, RelayedPgBouncer
+from lab.hosts import wait_for
+
+CLIENTS, POOL, RATE = 400, 10, 40
+
+
+def count_waiting(pooler):
+    return sum(row[3] for row in pooler.console("SHOW POOLS"))
+
+
+def test_clients_without_a_transaction_stay_connected(lab, servers):
+    """The failover stands still until 100 clients wait in each pooler. Without the hold, none would wait in the direct one."""
+    settings = {"auth_type": "trust", "max_client_conn": CLIENTS + 10, "default_pool_size": POOL, "log_connections": 0}
+    poolers = [PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0], **settings),
+               RelayedPgBouncer(lab.host("relayed", "10.0.2.2"), servers[0], **settings)]
+    fence, fenced = lab.directory / "fence", lab.directory / "fenced"
+    fence.write_text(f"#!/bin/sh\nuntil [ -e {fenced} ]; do sleep 0.1; done\n")
+    fence.chmod(0o755)
+    slow = {"name": "fence", "command": str(fence), "events": ["fence"], "required": True, "timeout": "60s"}
+    group = Controllers(lab, hooks=[slow, *(pooler.hook() for pooler in poolers), *node_hooks(lab)], keeps_journal=False)
+    group.start()
+    group.apply(*servers, failover={"cooldown": "0s"}, switchover={"deadline": "60s", "pause_deadline": "30s"})
+    client = lab.host("client", "10.0.3.1")
+    crowds = [Crowd(client, pooler, CLIENTS) for pooler in poolers]
+
+    def write_during(action):
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            ended = concurrent.futures.Future()
+            relayed = thread.submit(crowds[1].write_during, ended.result, RATE)
+            try:
+                direct = crowds[0].write_during(action, RATE)
+            finally:
+                ended.set_result(None)
+            return direct, relayed.result()
+
+    def fail_over():
+        servers[1].crash()
+        wait_for(lambda: all(count_waiting(pooler) >= 100 for pooler in poolers), "clients wait", 20, every=0.2)
+        fenced.touch()
+        wait_for(lambda: group.status()["primary"] != "pg2", "a failover", every=0.2)
+
+    direct, relayed = write_during(lambda: group.cli("switchover", CLUSTER, "--to", "pg2"))
+    assert not direct.errors and not relayed.errors
+
+    fenced.unlink(missing_ok=True)
+    wait_for(group.is_whole, "all servers stream", 90, every=0.2)
+    direct, relayed = write_during(fail_over)
+    print(direct, relayed)
+    assert direct.on_server <= POOL and relayed.on_server <= POOL
+    assert relayed.bystanders == 0
+    assert direct.bystanders < 100  # Those whose query came before the PAUSE, or between the RESUME and the first login.
+
+    primary = next(server for server in servers if server.name == group.status()["primary"])
+    present = {row[0] for row in primary.sql("SELECT id FROM ledger", dbname="app")}
+    for crowd in crowds:
+        assert crowd.acknowledged.keys() <= present
+        crowd.close()
+    group.stop()
