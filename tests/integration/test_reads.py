@@ -32,7 +32,8 @@ class Service:
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), pg1, pg2)
         self.balancer = HAProxy(lab.host("balancer", "10.0.2.2"), pg1)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[self.pooler.hook(), self.balancer.hook(), *node_hooks(lab)])
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), self.balancer.hook(), *node_hooks(lab)],
+                                 keeps_journal=False)
         self.group.start()
         self.nodes = {name: self.group.node(self.servers[name]) for name in ("pg1", "pg2", "pg3")}
         self.apply()
@@ -184,7 +185,7 @@ def test_open_reads_survive_a_switchover_and_a_failover(service):
 
 
 NODE_PROGRAM = """
-const postgres = require('postgres');
+import postgres from 'postgres';
 const [pooler, balancer] = JSON.parse(process.argv[1]);
 const who = async sql => (await sql`SELECT current_setting('cluster_name') AS name`)[0].name;
 const signal = () => new Promise(resolve => process.stdin.once('data', resolve));
@@ -219,8 +220,8 @@ def test_node_client_keeps_its_reads_and_follows_the_primary(service):
     targets = [{**login, "host": service.pooler.host.address, "port": service.pooler.port, "database": "app_ro"},
                {**login, "host": service.balancer.host.address, "port": service.balancer.read_port, "database": "app"}]
     with service.client.network():
-        node = subprocess.Popen(["node", "-e", NODE_PROGRAM, json.dumps(targets)], cwd=place, text=True,
-                                stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        node = subprocess.Popen(["node", "--input-type=module", "-e", NODE_PROGRAM, json.dumps(targets)], cwd=place,
+                                text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert node.stdout.readline() == "open\n"
     wait_for(lambda: service.group.status()["failover_ready"]["ready"], "ready to switch over", every=POLL)
     service.group.cli("switchover", CLUSTER)
