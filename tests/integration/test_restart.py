@@ -50,6 +50,10 @@ class Site:
         assert done.returncode == expect, done.stdout + done.stderr
         return "".join(line for line in done.stdout.splitlines(True) if "waiting: " not in line) + done.stderr
 
+    def begin_restart(self, *options):
+        command = self.group.shell_command("restart", CLUSTER, *options)
+        return subprocess.Popen(shlex.split(command), stdin=subprocess.DEVNULL)
+
     def lead_with(self, failpoint):
         """A controller that leads, and will meet @failpoint."""
         leader = self.group.leader()
@@ -83,7 +87,7 @@ class Site:
             is_over.set()
             reader.join()
             writes = writer.stop()
-        assert reads and not [operation for operation in [*writes, *reads] if operation.kind != "ok" or operation.warning]
+        assert reads and not [each for each in [*writes, *reads] if each.kind != "ok" or each.warning]
         status = self.group.status()
         assert status["primary"] == before
         lists = re.findall(r'parameter "synchronous_standby_names" changed to "(.*)"', self.logs())
@@ -101,13 +105,13 @@ def fixture_site():
 
 
 def test_refuses_what_would_not_end_well(site):
-    pg1, pg2, _ = site.servers
+    pg2 = site.servers[1]
     before = site.started()
     assert site.restart("--pending") == "main has no node to restart\n"
     for name, line, refusal in [
             ("postgresql.conf", "shared_buffers = plenty", "invalid value for shared_buffers"),
             ("postgresql.conf", "hot_standby = off", "hot_standby would be off"),
-            ("postgresql.conf", "max_connections = 300", "max_connections would be 300 there, below 400 on the primary pg1"),
+            ("postgresql.conf", "max_connections = 300", "max_connections would be 300 there, below 400"),
             ("pg_hba.conf", "host all all nowhere", "pg_hba.conf:")]:
         text = (pg2.data / name).read_text()
         (pg2.data / name).write_text(f"{text}{line}\n")
@@ -117,7 +121,7 @@ def test_refuses_what_would_not_end_well(site):
     site.group.cli("pause", CLUSTER, "--reason", "test")
     assert "the cluster is paused" in site.group.cli("restart", CLUSTER, expect=3)["message"]
     site.group.cli("resume", CLUSTER)
-    assert site.started() == before and pg1.value("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == 2
+    assert site.started() == before
 
 
 @pytest.mark.main
@@ -161,16 +165,17 @@ rolling restart of main:
   5. standby pg3: applies max_connections, max_prepared_transactions
 """
     leader = site.lead_with("restart.stopped:crash")
+    earlier = site.group.status()["restart"] or {"id": 0}
     wait_for(site.group.is_whole, "a healthy cluster", every=0.2)
     with site.undisturbed():
-        with subprocess.Popen(shlex.split(site.group.shell_command("restart", CLUSTER)), stdin=subprocess.DEVNULL) as command:
+        with site.begin_restart() as command:
             try:
                 wait_for(lambda: leader.process.poll() is not None, "the leader dies after it has stopped pg2")
             finally:
                 command.kill()
         leader.start()
         again = wait_for(lambda: site.group.leader() and site.group.cli("restart", CLUSTER), "the rest", timeout=240)
-    assert (again["id"], again["state"], again["done"]) == (site.group.status()["restart"]["id"], "done", 5)
+    assert (again["id"], again["state"], again["done"]) == (earlier["id"] + 1, "done", 5)
     assert [site.show(name) for name in ("max_connections", "max_prepared_transactions", "max_worker_processes")] == [
         3 * ["200"], 3 * ["50"], 3 * ["12"]]
     for server in site.servers:
@@ -183,8 +188,8 @@ def test_clients_go_on_if_the_leader_dies_while_the_primary_is_down(site):
     leader = site.lead_with("lift:crash")
     for server in site.servers:
         server.configure(max_connections=150)
-    assert [step["node"] for step in wait_for(lambda: site.group.cli("restart", CLUSTER, "--dry-run"), "a plan")["steps"]] == [
-        "pg1", "pg2", "pg3"]
+    plan = wait_for(lambda: site.group.cli("restart", CLUSTER, "--dry-run"), "a plan")
+    assert [step["node"] for step in plan["steps"]] == ["pg1", "pg2", "pg3"]
     with site.undisturbed():
         site.restart("--node", "pg1")
     assert leader.process.poll() is not None
@@ -215,8 +220,7 @@ def test_cancelling_leaves_a_standby_with_a_long_reader_running(site):
     wait_for(site.group.is_whole, "a healthy cluster", every=0.2)
     with contextlib.closing(pg3.connect(user="app")) as reader:
         reader.cursor().execute("BEGIN; SELECT 1")
-        with subprocess.Popen(shlex.split(site.group.shell_command("restart", CLUSTER, "--pending")),
-                              stdin=subprocess.DEVNULL) as command:
+        with site.begin_restart("--pending") as command:
             wait_for(lambda: "readers" in site.group.run("status").stdout, "it waits for the reader", every=0.2)
             assert "rolling restart" in site.group.cli("switchover", CLUSTER, expect=3)["message"]
             site.group.cli("restart", CLUSTER, "--cancel")

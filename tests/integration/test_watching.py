@@ -49,8 +49,8 @@ class Page:
 
     def __init__(self, group, output):
         self.group = group
-        self.port, self.token = wait_for(lambda: re.search(r"http://127\.0\.0\.1:(\d+)/#token=([0-9a-f]{32,})\s", output()),
-                                         "the address").groups()
+        address = re.compile(r"http://127\.0\.0\.1:(\d+)/#token=([0-9a-f]{32,})\s")
+        self.port, self.token = wait_for(lambda: address.search(output()), "the address").groups()
 
     def open(self, target, body=None, method=None, **headers):
         headers = {"Authorization": f"Bearer {self.token}", **headers}
@@ -147,7 +147,8 @@ def test_ui_opens_a_browser_on_a_desktop_terminal_without_showing_it_the_token(g
     opener, opened = tmp_path / "xdg-open", tmp_path / "opened"
     opener.write_text(f'#!/bin/sh\nprintf %s "$*" >{opened}\n')
     opener.chmod(0o755)
-    desktop = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "DISPLAY": ":0", "SSH_CONNECTION": "", "XDG_RUNTIME_DIR": str(tmp_path)}
+    desktop = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "DISPLAY": ":0", "SSH_CONNECTION": "",
+               "XDG_RUNTIME_DIR": str(tmp_path)}
     with running(group, "ui", environment=desktop) as (_, output):
         Page(group, output).json(STATUS)  # It serves only after it has decided.
         assert not list(tmp_path.glob("*.html"))
