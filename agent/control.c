@@ -83,6 +83,7 @@ static bool on_request(void *data, json_t *request)
         strcmp(json_text_at(request, "node"), config->node) != 0) {
         fail(client, AGENT_REFUSED, "the request is for another node or cluster. Nothing was changed");
     } else if (strcmp(verb, "status") == 0) {
+        health_hear_controller(json_object_get(request, "arguments"));
         answer_status(client);
     } else if (!verb_exists(verb)) {
         fail(client, AGENT_REFUSED, "pgregent-agent " PGREGENT_VERSION " does not know this request. Upgrade it");
@@ -95,6 +96,13 @@ static bool on_request(void *data, json_t *request)
     return true;
 }
 
+static bool is_peer(const struct client *client, const struct tls_identity *peer)
+{
+    char name[TLS_AGENT_NAME_SIZE];
+    return peer->is_agent &&
+           tls_stream_is_for(&client->stream, tls_agent_name(client->agent->config.cluster, peer->name, name));
+}
+
 static void on_opened(struct tls_stream *stream)
 {
     struct client *client = stream->data;
@@ -103,6 +111,8 @@ static void on_opened(struct tls_stream *stream)
     bool is_of_group = strcmp(peer.group, client->agent->config.group) == 0;
     if (is_of_group && peer.role == TLS_ROLE_CONTROLLER && tls_stream_speaks(stream, AGENT_PROTOCOL)) {
         client->kind = KIND_CONTROLLER;
+    } else if (is_of_group && is_peer(client, &peer) && tls_stream_speaks(stream, AGENT_PEER_PROTOCOL)) {
+        client->kind = KIND_PEER;
     } else {
         log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
                          client->agent->config.group));
@@ -172,6 +182,24 @@ int control_open(struct agent *agent, struct error *err)
     rv = rv == 0 ? uv_listen((uv_stream_t *)&listener, SOMAXCONN, on_connection) : rv;
     return rv == 0 ? ERR_OK
                    : error_set(err, ERR_IO, "could not listen on %s: %s", agent->config.listen, uv_strerror(rv));
+}
+
+bool control_has_peers(void)
+{
+    const struct client *client = clients;
+    while (client != NULL && client->kind != KIND_PEER) {
+        client = client->next;
+    }
+    return client != NULL;
+}
+
+void control_tell_peers(const json_t *report)
+{
+    for (struct client *client = clients; client != NULL; client = client->next) {
+        if (client->kind == KIND_PEER) {
+            json_stream_write(&client->stream, report);
+        }
+    }
 }
 
 void control_disconnect_all(void)

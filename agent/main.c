@@ -11,6 +11,7 @@
 #include "agent/agent.h"
 #include "agent/job.h"
 #include "agent/operation.h"
+#include "agent/peers.h"
 #include "agent/verbs.h"
 #include "base/certificate_check.h"
 
@@ -31,22 +32,37 @@ static void print_warning(const char *message)
     (void)fprintf(stderr, "pgregent-agent: warning: %s\n", message);
 }
 
-static int load(struct agent_config *ret_config, struct tls_context **ret_tls, void (*warn)(const char *),
-                struct error *err)
+/* Fills everything but the loop. After an error the caller still has to free the contexts. */
+static int load(struct agent *ret_agent, void (*warn)(const char *), struct error *err)
 {
     static const char *const protocols[] = {AGENT_PROTOCOL, AGENT_PEER_PROTOCOL, NULL};
-    const struct certificate_use use = {.name = ret_config->node,
-                                        .agent_of = ret_config->cluster,
-                                        .ca = ret_config->tls_ca,
-                                        .certificate = ret_config->tls_cert,
-                                        .key = ret_config->tls_key};
-    int rv = agent_config_load(config_path, ret_config, err);
+    static const char *const http[] = {"http/1.1", "http/1.0", NULL};
+    struct agent_config *config = &ret_agent->config;
+    const struct certificate_use use = {.name = config->node,
+                                        .agent_of = config->cluster,
+                                        .ca = config->tls_ca,
+                                        .certificate = config->tls_cert,
+                                        .key = config->tls_key};
+    int rv = agent_config_load(config_path, config, err);
     rv = rv == ERR_OK ? certificate_check(&use, warn, err) : rv;
-    rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, ret_tls, err) : rv;
-    if (rv == ERR_OK) {
-        (void)text_format(ret_config->group, sizeof ret_config->group, "%s", tls_context_identity(*ret_tls)->group);
+    rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, &ret_agent->tls, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    (void)text_format(config->group, sizeof config->group, "%s", tls_context_identity(ret_agent->tls)->group);
+    if (*config->health_listen != '\0' && config->health_tls) {
+        rv = tls_context_new(use.ca, use.certificate, use.key, http, &ret_agent->public_tls, err);
+    }
+    if (ret_agent->public_tls != NULL) {
+        tls_context_admit_anyone(ret_agent->public_tls);
     }
     return rv;
+}
+
+static void free_contexts(struct agent *owner)
+{
+    tls_context_free(owner->tls);
+    tls_context_free(owner->public_tls);
 }
 
 static bool needs_restart(const struct agent_config *a, const struct agent_config *b)
@@ -58,30 +74,29 @@ static bool needs_restart(const struct agent_config *a, const struct agent_confi
 
 static void on_reload(uv_signal_t *handle, int signal)
 {
-    struct agent_config config;
-    struct tls_context *tls = NULL;
+    struct agent next = {.loop = agent.loop};
     struct error err = {0};
     (void)handle;
     (void)signal;
-    int rv = load(&config, &tls, NULL, &err);
-    if (rv == ERR_OK && needs_restart(&agent.config, &config)) {
+    int rv = load(&next, NULL, &err);
+    if (rv == ERR_OK && needs_restart(&agent.config, &next.config)) {
         rv = error_set(&err, ERR_INVALID,
                        "a change of cluster, node, listen, state_dir, health.listen or health.tls needs a restart");
     }
     if (rv != ERR_OK) {
-        tls_context_free(tls);
+        free_contexts(&next);
         log_error("config.refused",
                   "message=\"%s\" msg=\"the configuration was not reloaded; the previous one stays in force\"",
                   err.message);
         return;
     }
-    if (!tls_context_equals(agent.tls, tls)) {
+    if (!tls_context_equals(agent.tls, next.tls)) {
         control_disconnect_all();
+        peers_disconnect_all();
     }
-    tls_context_free(agent.tls);
-    agent.tls = tls;
-    agent.config = config;
-    log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    free_contexts(&agent);
+    agent = next;
+    log_configure(agent.config.log_level, agent.config.log_format == AGENT_LOG_JSON);
     log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"", config_path);
 }
 
@@ -150,6 +165,7 @@ static int run(void)
         return EXIT_FAILURE;
     }
     recover_files();
+    health_open(&agent);
     log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"", agent.config.cluster,
              agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
     (void)uv_run(agent.loop, UV_RUN_DEFAULT);
@@ -182,7 +198,7 @@ int main(int argc, char **argv)
         (void)fputs(usage, stderr);
         return EXIT_BAD_CONFIGURATION;
     }
-    if (load(&agent.config, &agent.tls, print_warning, &err) != ERR_OK) {
+    if (load(&agent, print_warning, &err) != ERR_OK) {
         (void)fprintf(stderr, "pgregent-agent: %s\n", err.message);
         return EXIT_BAD_CONFIGURATION;
     }

@@ -1,7 +1,8 @@
 agent_needs = [cluster_dep, keys_dep, pg_dep]
 agent_library = static_library('agent',
   # The agent's own process.
-  'config.c', 'control.c', 'operation.c',
+  'config.c', 'control.c', 'health.c', 'health_server.c', 'http.c', 'operation.c', 'peers.c', 'routing.c',
+  'sampler.c',
   # Its workers.
   'archive.c', 'check.c', 'clone.c', 'copy.c', 'job.c', 'journal.c', 'node.c', 'own_files.c', 'places.c', 'primary.c',
   'program.c', 'rewind.c', 'shutdown.c', 'startup.c', 'unit.c', 'verbs.c', 'wal.c',

@@ -1,0 +1,141 @@
+/* Collects the evidence for routing.h: samples the server every second and before each answer, exchanges reports
+ * with the other agents, and keeps what has to survive a restart. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/agent.h"
+#include "agent/files.h"
+#include "agent/health_server.h"
+#include "agent/peers.h"
+#include "agent/sampler.h"
+#include "base/clock.h"
+
+#define MEMORY_FILE "cluster.json"
+
+enum {
+    TICK_MS = 1000,
+    SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
+    DRAIN_MS = 500,
+};
+
+static struct {
+    struct agent *agent;
+    struct routing routing;
+    struct sampler sampler;
+    uv_timer_t timer;
+    json_t *saved;
+    uint64_t ticked_ms, sampled_ms, deaf_until_ms;
+    bool is_report_due, was_primary;
+} health;
+
+static bool serves_checks(void)
+{
+    return *health.agent->config.health_listen != '\0';
+}
+
+/* After the process or its host was paused, the sockets hold messages from before, which would pass for new. */
+static bool is_deaf(void)
+{
+    uint64_t now = clock_now_ms();
+    if (now - health.ticked_ms > TICK_MS + EVIDENCE_MS) {
+        health.ticked_ms = now;
+        health.deaf_until_ms = now + DRAIN_MS;
+    }
+    return now < health.deaf_until_ms;
+}
+
+static void save(void)
+{
+    json_t *state = routing_save(&health.routing);
+    char *text = json_equal(state, health.saved) ? NULL : json_dumps(state, JSON_COMPACT);
+    const char *path = TEXT("%s/" MEMORY_FILE, health.agent->config.state_dir);
+    if (text != NULL && !file_replace(path, text, true)) {
+        log_warning("health.failed", "message=\"%s\" msg=\"could not write %s\"", strerror(errno), path);
+    }
+    free(text);
+    json_decref(health.saved);
+    health.saved = state;
+}
+
+static void on_sample(void)
+{
+    uint64_t now = health.sampled_ms = clock_now_ms();
+    bool is_primary = routing_is_primary(&health.routing, now);
+    health_server_answer(&health.routing);
+    if (is_primary != health.was_primary && serves_checks()) {
+        log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"", is_primary ? "yes" : "no",
+                 health.routing.local.epoch, is_primary ? 200 : 503);
+    }
+    if (health.is_report_due || is_primary != health.was_primary) {
+        json_t *report = routing_describe(&health.routing, now);
+        control_tell_peers(report);
+        json_decref(report);
+    }
+    health.is_report_due = false;
+    health.was_primary = is_primary;
+}
+
+static void on_request(void)
+{
+    if (clock_now_ms() - health.sampled_ms < SAMPLE_KEPT_MS) {
+        health_server_answer(&health.routing);
+    } else {
+        sampler_ask(&health.sampler);
+    }
+}
+
+static void on_peer(const char *name, const json_t *state)
+{
+    uint32_t epoch = health.routing.primary_epoch;
+    if (!is_deaf()) {
+        routing_hear_peer(&health.routing, name, state, clock_now_ms());
+    }
+    if (health.routing.primary_epoch != epoch) {
+        save();
+    }
+}
+
+void health_hear_controller(const json_t *view)
+{
+    if (is_deaf()) {
+        /* The nodes' addresses are sent only once, and do not age. */
+        json_t *peers = json_pack("{s:O*}", "peers", json_object_get(view, "peers"));
+        routing_hear_controller(&health.routing, peers, clock_now_ms());
+        json_decref(peers);
+    } else {
+        routing_hear_controller(&health.routing, view, clock_now_ms());
+    }
+    save();
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    (void)timer;
+    (void)is_deaf();
+    health.ticked_ms = clock_now_ms();
+    if (serves_checks()) {
+        health_server_open(health.agent, on_request);
+        peers_maintain(health.agent, &health.routing, on_peer);
+    }
+    if (serves_checks() || control_has_peers()) {
+        health.is_report_due = true;
+        sampler_ask(&health.sampler);
+    }
+}
+
+void health_open(struct agent *agent)
+{
+    health.agent = agent;
+    health.routing.config = &agent->config;
+    health.sampler = (struct sampler){
+        .loop = agent->loop, .config = &agent->config, .sample = &health.routing.local, .on_sample = on_sample};
+    json_t *saved = json_load_file(TEXT("%s/" MEMORY_FILE, agent->config.state_dir), 0, NULL);
+    routing_load(&health.routing, saved);
+    json_decref(saved);
+    health.saved = routing_save(&health.routing);
+    health.ticked_ms = clock_now_ms();
+    (void)uv_timer_init(agent->loop, &health.timer);
+    (void)uv_timer_start(&health.timer, on_tick, TICK_MS, TICK_MS);
+    on_tick(&health.timer);
+}

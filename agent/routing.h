@@ -1,0 +1,92 @@
+/* What a load balancer should think of this node: the answers to Patroni's health checks. No I/O and no clock.
+ *
+ * Patroni answers from a lease. pgregent has none, and the controllers may be down, so the agent weighs evidence:
+ * its own server, the other nodes' agents, and the leader while there is one. The rules are in
+ * docs/health-checks.md. A wrong answer misroutes clients but loses no commit, because an old primary cannot
+ * acknowledge one. */
+#ifndef AGENT_ROUTING_H
+#define AGENT_ROUTING_H
+
+#include <jansson.h>
+
+#include "agent/config.h"
+
+enum {
+    /* Evidence counts for this long. Its sources repeat themselves every second, and so does a standby, whose
+     * wal_receiver_timeout pgregent sets to 2 s. */
+    EVIDENCE_MS = 3000,
+    PEER_ADDRESS_SIZE = HOST_SIZE + 8,
+    STANDBYS_MAX = 32,
+};
+
+enum sync_state { SYNC_UNKNOWN, SYNC_ASYNC, SYNC_SYNC, SYNC_QUORUM };
+
+/* The local server, as last seen. */
+struct sample {
+    bool is_running; /* It answered. Otherwise only @epoch is valid. */
+    bool is_standby;
+    bool is_fenced;
+    bool is_unlisted; /* It has the synchronous_standby_names of a standby, so pgregent did not promote it. */
+    uint32_t epoch;   /* Of its stamp; 0: it has none. */
+    uint32_t timeline, version;
+    uint64_t lsn; /* Flushed by a primary, replayed by a standby. */
+    /* A standby: */
+    bool is_streaming, is_paused;
+    uint64_t received_lsn, upstream_lsn;
+    /* A primary: */
+    unsigned acks;                  /* That a commit waits for. */
+    unsigned n_heard, n_heard_sync; /* Streaming standbys that replied within EVIDENCE_MS; of these, the listed. */
+    unsigned n_standbys;
+    struct {
+        char name[64]; /* application_name */
+        enum sync_state sync;
+    } standbys[STANDBYS_MAX];
+};
+
+struct peer {
+    char name[NAME_SIZE];
+    char address[PEER_ADDRESS_SIZE];
+    uint64_t heard_ms; /* 0: never */
+    uint32_t epoch;
+    bool is_writable; /* An unfenced server that is not in recovery. */
+};
+
+/* All zeroes, with @config set, knows nothing. */
+struct routing {
+    const struct agent_config *config;
+    struct sample local;
+
+    /* These survive a restart (routing_save()). */
+    unsigned n_peers;
+    struct peer peers[NODES_MAX];
+    char primary[NAME_SIZE]; /* The newest primary known. */
+    uint32_t primary_epoch;
+    bool is_settled;      /* A controller has named it. */
+    bool is_asynchronous; /* acks is 0: a primary without standbys can be replaced automatically. */
+    bool has_no_reads;    /* In the specification. */
+
+    uint64_t controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */
+    uint64_t primary_heard_ms, primary_lsn;
+    enum sync_state sync; /* This node's, on the primary. */
+    bool is_attached;     /* The primary or the leader sees it streaming. */
+};
+
+/* The arguments of a controller's `status` request. */
+void routing_hear_controller(struct routing *routing, const json_t *view, uint64_t now_ms);
+
+/* What routing_describe() gave on the node @name. */
+void routing_hear_peer(struct routing *routing, const char *name, const json_t *state, uint64_t now_ms);
+json_t *routing_describe(const struct routing *routing, uint64_t now_ms);
+
+json_t *routing_save(const struct routing *routing);
+void routing_load(struct routing *routing, const json_t *saved);
+
+bool routing_is_primary(const struct routing *routing, uint64_t now_ms);
+
+/* The HTTP status for @target, such as "/replica?lag=16MB". */
+int routing_answer(const struct routing *routing, const char *target, uint64_t now_ms);
+
+/* The body of that answer, with the members of Patroni's that apply. */
+json_t *routing_show(const struct routing *routing);
+
+#endif

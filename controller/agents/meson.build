@@ -1,0 +1,2 @@
+agents = static_library('agents', 'reconciler.c', dependencies: [hooks_dep, reconcile_dep])
+agents_dep = declare_dependency(link_with: agents, dependencies: [hooks_dep, reconcile_dep])
