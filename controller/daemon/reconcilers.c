@@ -5,13 +5,14 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "controller/agents/reconciler.h"
 #include "controller/archive/reconciler.h"
 #include "controller/reads/reconciler.h"
 #include "controller/restart/reconciler.h"
 #include "controller/slots/reconciler.h"
 
 static const struct reconciler *const all[] = {&slots_reconciler, &archive_reconciler, &reads_reconciler,
-                                               &restart_reconciler};
+                                               &restart_reconciler, &agents_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 struct reconcilers {
