@@ -132,7 +132,8 @@ static int add_value(const struct reader *reader, const struct argument_type *ty
     if (strpbrk(value, "\r\n") != NULL) {
         return error_set(reader->err, ERR_INVALID, "%s must be a single line", type->name);
     }
-    if (type->kind != ARGUMENT_BOOLEAN && *value == '\0') {
+    /* An empty min_lsn, such as an unset variable, must not pass for no condition. */
+    if (type->kind != ARGUMENT_BOOLEAN && *value == '\0' && strcmp(type->name, "min_lsn") != 0) {
         return ERR_OK; /* Not given, as in release 0.1.0. */
     }
     json_t *canonical = normalize(type->kind, value);
