@@ -36,7 +36,8 @@ class Watched:
         first = self.servers["pg1"]
         first.sql("SELECT pg_create_physical_replication_slot('backup', true)")
         pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), first)
-        self.group = Controllers(lab, hooks=[pooler.hook(), *node_hooks(lab)], keeps_journal=False)
+        hooks = [{**pooler.hook(), "timeout": "30s"}, *node_hooks(lab)]  # The browser can starve a small machine.
+        self.group = Controllers(lab, hooks=hooks, keeps_journal=False)
         self.group.start()
         self.api, self.prometheus = Api(self.group), Prometheus(self.group)
         frontend = {"name": "app", "dsn": f"host={pooler.host.address} port={pooler.port} user=pgregent dbname=app"}
