@@ -28,7 +28,8 @@ def run(options):
     print(capabilities.describe(), flush=True)
     seed = random.randrange(10 ** 6) if options.seed is None else options.seed
     directory, result = campaigns.perform(options.campaign, seed, options.seconds, options.faults,
-                                          counts=options.seed is None and options.faults is None)
+                                          counts=options.seed is None and options.faults is None and not options.ssh_node,
+                                          ssh_node=options.ssh_node)
     print(f"{options.campaign}, seed {seed}: {result['verdict']}: {directory}/report.html", flush=True)
     for reason in result["reasons"]["invalid"] + result["reasons"]["unknown"]:
         print(f"  {reason}")
@@ -39,9 +40,10 @@ def repeat(options):
     """Run after run, each in a process of its own: they may need different builds, and none takes the others along."""
     end = time.monotonic() + 60 * options.minutes
     codes = set()
+    transport = ["--ssh-node"] if getattr(options, "ssh_node", False) else []
     while not codes or time.monotonic() < end:
         name = options.campaign or campaigns.least_tried()
-        codes.add(subprocess.run([ROOT / "dev", "jepsen", name], check=False).returncode)
+        codes.add(subprocess.run([ROOT / "dev", "jepsen", name, *transport], check=False).returncode)
     return CODES["invalid"] if CODES["invalid"] in codes else max(codes)
 
 
@@ -68,6 +70,7 @@ def main():
         command.add_argument("--seed", type=int, help="a run that does not count; default: a new one")
         command.add_argument("--faults", type=lambda words: words.split(","), metavar="NAME,…",
                              help="these, instead of the campaign's; such a run does not count either")
+        command.add_argument("--ssh-node", action="store_true", help="that hook instead of agents; it does not count either")
         command.set_defaults(run=run, campaign=name)
     options = parser.parse_args()
     return repeat(options) if getattr(options, "minutes", 0) else options.run(options)

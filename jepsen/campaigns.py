@@ -4,6 +4,7 @@ Several may run at the same time: nothing but the ledger is shared."""
 import collections
 import dataclasses
 import json
+import re
 import time
 
 from jepsen import ROOT, report
@@ -22,6 +23,7 @@ CAMPAIGNS = {
     "parity": Plan(600, kinds=["P4", "P1", "P2", "N5", "N6", "N7", "N9", "O1"], rhythm_s=60, failovers=2,
                    cluster={"interval": 0.02}),
     "kills": Plan(kinds=["P4"] * 25, each_s=1, whole_every=5, failovers=20),
+    "agents": Plan(kinds=["A1", "A2", "A3", "A4", "A5", "A6", "A5", "A6"] * 2, failovers=6),
     "power": Plan(kinds=["D1", "D1b", "D1c", "D1d"] * 6, failovers=6),
     "disks": Plan(300, kinds=["D2", "D2b", "D3", "D3b", "D3c", "D4", "D4b", "D5", "D5b", "D5c", "D5d", "D6"]),
     "damage": Plan(kinds=["D7", "D7b", "D7c", "D7d", "D7e", "D8", "D8b", "D8c", "D8d", "D10", "G5c", "G7", "G10", "G11b",
@@ -59,17 +61,20 @@ def least_covered(plan):
     return sorted(plan.kinds, key=count.__getitem__)[:plan.part]
 
 
-def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False):
+def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False, ssh_node=False):
     """One run of a campaign, with its report; @kinds: of faults, instead of its own. If it @counts it is in the ledger, whatever
-    became of it."""
+    became of it. With @ssh_node, that hook takes the place of the agents."""
     plan = CAMPAIGNS[name]
+    if ssh_node:
+        plan = dataclasses.replace(plan, kinds=[kind for kind in plan.kinds if not re.match(r"A\d", kind)],
+                                   cluster={**plan.cluster, "ssh_node": True})
     failovers = 0 if seconds or kinds else plan.failovers
     kinds = kinds or (least_covered(plan) if plan.part else None)
     plan = dataclasses.replace(plan, seconds=seconds or plan.seconds, kinds=kinds or plan.kinds, failovers=failovers)
     directory = directory or RUNS / f"{time.strftime('%Y%m%d-%H%M%S')}-{name}-{seed}"
     result = run(directory, seed, plan)
     result["campaign"] = name
-    result["command"] = command(name, seed, seconds, kinds)
+    result["command"] = command(name, seed, seconds, kinds) + (" --ssh-node" if ssh_node else "")
     if counts:
         enter(result, directory.name)
     (directory / "report.html").write_text(report.render(result, directory))

@@ -18,6 +18,13 @@ def test_mixed_faults_break_no_promise(tmp_path):
         pytest.skip(f"unknown: {result['reasons']['unknown']}")
 
 
+def test_agents_are_killed_and_stopped_and_the_cluster_recovers(tmp_path):
+    kinds = ["A2", "A3", "A4", "A6"]
+    _, result = campaigns.perform("agents", seed=1, kinds=kinds, directory=tmp_path / "run")
+    assert not result["reasons"]["invalid"]
+    assert [fault["fault"] for fault in result["faults"] if "proof" in fault] == kinds, result["faults"]
+
+
 @pytest.mark.parametrize("campaign", ["positive", "unsynced"])
 def test_positive_control_reports_loss(tmp_path, campaign):
     if campaign == "unsynced" and "disks" in capabilities.missing():

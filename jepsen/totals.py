@@ -16,7 +16,7 @@ PRODUCT = ("agent", "base", "cli", "cluster", "controller", "health", "hooks", "
 REASON_WIDTH = 160
 FAMILIES = {  # By how a fault's name begins; the first that fits.
     "power cuts": "D1[a-d]?$", "disks that fail": "D[2-6]", "files damaged": "D", "processes and hosts": "P", "clocks": "K",
-    "failpoints": ".*/", "networks": "N|.*[→↔]", "sessions and operators": "[GO]", "two at once": "F",
+    "agents": r"A\d", "failpoints": ".*/", "networks": "N|.*[→↔]", "sessions and operators": "[GO]", "two at once": "F",
 }
 
 

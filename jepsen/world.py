@@ -99,8 +99,15 @@ class World(Cluster):
         for server in self.servers:
             if server.host in hosts:
                 self.start_writer(server)
+                self.start_agent(server)
                 if server.data.exists() and not server.pids():  # Else another power cut has ended, or a hook was here.
                     server.start(wait=False)
+
+    def start_agent(self, server):
+        """If it has one that has ended. Nobody waits for it: its disk may hang."""
+        agent = self.group.agents.get(server.name)
+        if agent and agent.process.poll() is not None:
+            agent.start(wait=False)
 
     def leader(self):
         """By the controllers' own logs, as asking them may take long; None where nobody leads."""
@@ -109,7 +116,9 @@ class World(Cluster):
         return leader if terms.get(leader) else None
 
     def start_again(self):
-        """What a machine does by itself: controllers and frontends that have ended are started."""
+        """What a machine does by itself: controllers, agents and frontends that have ended are started."""
+        for server in self.servers:
+            self.start_agent(server)
         for program in (*self.group, *self.frontends):
             if program.process.poll() is not None:
                 program.start()

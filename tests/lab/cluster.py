@@ -26,16 +26,18 @@ POLL = 0.1  # Seconds between two questions to the controllers: each is a proces
 
 
 class Cluster:
-    """`servers` never change their places, whoever is the primary. @interval: seconds from write to write."""
+    """`servers` never change their places, whoever is the primary. @interval: seconds from write to write. Agents
+    stop, start and repair the servers; with @ssh_node, that hook does.
+    """
 
-    def __init__(self, count=3, lab=None, interval=0.01, **settings):
+    def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, **settings):
         self.is_sound = False
         self.lab = lab or Lab()
         self.servers = postgres.cluster(self.lab, count)
         self.frontends = self.make_frontends()
         self.client = self.lab.host("client", "10.0.3.1")
-        hooks = [*(frontend.hook() for frontend in self.frontends), *node_hooks(self.lab)]
-        self.group = Controllers(self.lab, hooks=hooks)
+        hooks = [*(frontend.hook() for frontend in self.frontends), *(node_hooks(self.lab) if ssh_node else ())]
+        self.group = Controllers(self.lab, hooks=hooks, agents=not ssh_node)
         self.group.start()
         self.writers = []
         for server in self.servers:

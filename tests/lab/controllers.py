@@ -1,10 +1,11 @@
 """The group of pgregentd, each on a host of its own, and the command line that asks it.
 
-    group = Controllers(lab, hooks=[pooler.hook(), *node_hooks(lab)], frontends=[…])
+    group = Controllers(lab, hooks=[pooler.hook()], agents=True)      # or ssh-node: hooks=[…, *node_hooks(lab)]
     group.start()
     group.apply(pg1, pg2, pg3, durability={"on_shortage": "block"})
     group.cli("switchover", "main", "--to", "pg2")
     group.leader().host.pause()
+    group.agents["pg1"].kill()
 
 The programs come from build/asan, or from PGREGENT_BUILD.
 """
@@ -18,7 +19,7 @@ import subprocess
 
 import yaml
 
-from lab import loopback, postgres
+from lab import agents as node_agents, loopback, postgres
 from lab.frontends import SCRIPTS
 from lab.hosts import wait_for
 
@@ -136,9 +137,10 @@ class Controller:
 class Controllers:
     """c1, c2, … and an operator, who has a host too."""
 
-    def __init__(self, lab, count=3, hooks=(), keeps_journal=True, hosts=None, **config):
+    def __init__(self, lab, count=3, hooks=(), keeps_journal=True, hosts=None, agents=False, **config):
         """@keeps_journal: for stop() to judge, or else the end of the lab; it costs half as much as all the rest. @config: further
-        keys of pgregent.yaml. @hosts: where they run, instead of on hosts of their own."""
+        keys of pgregent.yaml. @hosts: where they run, instead of on hosts of their own. @agents: True gives each server of a
+        specification an agent, and a list of servers starts theirs at once. A mapping is only the key of pgregent.yaml."""
         hosts = hosts or [lab.host(f"c{number}", f"10.0.0.{10 + number}") for number in range(1, count + 1)]
         self.lab = lab
         self.operator = lab.host("operator", "10.0.0.10")
@@ -146,6 +148,12 @@ class Controllers:
         self.hosts = hosts
         self.names = [f"c{number}" for number in range(1, len(hosts) + 1)]
         self.make_certificates()
+        self.agents = {}  # By the server's name.
+        self.uses_agents = bool(agents) and not isinstance(agents, dict)
+        if agents:
+            config.update(node_agents.CONTROLLER_KEYS if self.uses_agents else {"agents": agents})
+        if self.uses_agents and agents is not True:
+            self.start_agents(*agents)
         members = [{"name": name, "peer": f"{host.address}:{PEER_PORT}", "api": f"{host.address}:{API_PORT}"}
                    for name, host in zip(self.names, hosts)]
         raft = {"raft": {"election_timeout": "2s"}} if has_sanitizers() else {}
@@ -162,6 +170,11 @@ class Controllers:
         """Those that are missing; a new group's, when all are."""
         self.cli("tls", "init", self.tls, *options,
                  "--controllers", ",".join(f"{name}={host.address}" for name, host in zip(self.names, self.hosts)))
+
+    def start_agents(self, *servers, **settings):
+        """For those that have none yet. @settings: further keys of agent.yaml."""
+        self.agents.update(node_agents.start([server for server in servers if server.name not in self.agents], self.tls,
+                                             **settings))
 
     def __iter__(self):
         return iter(self.members)
@@ -185,22 +198,24 @@ class Controllers:
         crashes = [crash for member in self.members for crash in member.crashes]
         if crashes:
             raise RuntimeError("\n".join(crashes))
+        for agent in self.agents.values():
+            agent.look_back()
         for member in self.members:
             member.replay()
 
-    def _environment(self):
+    def environment(self):
         endpoints = ",".join(member.config["api"]["listen"] for member in getattr(self, "members", []))
         return {"PGREGENT_ENDPOINTS": endpoints, "PGREGENT_CA": f"{self.tls}/ca.crt",
                 "PGREGENT_CERT": f"{self.tls}/operator.crt", "PGREGENT_KEY": f"{self.tls}/operator.key"}
 
     def shell_command(self, *words):
         """The same as run(), for a person to type into a shell of this machine."""
-        return " ".join([*self.operator.enter, "env", *(f"{name}={value}" for name, value in self._environment().items()),
+        return " ".join([*self.operator.enter, "env", *(f"{name}={value}" for name, value in self.environment().items()),
                          str(BUILD / "cli/pgregent"), *words])
 
     def run(self, *words, timeout=120):
         """`pgregent WORDS` as the operator types it; its exit code and texts."""
-        environment = {**os.environ, **SANITIZERS, "HOME": str(self.operator.directory), **self._environment()}
+        environment = {**os.environ, **SANITIZERS, "HOME": str(self.operator.directory), **self.environment()}
         return self.operator.run([BUILD / "cli/pgregent", *words], env=environment, timeout=timeout)
 
     def cli(self, *words, expect=0):
@@ -239,12 +254,16 @@ class Controllers:
         """Its entry in a specification."""
         entry = {"name": server.name, "host": server.name if self.lab.names else server.address,
                  "host_ops": {"data_dir": str(server.data), "bin_dir": str(postgres.programs())}}
+        if server.name in self.agents:
+            entry["host_ops"].update(node_agents.HOST_OPS)
         if loopback.IS_USED:
             entry.update(port=server.port, replication_host=server.replication_address, replication_port=server.port)
         return entry
 
     def specification(self, *servers, **settings):
-        """@settings: further keys of the specification, and what they replace."""
+        """@settings: further keys of the specification, and what they replace. Starts the agents that are missing."""
+        if self.uses_agents:
+            self.start_agents(*servers)
         return {"cluster": CLUSTER,
                 "nodes": [self.node(server) for server in servers],
                 "replication": {"user": "replicator", "passfile": str(postgres.passfile(self.lab))},

@@ -1,12 +1,14 @@
 """A cluster on this machine that loses its primary while two clients write, and gets it back: ./dev demo [--keep]
 
-Every host is a network namespace. Nothing outside them is touched, and all of it is gone afterwards.
+Every host is a loopback address, so it needs no root. Its files are in one temporary directory, and all of it is gone
+afterwards.
 """
 import argparse
 import contextlib
 import itertools
 import os
 import pathlib
+import re
 import signal
 import sys
 import time
@@ -14,11 +16,12 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests"))
 os.environ.setdefault("PGREGENT_BUILD", str(ROOT / "build"))
+os.environ["PGREGENT_LOOPBACK"] = "1"
 
 # pylint: disable=wrong-import-position
 from lab import postgres
 from lab.cluster import SETTINGS
-from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.controllers import BUILD, CLUSTER, Controllers, node_hooks
 from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer, check
@@ -75,12 +78,20 @@ def report(writers, since, primary):
     report_writes(writers, primary)
 
 
-def play(lab):
+def serve_page(group):
+    """Start `pgregent ui`, and return the address of its page."""
+    group.operator.start([BUILD / "cli/pgregent", "ui", "--no-browser"], log="ui", env=group.environment())
+    log = group.operator.directory / "ui.log"
+    return wait_for(lambda: re.search(r"(http://\S+)\n", log.read_text()), "pgregent ui prints its address")[1]
+
+
+def play(lab, uses_ssh):
     started = time.monotonic()
     servers = postgres.cluster(lab)
     pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0])
     balancer = HAProxy(lab.host("balancer", "10.0.2.2"), *servers)
-    group = Controllers(lab, hooks=[pooler.hook(), balancer.hook(), *node_hooks(lab)])
+    hooks = [pooler.hook(local=True), balancer.hook(), *(node_hooks(lab) if uses_ssh else ())]
+    group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=not uses_ssh, log={"level": "info"})
     group.start()
     group.apply(*servers, switchover=SETTINGS["switchover"], failover=SETTINGS["failover"])
     by_name = {server.name: server for server in servers}
@@ -88,8 +99,8 @@ def play(lab):
     writers = {"PgBouncer": Writer(client, pooler.dsn()), "HAProxy": Writer(client, balancer.dsn())}
     for writer in writers.values():
         writer.wait_write()
-    say(f"Three controllers, one primary, two standbys, PgBouncer and HAProxy, ready after "
-        f"{time.monotonic() - started:.0f} s. Two clients write, one row every 5 ms each.\n")
+    say(f"Three controllers, one primary, two standbys, {'' if uses_ssh else 'their agents, '}PgBouncer and HAProxy, "
+        f"ready after {time.monotonic() - started:.0f} s. Two clients write, one row every 5 ms each.\n")
     say(group.run("status", CLUSTER).stdout)
 
     old = group.status()["primary"]
@@ -126,16 +137,18 @@ def play(lab):
 def main():
     parser = argparse.ArgumentParser(prog="./dev demo", description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--keep", action="store_true", help="leave it running, and say how to look at it")
+    parser.add_argument("--ssh-node", action="store_true", help="repair the servers with that hook, instead of agents")
     options = parser.parse_args()
     with Lab() as lab:
-        group, verdict = play(lab)
+        group, verdict = play(lab, options.ssh_node)
         say(f"\nVerdict: {verdict.acknowledged} writes acknowledged, {len(verdict.lost)} lost; "
             f"{verdict.unknown} without an answer, {verdict.failed} refused; "
             f"{len(verdict.overlaps)} acknowledged by two servers at a time.")
         if options.keep:
-            say(f"\nIt goes on until you press ^C. To look at it from another terminal:\n"
-                f"  {group.shell_command('status', CLUSTER, '--watch')}\n  logs: {lab.directory}/*/*.log")
             with contextlib.suppress(KeyboardInterrupt):
+                say(f"\nIt goes on until you press ^C. To look at it:\n  web page: {serve_page(group)}\n"
+                    f"  terminal: {group.shell_command('status', CLUSTER, '--watch')}\n"
+                    f"  logs:     {lab.directory}/*/*.log")
                 signal.pause()
         return 0 if verdict.sound else 1
 

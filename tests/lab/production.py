@@ -4,7 +4,8 @@
     site.adopt()
     site.power_off(site.servers[0])
 
-Each host runs PostgreSQL, PgBouncer with a write pool and a read pool, sshd, and a controller as an unprivileged user.
+Each host runs PostgreSQL, PgBouncer with a write pool and a read pool, a controller as an unprivileged user, and either an
+agent or sshd for the hook ssh-node.
 PostgreSQL accepts only TLS with SCRAM, archives its WAL, keeps its key read-only and logs into its data directory.
 The standbys come from `pg_basebackup -R`, so their password stands in primary_conninfo.
 """
@@ -17,6 +18,7 @@ from lab.frontends import SCRIPTS, PgBouncer
 from lab.hosts import wait_for
 
 USER = "daemon"  # Stands for `pgregent`: ssh needs an account, and every Debian has this one.
+SSH_NODE_VERSION = "15"
 
 # The last five settings take back the lab's short timeouts and its ready-made synchronous_standby_names.
 SETTINGS = """
@@ -53,10 +55,12 @@ def make_certificate(key, certificate, name, *options):
 
 
 class Production:
-    """pg1 is the primary, and each commit waits for one standby. @settings: more lines for postgresql.conf."""
+    """pg1 is the primary, and each commit waits for one standby. @settings: more lines for postgresql.conf.
+    @ssh_node: in place of agents. By default it is used on one of the versions that CI runs, so that both are tested."""
 
-    def __init__(self, lab, settings=""):
+    def __init__(self, lab, settings="", ssh_node=None):
         self.lab = lab
+        self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
         self.archive = lab.directory / "archive"
         self.archive.mkdir()
         postgres.give(self.archive)
@@ -69,7 +73,7 @@ class Production:
         primary.configure(synchronous_standby_names="ANY 1 (pg2, pg3)")
         self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca, tcp_keepidle=1, tcp_keepintvl=1)
                         for host in hosts]
-        for host in hosts:
+        for host in hosts if self.uses_ssh else ():
             self.ssh.serve(host)
         self.group = self._make_controllers(hosts)
 
@@ -115,7 +119,7 @@ class Production:
         passfile = installed / "pgpass"
         passfile.write_text(f"*:*:*:pgregent:{postgres.password('pgregent')}\n")
         passfile.chmod(0o600)
-        group = Controllers(self.lab, hosts=hosts, keeps_journal=False, log={"level": "info"},
+        group = Controllers(self.lab, hosts=hosts, keeps_journal=False, log={"level": "info"}, agents=not self.uses_ssh,
                             postgres={"passfile": str(passfile), "sslmode": "verify-full"})
         node_hooks = [{"name": name, "command": str(installed / "hooks/ssh-node"), "events": events, "timeout": timeout,
                        "env": {"HOOK_SSH": self.ssh.command}} for name, events, timeout in NODE_HOOKS]
@@ -129,7 +133,7 @@ class Production:
             member.config["data_dir"] = str(home / "record")
             member.config["hooks"] = [
                 {**pooler.hook(local=True), "command": str(installed / "hooks/pgbouncer"), "run_on": "every"},
-                *node_hooks]
+                *(node_hooks if self.uses_ssh else ())]
         group.tls.chmod(0o755)
         return group
 
@@ -161,7 +165,10 @@ class Production:
         """Start everything that starts at boot, PostgreSQL included."""
         index = self.servers.index(server)
         self.lab.heal()
-        self.ssh.serve(server.host)
+        if self.uses_ssh:
+            self.ssh.serve(server.host)
+        else:
+            self.group.agents[server.name].start()
         server.start(wait=False)
         self.poolers[index].start()
         self.group.members[index].start()
