@@ -249,7 +249,8 @@ class Lab:
         for host in self.hosts.values():
             host.reap()
         self.wires.reap()
-        clocks.sweep()
+        if loopback.IS_ROOT:
+            clocks.sweep()
         if not gone or list(guard.NAMESPACES.glob(f"{self.name}.*")):
             raise RuntimeError(f"{self.name} could not be removed whole")
 
