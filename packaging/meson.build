@@ -23,10 +23,7 @@ foreach unit : ['pgregentd.service', 'pgregent-agent.service']
 endforeach
 
 # Name: the program and its section of the manual.
-programs = {'pgregent': [pgregent, '1'], 'pgregentd': [pgregentd, '8']}
-if is_variable('pgregent_agent')
-  programs += {'pgregent-agent': [pgregent_agent, '8']}
-endif
+programs = {'pgregent': [pgregent, '1'], 'pgregentd': [pgregentd, '8'], 'pgregent-agent': [pgregent_agent, '8']}
 executables = []
 generated = [example]
 foreach name, program : programs

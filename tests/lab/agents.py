@@ -21,7 +21,7 @@ from lab.hosts import wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan")).resolve()
-PORT, HEALTH_PORT = 7433, 8008
+PORT, HEALTH_PORT = hosts.port(7433), hosts.port(8008)
 CLUSTER = "main"
 CONTROLLER_KEYS = {"agents": {"enabled": True, "timeout": "5min"}}  # For pgregent.yaml.
 HOST_OPS = {} if PORT == 7433 else {"agent_port": PORT}  # For a node of the specification.
