@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from lab import agents, postgres
+from lab import postgres
 from lab.cluster import SETTINGS
 from lab.controllers import ROOT, Controllers
 from lab.hosts import wait_for
@@ -71,8 +71,7 @@ def start_archiving(lab, servers, command):
             file.write(f"archive_mode = on\narchive_command = 'test ! -e ../away && {command(server)}'\n")
         server.stop()
         server.start()
-    group = Controllers(lab, **agents.CONTROLLER_KEYS)
-    agents.start(servers, group.tls)
+    group = Controllers(lab, agents=True)
     group.start()
     group.apply(*servers, **SETTINGS)
     return group

@@ -3,7 +3,7 @@ import pytest
 
 from lab import postgres
 from lab.cluster import SETTINGS
-from lab.controllers import Controllers, node_hooks
+from lab.controllers import Controllers
 from lab.hosts import wait_for
 
 EXTENSIONS = """
@@ -47,7 +47,7 @@ def test_partitions_rotate_across_a_failover_and_the_old_primary_rejoins(lab, se
         server.stop()
         server.start()
     old.sql(SCHEMA, dbname="app")
-    group = Controllers(lab, hooks=node_hooks(lab))
+    group = Controllers(lab, agents=True)
     group.start()
     group.apply(*servers, **SETTINGS)
     rotate(old, 20)

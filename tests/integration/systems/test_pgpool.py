@@ -6,7 +6,7 @@ import psycopg2
 
 from lab import postgres
 from lab.cluster import SETTINGS
-from lab.controllers import Controllers, node_hooks
+from lab.controllers import Controllers
 from lab.frontends import SCRIPTS
 from lab.hosts import wait_for
 
@@ -84,7 +84,7 @@ def test_pgpool_routes_by_statement_after_a_switchover_and_a_failover(lab, serve
                  readers >= {standby.address for standby in standbys}, "reads reach every standby", every=0.05)
 
     wait_routes(pg1, pg2, pg3)
-    group = Controllers(lab, hooks=[hook, *node_hooks(lab)])
+    group = Controllers(lab, hooks=[hook], agents=True)
     group.start()
     group.apply(*servers, **SETTINGS)
     assert "Pgpool" not in group.run("check", "main").stdout
