@@ -1,12 +1,12 @@
 """Logical failover slots with real consumers: pg_recvlogical with pgoutput and wal2json, and a subscriber.
 
-The tests share one cluster, and each leaves it whole.
+The tests share one cluster, and each begins when it is whole again.
 """
 import time
 
 import pytest
 
-from lab import consumers, postgres
+from lab import agents, consumers, postgres
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
@@ -18,12 +18,14 @@ SETTINGS = {"failover": {"cooldown": "0s"}, "switchover": {"deadline": "60s"}}
 class Site:
     """A cluster with a writer and three consumers."""
 
-    def __init__(self, lab):
+    def __init__(self, lab, has_agents):
         self.lab = lab
         self.servers = postgres.cluster(lab)
         consumers.enable(self.servers)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=node_hooks(lab), keeps_journal=False)
+        host_ops = agents.CONTROLLER_KEYS if has_agents else {"hooks": node_hooks(lab)}
+        self.group = Controllers(lab, keeps_journal=False, **host_ops)
+        self.fleet = agents.start(self.servers, self.group.tls) if has_agents else None
         self.group.start()
         self.group.apply(*self.servers, **SETTINGS)
         self.consumers = [consumers.Stream(self.client, self.servers, "pgoutput"),
@@ -66,10 +68,10 @@ class Site:
         return wait_for(lambda: (new := self.roles()[0]) is not old and new, "a new primary", every=0.3)
 
 
-@pytest.fixture(name="site", scope="module")
-def fixture_site():
+@pytest.fixture(name="site", scope="module", params=["agent", pytest.param("ssh-node", marks=pytest.mark.on_request)])
+def fixture_site(request):
     with Lab() as lab:
-        site = Site(lab)
+        site = Site(lab, has_agents=request.param == "agent")
         yield site
         site.group.stop()
 
