@@ -182,15 +182,17 @@ static void drop_leftover_on_standby(struct planner *it, const struct slot *slot
 {
     const struct slot_view *primary = it->world->views[it->record->primary];
     const struct slot *original = slot_view_find(primary, slot->name);
-    if (slot->kind == SLOT_FAILOVER && !slot->is_synced) {
-        /* From this server's time as the primary. It stops the synchronization of all slots. If the new primary
-         * lacks it, the consumer may still read the rest from here for a while. */
+    const struct carried_slot *carried = carried_find(it->world->carried, slot->name);
+    bool was_left_behind = slot->kind == SLOT_LOGICAL && it->node == it->record->recovery.old_primary &&
+                           carried != NULL && carried->state == CARRIED_LOST;
+    if ((slot->kind == SLOT_FAILOVER && !slot->is_synced) || was_left_behind) {
+        /* From this server's time as the primary. It would stop the synchronization of all slots. If the new
+         * primary lacks it, the consumer may still read the rest from here for a while. */
         bool is_in_the_way = original != NULL && original->kind == SLOT_FAILOVER;
         if (is_in_the_way || find_excess(it, slot) != NULL) {
             drop(it, slot, is_in_the_way ? NULL : find_excess(it, slot));
         }
-    } else if (slot->kind == SLOT_PHYSICAL && original == NULL &&
-               carried_find(it->world->carried, slot->name) == NULL &&
+    } else if (slot->kind == SLOT_PHYSICAL && original == NULL && carried == NULL &&
                find_owner(it, slot->name, strlen(STANDBY_SLOT_PREFIX)) != NO_NODE &&
                world_is_abandoned(it->world, slot)) {
         drop(it, slot, "slots.idle_timeout"); /* Patroni's copy of a member's slot. */

@@ -347,7 +347,7 @@ static void note_record(struct cluster *cluster, const struct core *core)
     cluster->version = record->version;
     cluster->wall_ms = core->wall_ms;
     cluster->may_change = !record_is_unsettled(record) && !record->paused && !record->released &&
-                          core->waiting.kind != REQUEST_FORGET;
+                          (core->waiting.id == 0 || core->waiting.kind != REQUEST_FORGET);
 }
 
 /* Returns the nodes that can be given a round. */

@@ -226,6 +226,7 @@ bool slot_view_serves_slots(const struct slot_view *view, const struct settings 
     return is_wanted && settings->slots_mode != SLOTS_OFF;
 }
 
+/* Slot synchronization cannot do without the standbys' slots on the primary. */
 bool slot_view_has_spare(const struct slot_view *view, unsigned n_promised)
 {
     return view->n_free > n_promised + (view->syncs_slots && !view->in_recovery ? 0 : SPARE_SLOTS);

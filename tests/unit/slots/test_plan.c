@@ -111,10 +111,13 @@ static void test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_wa
     site_slot(site, PG1, "left")->kind = SLOT_FAILOVER;
     site_slot(site, PG1, "left")->has_xmin = true;
     site_slot(site, PG1, "plain")->kind = SLOT_LOGICAL;
+    site_slot(site, PG1, "plain")->has_xmin = true;
+    site_remember(site);
     site_promote(site, PG2);
+    site_remember(site);
     assert_plan(PG1, "drop carried; list ; drop pgregent_pg3; reserve pgregent_pg3");
     site->world.now_ms += HOUR_MS;
-    assert_plan(PG1, "drop carried; drop left; list ; drop pgregent_pg3; reserve pgregent_pg3");
+    assert_plan(PG1, "drop carried; drop left; drop plain; list ; drop pgregent_pg3; reserve pgregent_pg3");
 }
 
 static void test_only_copies_are_dropped_with_the_original(void **state)
