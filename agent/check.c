@@ -21,14 +21,19 @@ static void check_entries(struct job *job)
     for (size_t i = 0; i < names.n; i++) {
         const char *path = TEXT("%s/%s", job->data, names.list[i]);
         if (!path_is_link(path) && path_exists(path) && access(path, R_OK) != 0) {
-            job_warn(job, "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one. Remove it,"
-                          " or change its owner", path);
+            job_warn(
+                job,
+                "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one. Remove it,"
+                " or change its owner",
+                path);
         }
     }
     names_release(&names);
     if (journal_find_mount_point(job, mount_point) != NULL) {
-        job_warn(job, "%s is a mount point, so the node cannot be rewound or cloned. Mount that disk elsewhere and"
-                      " link to it", mount_point);
+        job_warn(job,
+                 "%s is a mount point, so the node cannot be rewound or cloned. Mount that disk elsewhere and"
+                 " link to it",
+                 mount_point);
     }
 }
 
@@ -54,7 +59,8 @@ static void check_libraries(struct job *job, char *list)
         *find_library_directory(job, directory) == '\0') {
         return;
     }
-    for (const char *name = strtok_r(list, "\", ", &rest); name != NULL; name = strtok_r(NULL, "\", ", &rest)) {
+    for (const char *name = strtok_r(list, "\", ", &rest); name != NULL;
+         name = strtok_r(NULL, "\", ", &rest)) {
         const char *path = TEXT("%s/%s", *name == '/' ? "" : directory,
                                 name + (starts_with(name, "$libdir/") ? strlen("$libdir/") : 0));
         if (!path_exists(path) && !path_exists(TEXT("%s.so", path))) {
@@ -98,10 +104,12 @@ void verb_check(struct job *job)
     job_require(job, access(config->state_dir, W_OK) == 0, "write to", config->state_dir);
     unit_check_permission(job);
     if (config->n_command > 0 && *config->command[0] == '/' && access(config->command[0], X_OK) != 0) {
-        job_warn(job, "%s of clone.command cannot be executed, so clones use pg_basebackup", config->command[0]);
+        job_warn(job, "%s of clone.command cannot be executed, so clones use pg_basebackup",
+                 config->command[0]);
     }
     if (!journal_has_server(job)) {
-        job_warn(job, "%s holds no server. It is being repaired, or needs \"pgregent node reclone\"", job->data);
+        job_warn(job, "%s holds no server. It is being repaired, or needs \"pgregent node reclone\"",
+                 job->data);
         return;
     }
     node_verify_programs(job);

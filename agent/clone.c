@@ -35,7 +35,8 @@ static char *format_mark(const struct job *job, const char *word, char ret_text[
 static bool is_marked(const struct job *job, const char *word)
 {
     char mark[TEXT_SIZE], expected[TEXT_SIZE];
-    return strcmp(file_head(TEXT("%s/copy", job->work), mark, sizeof mark), format_mark(job, word, expected)) == 0;
+    return strcmp(file_head(TEXT("%s/copy", job->work), mark, sizeof mark),
+                  format_mark(job, word, expected)) == 0;
 }
 
 static void set_mark(struct job *job, const char *word)
@@ -59,7 +60,8 @@ static bool has_fresh_copy(const struct job *job)
 {
     struct stat status;
     return (is_marked(job, "copied") || is_marked(job, "restored")) &&
-           path_exists(TEXT("%s/new/PG_VERSION", job->work)) && stat(TEXT("%s/copy", job->work), &status) == 0 &&
+           path_exists(TEXT("%s/new/PG_VERSION", job->work)) &&
+           stat(TEXT("%s/copy", job->work), &status) == 0 &&
            llabs((long long)(time(NULL) - status.st_mtime)) < COPY_KEPT_S;
 }
 
@@ -77,7 +79,7 @@ static void remove_copy(struct job *job)
     if (path_exists(job->work)) {
         remove_entry(job, "copy");
         job_require(job, path_sync(job->work), "sync", job->work);
-        places_forget(job, true);
+        places_forget(job, path_exists(TEXT("%s/new", job->work))); /* Otherwise they are the server's now. */
         remove_entry(job, "new");
         remove_entry(job, "copy.new");
         remove_entry(job, SOURCE_CONF);
@@ -152,10 +154,11 @@ static bool has_old_data(const struct job *job)
 
 static _Noreturn void refuse_for_space(struct job *job, const struct copy *copy)
 {
-    job_refuse(job, "not enough disk space for the clone (%s%llu MB free). Free some%s",
-               copy->needed_bytes == 0 ? "" : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
-               (unsigned long long)copy->free_bytes >> 20,
-               has_old_data(job) ? ", or set clone.on_low_space: discard in agent.yaml. The old data was kept" : "");
+    job_refuse(
+        job, "not enough disk space for the clone (%s%llu MB free). Free some%s",
+        copy->needed_bytes == 0 ? "" : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
+        (unsigned long long)copy->free_bytes >> 20,
+        has_old_data(job) ? ", or set clone.on_low_space: discard in agent.yaml. The old data was kept" : "");
 }
 
 /* A backup that did not lead to a working standby would be restored again and again. */
@@ -164,7 +167,8 @@ static bool may_restore(struct job *job)
     char text[TEXT_SIZE], mark[TEXT_SIZE];
     (void)file_head(TEXT("%s/restored", job->config->state_dir), text, sizeof text);
     if (job->config->n_command > 0 && strcmp(text, format_mark(job, "restored", mark)) == 0) {
-        job_say(job, "using pg_basebackup instead of clone.command: the node was already restored in this epoch");
+        job_say(job,
+                "using pg_basebackup instead of clone.command: the node was already restored in this epoch");
         return false;
     }
     return job->config->n_command > 0;
@@ -186,7 +190,8 @@ static void make_copy(struct job *job, struct primary *primary)
             continue;
         }
         /* Half-rewound files are of no use to anyone. */
-        if (!has_old_data(job) || (journal_has_server(job) && job->config->on_low_space != ON_LOW_SPACE_DISCARD)) {
+        if (!has_old_data(job) ||
+            (journal_has_server(job) && job->config->on_low_space != ON_LOW_SPACE_DISCARD)) {
             refuse_for_space(job, &copy);
         }
         if (journal_has_server(job) && job_is_abandoned()) {
@@ -197,7 +202,8 @@ static void make_copy(struct job *job, struct primary *primary)
     }
     job_step(job, "clone.received");
     const char *settings = TEXT("%s/new/" AUTO_CONF, job->work);
-    job_require(job, rename(settings, TEXT("%s/" SOURCE_CONF, job->work)) == 0 || errno == ENOENT, "move", settings);
+    job_require(job, rename(settings, TEXT("%s/" SOURCE_CONF, job->work)) == 0 || errno == ENOENT, "move",
+                settings);
     places_sync(job, TEXT("%s/new", job->work));
     set_mark(job, restores ? "restored" : "copied");
     job_step(job, "clone.copied");
@@ -235,8 +241,8 @@ static char *relocate(const struct job *job, const char *command, char ret_text[
 {
     const char *new = TEXT("%s/new", job->work), *found = strstr(command, new);
     return found == NULL ? text_format(ret_text, SETTING_VALUE_SIZE, "%s", command)
-                         : text_format(ret_text, SETTING_VALUE_SIZE, "%.*s%s%s", (int)(found - command), command,
-                                       job->data, found + strlen(new));
+                         : text_format(ret_text, SETTING_VALUE_SIZE, "%.*s%s%s", (int)(found - command),
+                                       command, job->data, found + strlen(new));
 }
 
 static void choose_restore_command(struct job *job, const char *new)
@@ -245,7 +251,8 @@ static void choose_restore_command(struct job *job, const char *new)
     struct program program;
     (void)settings_read(TEXT("%s/" SOURCE_CONF, job->work), "restore_command", source);
     if (is_marked(job, "restored")) {
-        const char *own = server_show(job, "restore_command", &program), *path = TEXT("%s/restored", job->config->state_dir);
+        const char *own = server_show(job, "restore_command", &program),
+                   *path = TEXT("%s/restored", job->config->state_dir);
         if ((own == NULL || *own == '\0') && *source != '\0') {
             journal_set_restore_command(job, new, relocate(job, source, text));
         }
@@ -256,11 +263,19 @@ static void choose_restore_command(struct job *job, const char *new)
     }
 }
 
+/* After a failure that may pass, the next request can still use it. */
+static void remove_refused_copy(struct job *job)
+{
+    if (job->code == AGENT_REFUSED) {
+        remove_copy(job);
+    }
+}
+
 static void install(struct job *job, const struct primary *primary)
 {
     const char *new = TEXT("%s/new", job->work);
     job_progress(job, "installing", 0, 0);
-    job->on_failure = remove_copy;
+    job->on_failure = remove_refused_copy;
     retire_server(job);
     job->on_failure = NULL;
     journal_make_standby(job, new, primary->conninfo);
@@ -282,8 +297,10 @@ static bool resumes_earlier_clone(struct job *job)
     char cloned[STAMP_SIZE], stamp[SETTING_VALUE_SIZE], reason[START_REASON_SIZE];
     (void)file_head(TEXT("%s/cloned", job->config->state_dir), cloned, sizeof cloned);
     (void)settings_read(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp);
-    bool is_finished = strcmp(cloned, stamp) == 0 && (strcmp(cloned, job->stamp_text) == 0 || job->has_awaited_clone);
-    if ((!is_finished && journal_read(job) != JOURNAL_INSTALLED) || settings_read_stamp(job->data).epoch != job->epoch ||
+    bool is_finished =
+        strcmp(cloned, stamp) == 0 && (strcmp(cloned, job->stamp_text) == 0 || job->has_awaited_clone);
+    if ((!is_finished && journal_read(job) != JOURNAL_INSTALLED) ||
+        settings_read_stamp(job->data).epoch != job->epoch ||
         !path_exists(TEXT("%s/standby.signal", job->data)) || !journal_has_server(job)) {
         return false;
     }
@@ -318,7 +335,9 @@ void verb_reclone(struct job *job)
         server_start(job);
     }
     const char *path = TEXT("%s/cloned", job->config->state_dir);
-    job_require(job, file_replace(path, settings_read(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp), false),
-                "write", path);
+    job_require(
+        job,
+        file_replace(path, settings_read(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp), false),
+        "write", path);
     clone_remove_leftovers(job);
 }

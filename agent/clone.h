@@ -12,7 +12,7 @@ void verb_reclone(struct job *job);
 
 enum running_copy {
     RUNNING_COPY_NONE,
-    RUNNING_COPY_WANTED,   /* It is the one that @job asks for. */
+    RUNNING_COPY_WANTED, /* It is the one that @job asks for. */
     RUNNING_COPY_UNWANTED,
 };
 

@@ -65,8 +65,9 @@ static int check_postgres(const void *object, struct error *err)
         (config->state_dir[length] == '/' || config->state_dir[length] == '\0')) {
         return error_set(err, ERR_INVALID, "data_dir contains state_dir, which a clone would replace");
     }
-    return *config->service == '-' ? error_set(err, ERR_INVALID, "service: expected the name of a systemd unit")
-                                   : ERR_OK;
+    return *config->service == '-'
+               ? error_set(err, ERR_INVALID, "service: expected the name of a systemd unit")
+               : ERR_OK;
 }
 
 static int check_clone(const void *object, struct error *err)
@@ -80,7 +81,8 @@ static int check_clone(const void *object, struct error *err)
     for (unsigned i = 0; i < config->n_command; i++) {
         for (const char *at = config->command[i]; (at = strchr(at, '%')) != NULL; at += 2) {
             if (at[1] != 'd' && at[1] != '%') {
-                return error_set(err, ERR_INVALID, "command: \"%s\": only %%d and %%%% may follow a percent sign",
+                return error_set(err, ERR_INVALID,
+                                 "command: \"%s\": only %%d and %%%% may follow a percent sign",
                                  config->command[i]);
             }
             has_directory |= i > 0 && at[1] == 'd';
@@ -89,9 +91,10 @@ static int check_clone(const void *object, struct error *err)
     /* Without it, the tool would write to its default, which is the live data directory. */
     return config->n_command == 0 || has_directory
                ? ERR_OK
-               : error_set(err, ERR_INVALID,
-                           "command: expected a list of arguments with %%d for the directory to fill, such as "
-                           "[pgbackrest, --stanza=main, --pg1-path=%%d, restore]");
+               : error_set(
+                     err, ERR_INVALID,
+                     "command: expected a list of arguments with %%d for the directory to fill, such as "
+                     "[pgbackrest, --stanza=main, --pg1-path=%%d, restore]");
 }
 
 static const struct key postgres_keys[] = {

@@ -63,8 +63,9 @@ static void fail(struct client *client, enum agent_code code, const char *why)
 
 static void answer_status(struct client *client)
 {
-    json_t *answer = json_pack("{s:i, s:{s:s, s:o*}}", "code", AGENT_DONE, "result", "version", PGREGENT_VERSION,
-                               "progress", lock_read_progress(client->agent->config.state_dir));
+    json_t *answer =
+        json_pack("{s:i, s:{s:s, s:o*}}", "code", AGENT_DONE, "result", "version", PGREGENT_VERSION,
+                  "progress", lock_read_progress(client->agent->config.state_dir));
     on_answer(client, answer);
     json_decref(answer);
 }
@@ -86,7 +87,8 @@ static bool on_request(void *data, json_t *request)
         health_hear_controller(json_object_get(request, "arguments"));
         answer_status(client);
     } else if (!verb_exists(verb)) {
-        fail(client, AGENT_REFUSED, "pgregent-agent " PGREGENT_VERSION " does not know this request. Upgrade it");
+        fail(client, AGENT_REFUSED,
+             "pgregent-agent " PGREGENT_VERSION " does not know this request. Upgrade it");
     } else {
         client->operation = operation_start(client->agent->loop, config, request, on_answer, client, &err);
         if (client->operation == NULL) {
@@ -99,8 +101,8 @@ static bool on_request(void *data, json_t *request)
 static bool is_peer(const struct client *client, const struct tls_identity *peer)
 {
     char name[TLS_AGENT_NAME_SIZE];
-    return peer->is_agent &&
-           tls_stream_is_for(&client->stream, tls_agent_name(client->agent->config.cluster, peer->name, name));
+    return peer->is_agent && tls_stream_is_for(&client->stream, tls_agent_name(client->agent->config.cluster,
+                                                                               peer->name, name));
 }
 
 static void on_opened(struct tls_stream *stream)
@@ -126,7 +128,8 @@ static void on_opened(struct tls_stream *stream)
 static void on_received(struct tls_stream *stream, const void *bytes, size_t length)
 {
     struct client *client = stream->data;
-    if (client->kind != KIND_CONTROLLER || !json_reader_feed(&client->reader, bytes, length, on_request, client)) {
+    if (client->kind != KIND_CONTROLLER ||
+        !json_reader_feed(&client->reader, bytes, length, on_request, client)) {
         dismiss(client);
     }
 }
@@ -180,8 +183,9 @@ int control_open(struct agent *agent, struct error *err)
     listener.data = agent;
     int rv = uv_tcp_bind(&listener, (const struct sockaddr *)&address, 0);
     rv = rv == 0 ? uv_listen((uv_stream_t *)&listener, SOMAXCONN, on_connection) : rv;
-    return rv == 0 ? ERR_OK
-                   : error_set(err, ERR_IO, "could not listen on %s: %s", agent->config.listen, uv_strerror(rv));
+    return rv == 0
+               ? ERR_OK
+               : error_set(err, ERR_IO, "could not listen on %s: %s", agent->config.listen, uv_strerror(rv));
 }
 
 bool control_has_peers(void)

@@ -51,7 +51,8 @@ static void check_space(const struct job *job, struct copy *copy, uint64_t bytes
 {
     uint64_t left = total_bytes > bytes ? total_bytes - bytes : 0;
     copy->needed_bytes = (uint64_t)((double)total_bytes * copy->compression) + RESERVE_BYTES;
-    copy->is_short |= left > 0 && places_free_bytes(job) < (uint64_t)((double)left * copy->compression) + RESERVE_BYTES / 2;
+    copy->is_short |=
+        left > 0 && places_free_bytes(job) < (uint64_t)((double)left * copy->compression) + RESERVE_BYTES / 2;
 }
 
 static void begin(const struct job *job, struct copy *copy)
@@ -86,9 +87,10 @@ static bool conclude(struct job *job, struct copy *copy, int status, const struc
 /* "OID LOCATION" on a line for each tablespace outside the data directory. NULL: see primary->error. */
 static char *list_tablespaces(struct job *job, struct primary *primary)
 {
-    return primary_ask(job, primary,
-                       "SELECT string_agg(oid || ' ' || pg_tablespace_location(oid), E'\\n') FROM pg_tablespace"
-                       " WHERE pg_tablespace_location(oid) LIKE '/%'");
+    return primary_ask(
+        job, primary,
+        "SELECT string_agg(oid || ' ' || pg_tablespace_location(oid), E'\\n') FROM pg_tablespace"
+        " WHERE pg_tablespace_location(oid) LIKE '/%'");
 }
 
 static bool has_entries(const char *directory)
@@ -119,8 +121,8 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
     char place[PATH_MAX], from[PATH_MAX], to[PATH_MAX], *rest = NULL;
     char *spaces = list_tablespaces(job, primary);
     if (spaces == NULL && *job->place != '\0' && has_entries(TEXT("%s/pg_tblspc", job->place))) {
-        job_try_later(job, "cannot list the tablespaces of %s: %s. Check rewind.user and pg_hba.conf", primary->name,
-                      primary->error);
+        job_try_later(job, "cannot list the tablespaces of %s: %s. Check rewind.user and pg_hba.conf",
+                      primary->name, primary->error);
     }
     for (const char *line = spaces == NULL ? NULL : strtok_r(spaces, "\n", &rest); line != NULL;
          line = strtok_r(NULL, "\n", &rest)) {
@@ -128,7 +130,8 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
         unsigned long oid = strtoul(line, &location, 10);
         location += *location == ' ';
         (void)places_choose(job, TEXT("pg_tblspc/%lu", oid), location, place);
-        names_add(arguments, TEXT("--tablespace-mapping=%s=%s", escape_equals(location, from), escape_equals(place, to)));
+        names_add(arguments, TEXT("--tablespace-mapping=%s=%s", escape_equals(location, from),
+                                  escape_equals(place, to)));
     }
     free(spaces);
 }
@@ -157,9 +160,9 @@ enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
     const char *new = TEXT("%s/new", job->work);
     const char *password = login_format(&copy->primary->replication, "pgregent_clone", login);
     bool is_spread = strcmp(json_text_at(job->arguments, "checkpoint"), "spread") == 0;
-    for (const char *const *word = ARGUMENTS(TEXT("%s/pg_basebackup", job->bin), "--dbname", login, "--no-password",
-                                             "--pgdata", new, "--checkpoint", is_spread ? "spread" : "fast",
-                                             "--no-sync", "--progress");
+    for (const char *const *word =
+             ARGUMENTS(TEXT("%s/pg_basebackup", job->bin), "--dbname", login, "--no-password", "--pgdata",
+                       new, "--checkpoint", is_spread ? "spread" : "fast", "--no-sync", "--progress");
          *word != NULL; word++) {
         names_add(&arguments, *word);
     }
@@ -215,7 +218,8 @@ static bool should_stop_restore(struct job *job, void *data)
         return is_superseded;
     }
     uint64_t bytes = tree_measure(TEXT("%s/new", job->work)).apparent_bytes;
-    copy->looked_ms += (clock_now_ms() - copy->looked_ms) * 10; /* A large directory is measured less often. */
+    copy->looked_ms +=
+        (clock_now_ms() - copy->looked_ms) * 10; /* A large directory is measured less often. */
     job_progress(job, "restoring", bytes, bytes < copy->total_bytes ? copy->total_bytes : 0);
     copy->is_short = places_free_bytes(job) < RESERVE_BYTES / 2;
     return copy->is_short || node_was_placed_since(job);
@@ -258,7 +262,8 @@ static void arrange_wal(struct job *job, const struct primary *primary, const ch
     const char *file = TEXT("%s/%08X.history", wal, primary->position.timeline);
     job_require(job, *history == '\0' || file_replace(file, history, false), "write", file);
     if (has_wal_link(job)) {
-        struct program move = {.arguments = ARGUMENTS("mv", "-T", wal, places_choose(job, "pg_wal", "", place)),
+        struct program move = {.arguments =
+                                   ARGUMENTS("mv", "-T", wal, places_choose(job, "pg_wal", "", place)),
                                .has_no_deadline = true};
         if (program_run(job, &move) != 0) {
             job_try_later(job, "could not move the restored WAL to its disk: %s", last_lines(move.output, 1));

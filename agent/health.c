@@ -64,8 +64,8 @@ static void on_sample(void)
     bool is_primary = routing_is_primary(&health.routing, now);
     health_server_answer(&health.routing);
     if (is_primary != health.was_primary && serves_checks()) {
-        log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"", is_primary ? "yes" : "no",
-                 health.routing.local.epoch, is_primary ? 200 : 503);
+        log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"",
+                 is_primary ? "yes" : "no", health.routing.local.epoch, is_primary ? 200 : 503);
     }
     if (health.is_report_due || is_primary != health.was_primary) {
         json_t *report = routing_describe(&health.routing, now);
@@ -128,8 +128,10 @@ void health_open(struct agent *agent)
 {
     health.agent = agent;
     health.routing.config = &agent->config;
-    health.sampler = (struct sampler){
-        .loop = agent->loop, .config = &agent->config, .sample = &health.routing.local, .on_sample = on_sample};
+    health.sampler = (struct sampler){.loop = agent->loop,
+                                      .config = &agent->config,
+                                      .sample = &health.routing.local,
+                                      .on_sample = on_sample};
     json_t *saved = json_load_file(TEXT("%s/" MEMORY_FILE, agent->config.state_dir), 0, NULL);
     routing_load(&health.routing, saved);
     json_decref(saved);

@@ -75,7 +75,8 @@ static void respond(struct connection *connection, int status, const char *body)
 
 void health_server_answer(const struct routing *routing)
 {
-    for (struct connection *connection = server.connections; connection != NULL; connection = connection->next) {
+    for (struct connection *connection = server.connections; connection != NULL;
+         connection = connection->next) {
         if (connection->state == WAITING) {
             int status = routing_answer(routing, connection->request.target, clock_now_ms());
             json_t *shown = connection->request.wants_body && status != 404 ? routing_show(routing) : NULL;
@@ -138,7 +139,8 @@ static void drop_old_connections(void)
 {
     unsigned n = 0;
     uint64_t now = clock_now_ms();
-    for (struct connection *connection = server.connections; connection != NULL; connection = connection->next) {
+    for (struct connection *connection = server.connections; connection != NULL;
+         connection = connection->next) {
         if (++n >= CONNECTIONS_MAX || now - connection->accepted_ms > TIMEOUT_MS) {
             hang_up(connection);
         }
@@ -191,13 +193,15 @@ void health_server_open(struct agent *agent, void (*on_request)(void))
     int rv = uv_tcp_bind(&server.listener, (const struct sockaddr *)&address, 0);
     rv = rv == 0 ? uv_listen((uv_stream_t *)&server.listener, SOMAXCONN, on_connection) : rv;
     if (rv == 0) {
-        log_info("health.listening", "address=%s msg=\"answering health checks\"", agent->config.health_listen);
+        log_info("health.listening", "address=%s msg=\"answering health checks\"",
+                 agent->config.health_listen);
         return;
     }
     uv_close((uv_handle_t *)&server.listener, on_listener_closed);
     if (!server.has_complained) {
         server.has_complained = true;
-        log_warning("health.failed", "message=\"%s\" msg=\"cannot listen on %s for health checks; trying every second\"",
+        log_warning("health.failed",
+                    "message=\"%s\" msg=\"cannot listen on %s for health checks; trying every second\"",
                     uv_strerror(rv), agent->config.health_listen);
     }
 }

@@ -15,7 +15,8 @@ static int parse_line(struct http_request *request)
         return 400;
     }
     const char *authority = *target == '/' ? NULL : strstr(target, "://");
-    request->target = authority != NULL ? authority + strlen("://") + strcspn(authority + strlen("://"), "/?") : target;
+    request->target =
+        authority != NULL ? authority + strlen("://") + strcspn(authority + strlen("://"), "/?") : target;
     request->wants_body = strcmp(method, "GET") == 0;
     return request->wants_body || strcmp(method, "HEAD") == 0 || strcmp(method, "OPTIONS") == 0 ? 0 : 501;
 }
@@ -73,7 +74,8 @@ static void decode(const char *text, size_t length, char *ret_text, size_t size)
     ret_text[used] = '\0';
 }
 
-const char *http_query_next(const char *query, char *ret_name, size_t name_size, char *ret_value, size_t value_size)
+const char *http_query_next(const char *query, char *ret_name, size_t name_size, char *ret_value,
+                            size_t value_size)
 {
     size_t length = strcspn(query, "&"), name_length = strcspn(query, "&=");
     size_t skipped = name_length + (name_length < length);

@@ -26,7 +26,8 @@ bool http_request_feed(struct http_request *request, const char *bytes, size_t l
 size_t http_format_response(int status, const char *body, char *ret_text, size_t size);
 
 /* Decodes the first pair of "a=1&b=2", cut to fit. Returns the rest, or NULL if @query is empty. */
-const char *http_query_next(const char *query, char *ret_name, size_t name_size, char *ret_value, size_t value_size);
+const char *http_query_next(const char *query, char *ret_name, size_t name_size, char *ret_value,
+                            size_t value_size);
 
 /* The first value of @name that is not empty. */
 bool http_query_get(const char *query, const char *name, char *ret_value, size_t size);

@@ -83,7 +83,8 @@ void job_finish(struct job *job)
              "verb=%s epoch=%u code=%d took_ms=%llu msg=\"%s of %s %s\"", job->verb, job->epoch, job->code,
              (unsigned long long)(clock_now_ms() - job->started_ms), job->verb, job->node,
              job->code == AGENT_DONE ? "completed" : "failed");
-    json_t *answer = json_pack("{s:i, s:s, s:o*}", "code", job->code, "output", job->output, "result", job->result);
+    json_t *answer =
+        json_pack("{s:i, s:s, s:o*}", "code", job->code, "output", job->output, "result", job->result);
     (void)dprintf(WORKER_FD, "%s\n", json_dumps(answer, JSON_COMPACT));
     _exit(0);
 }

@@ -34,6 +34,7 @@ struct job {
     json_t *result; /* For the verb to set. */
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
+    enum agent_code code; /* Of that failure. */
 
     /* Set by node_locate(). */
     char data[PATH_MAX];  /* data_dir, without links */
@@ -45,7 +46,6 @@ struct job {
     bool has_awaited_clone; /* Another worker was making the same clone when this one began. */
 
     /* Private. */
-    enum agent_code code;
     char output[4096];
     uint64_t started_ms;
     const char *phase;

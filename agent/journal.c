@@ -69,7 +69,8 @@ const char *journal_find_mount_point(const struct job *job, char ret_path[PATH_M
     const char *found = NULL, *prefix = TEXT("%s/", job->data);
     FILE *mounts = setmntent("/proc/self/mounts", "re");
     journal_list_own_files(job, &own);
-    for (const struct mntent *mount; mounts != NULL && found == NULL && (mount = getmntent(mounts)) != NULL;) {
+    for (const struct mntent *mount;
+         mounts != NULL && found == NULL && (mount = getmntent(mounts)) != NULL;) {
         const char *rest = starts_with(mount->mnt_dir, prefix) ? mount->mnt_dir + strlen(prefix) : NULL;
         if (rest != NULL && !names_have(&own, TEXT("%.*s", (int)strcspn(rest, "/"), rest))) {
             found = text_format(ret_path, PATH_MAX, "%s", mount->mnt_dir);
@@ -167,7 +168,8 @@ void journal_move_out(struct job *job)
     make_links_absolute(job);
     job_step(job, "journal.leaving");
     move(job, job->data, old, "PG_VERSION");
-    if (path_exists(TEXT("%s/global", job->data))) { /* This also stops a postmaster that has read PG_VERSION. */
+    if (path_exists(
+            TEXT("%s/global", job->data))) { /* This also stops a postmaster that has read PG_VERSION. */
         move(job, job->data, old, "global");
     }
     sync_both(job, job->data, old);
@@ -234,7 +236,8 @@ void journal_make_standby(struct job *job, const char *directory, const char *co
     }
     /* The signal comes first: a primary must not lose its fence. */
     job_require(job, path_exists(signal) || file_replace(signal, "", true), "create", signal);
-    job_require(job, tree_remove(TEXT("%s/recovery.signal", directory)), "remove recovery.signal from", directory);
+    job_require(job, tree_remove(TEXT("%s/recovery.signal", directory)), "remove recovery.signal from",
+                directory);
     job_require(job, settings_edit(TEXT("%s/" AUTO_CONF, job->data), settings, edits), "write", settings);
 }
 

@@ -15,7 +15,7 @@
 
 enum journal_state {
     JOURNAL_NONE,
-    JOURNAL_MOVING,     /* old/ and the data directory together hold usable files. After a crash they move back. */
+    JOURNAL_MOVING, /* old/ and the data directory together hold usable files. After a crash they move back. */
     JOURNAL_DAMAGED,    /* old/ is half rewound or discarded. Only a clone helps. */
     JOURNAL_INSTALLING, /* new/ is complete. After a crash it moves in. */
     JOURNAL_INSTALLED,  /* The clone has not accepted connections yet, so old/ is still kept. */

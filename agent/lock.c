@@ -56,7 +56,8 @@ pid_t lock_holder(const char *state_dir)
 json_t *lock_read_progress(const char *state_dir)
 {
     char text[512];
-    json_t *progress = json_loads(file_head(TEXT("%s/" PROGRESS_FILE, state_dir), text, sizeof text), 0, NULL);
+    json_t *progress =
+        json_loads(file_head(TEXT("%s/" PROGRESS_FILE, state_dir), text, sizeof text), 0, NULL);
     if (progress != NULL && json_integer_value(json_object_get(progress, "pid")) != lock_holder(state_dir)) {
         json_decref(progress);
         return NULL;

@@ -45,7 +45,8 @@ static int load(struct agent *ret_agent, void (*warn)(const char *), struct erro
                                         .key = config->tls_key};
     int rv = agent_config_load(config_path, config, err);
     rv = rv == ERR_OK ? certificate_check(&use, warn, err) : rv;
-    rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, &ret_agent->tls, err) : rv;
+    rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, &ret_agent->tls, err)
+                      : rv;
     if (rv != ERR_OK) {
         return rv;
     }
@@ -67,9 +68,9 @@ static void free_contexts(struct agent *owner)
 
 static bool needs_restart(const struct agent_config *a, const struct agent_config *b)
 {
-    return strcmp(a->cluster, b->cluster) != 0 || strcmp(a->node, b->node) != 0 || strcmp(a->listen, b->listen) != 0 ||
-           strcmp(a->state_dir, b->state_dir) != 0 || strcmp(a->health_listen, b->health_listen) != 0 ||
-           a->health_tls != b->health_tls;
+    return strcmp(a->cluster, b->cluster) != 0 || strcmp(a->node, b->node) != 0 ||
+           strcmp(a->listen, b->listen) != 0 || strcmp(a->state_dir, b->state_dir) != 0 ||
+           strcmp(a->health_listen, b->health_listen) != 0 || a->health_tls != b->health_tls;
 }
 
 static void on_reload(uv_signal_t *handle, int signal)
@@ -80,14 +81,16 @@ static void on_reload(uv_signal_t *handle, int signal)
     (void)signal;
     int rv = load(&next, NULL, &err);
     if (rv == ERR_OK && needs_restart(&agent.config, &next.config)) {
-        rv = error_set(&err, ERR_INVALID,
-                       "a change of cluster, node, listen, state_dir, health.listen or health.tls needs a restart");
+        rv = error_set(
+            &err, ERR_INVALID,
+            "a change of cluster, node, listen, state_dir, health.listen or health.tls needs a restart");
     }
     if (rv != ERR_OK) {
         free_contexts(&next);
-        log_error("config.refused",
-                  "message=\"%s\" msg=\"the configuration was not reloaded; the previous one stays in force\"",
-                  err.message);
+        log_error(
+            "config.refused",
+            "message=\"%s\" msg=\"the configuration was not reloaded; the previous one stays in force\"",
+            err.message);
         return;
     }
     if (!tls_context_equals(agent.tls, next.tls)) {
@@ -150,7 +153,8 @@ static void warn_of_environment(void)
     if (stat(agent.config.data_dir, &status) != 0) {
         print_warning(TEXT("postgres.data_dir: %s: %s", agent.config.data_dir, strerror(errno)));
     } else if (status.st_uid != geteuid()) {
-        print_warning(TEXT("the agent must run as the owner of %s; check as that user", agent.config.data_dir));
+        print_warning(
+            TEXT("the agent must run as the owner of %s; check as that user", agent.config.data_dir));
     }
 }
 
@@ -166,8 +170,8 @@ static int run(void)
     }
     recover_files();
     health_open(&agent);
-    log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"", agent.config.cluster,
-             agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
+    log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"",
+             agent.config.cluster, agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
     (void)uv_run(agent.loop, UV_RUN_DEFAULT);
     if (resolve_is_busy()) {
         _exit(EXIT_SUCCESS); /* exit() would wait for the name server. */
@@ -207,7 +211,8 @@ int main(int argc, char **argv)
         return printf("%s: good\n", config_path) < 0;
     }
     if (geteuid() == 0) {
-        (void)fputs("pgregent-agent: must not run as root; start it as the owner of the data directory\n", stderr);
+        (void)fputs("pgregent-agent: must not run as root; start it as the owner of the data directory\n",
+                    stderr);
         return EXIT_BAD_CONFIGURATION;
     }
     return run();

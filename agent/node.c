@@ -25,7 +25,8 @@ static bool is_check(const struct job *job)
 
 void node_set_version(struct job *job, unsigned version)
 {
-    const char *debian = TEXT("/usr/lib/postgresql/%u/bin", version), *red_hat = TEXT("/usr/pgsql-%u/bin", version);
+    const char *debian = TEXT("/usr/lib/postgresql/%u/bin", version),
+               *red_hat = TEXT("/usr/pgsql-%u/bin", version);
     job->version = version;
     (void)text_format(job->bin, sizeof job->bin, "%s",
                       *job->config->bin_dir != '\0'                  ? job->config->bin_dir
@@ -74,7 +75,8 @@ void node_locate(struct job *job)
         bool is_empty = holds_only_own_files(job);
         job->place[0] = '\0';
         if (!is_empty || (strcmp(job->verb, "reclone") != 0 && !is_check(job))) {
-            job_try_later(job, "there is no PostgreSQL data directory at %s. Check that its disk is mounted%s",
+            job_try_later(job,
+                          "there is no PostgreSQL data directory at %s. Check that its disk is mounted%s",
                           job->data, is_empty ? ", or run \"pgregent node reclone\"" : "");
         }
     }
@@ -124,36 +126,50 @@ static void verify_stamp(struct job *job, const struct stamp *stamp, bool is_run
     }
     /* A new standby carries the stamp of its source until `apply` has added it. */
     if (strcmp(stamp->node, job->node) != 0 && !(is_check(job) && is_running)) {
-        job_refuse(job, "%s is stamped for node %s. " UNCHANGED "; if it is a copy of %s, see \"Copies\" in ssh-node.md",
+        job_refuse(job,
+                   "%s is stamped for node %s. " UNCHANGED
+                   "; if it is a copy of %s, see \"Copies\" in ssh-node.md",
                    job->data, stamp->node, stamp->node);
     }
+}
+
+/* A running postmaster must not pass for a stopped one. A process of another user has merely reused the pid. */
+static bool is_hidden(pid_t pid)
+{
+    struct stat status;
+    char text[1024];
+    (void)file_head(TEXT("/proc/%d/status", pid), text, sizeof text);
+    return strstr(text, TEXT("\nUid:\t%u\t", geteuid())) != NULL && process_is_postgres(pid) &&
+           stat(TEXT("/proc/%d/cwd", pid), &status) != 0 && errno == EACCES &&
+           *file_head(TEXT("/proc/%d/cmdline", pid), text, sizeof text) != '\0';
 }
 
 void node_verify(struct job *job)
 {
     struct postmaster postmaster;
-    struct stat status;
     struct stamp stamp = settings_read_stamp(job->data);
     bool is_running = postmaster_read(job->data, &postmaster);
-    if (!is_running && process_is_postgres(postmaster.pid) &&
-        stat(TEXT("/proc/%d/cwd", postmaster.pid), &status) != 0 && errno == EACCES &&
-        file_head(TEXT("/proc/%d/cmdline", postmaster.pid), (char[2]){0}, 2)[0] != '\0') {
-        job_try_later(job, "the agent may not inspect the postmaster, process %d. Run both as the same user and group",
-                      postmaster.pid);
+    if (!is_running && is_hidden(postmaster.pid)) {
+        job_try_later(
+            job, "the agent may not inspect the postmaster, process %d. Run both as the same user and group",
+            postmaster.pid);
     }
     if (*stamp.node != '\0') {
         verify_stamp(job, &stamp, is_running);
     }
     uint64_t identifier = *job->place == '\0' ? 0 : control_read_identifier(job->place);
     if (identifier != 0 && job->system_identifier != 0 && identifier != job->system_identifier) {
-        job_refuse(job, "%s belongs to another cluster: its system identifier is %" PRIu64 ", not %" PRIu64 ". " UNCHANGED,
+        job_refuse(job,
+                   "%s belongs to another cluster: its system identifier is %" PRIu64 ", not %" PRIu64
+                   ". " UNCHANGED,
                    job->data, identifier, job->system_identifier);
     }
     if (is_running && strcmp(stamp.node, job->node) != 0) {
         verify_port(job, &postmaster);
     }
     if (!unit_verify(job) && *job->config->service != '\0' && is_check(job)) {
-        job_warn(job, "cannot tell whether the unit %s runs the server in %s", job->config->service, job->data);
+        job_warn(job, "cannot tell whether the unit %s runs the server in %s", job->config->service,
+                 job->data);
     }
 }
 
@@ -163,14 +179,15 @@ void node_verify_programs(struct job *job)
                                            "pg_rewind", "pg_basebackup", "pg_waldump"};
     for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
         if (access(TEXT("%s/%s", job->bin, programs[i]), X_OK) != 0) {
-            job_try_later(job, "%s/%s does not exist. Check postgres.bin_dir in agent.yaml", job->bin, programs[i]);
+            job_try_later(job, "%s/%s does not exist. Check postgres.bin_dir in agent.yaml", job->bin,
+                          programs[i]);
         }
     }
     struct program program = {.arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "--version")};
     const char *version = program_run(job, &program) == 0 ? strstr(program.output, ") ") : NULL;
     if (version == NULL || strtoul(version + 2, NULL, 10) != job->version) {
-        job_try_later(job, "%s has %s, but %s needs version %u. Check postgres.bin_dir in agent.yaml", job->bin,
-                      program.output, job->data, job->version);
+        job_try_later(job, "%s has %s, but %s needs version %u. Check postgres.bin_dir in agent.yaml",
+                      job->bin, program.output, job->data, job->version);
     }
 }
 
@@ -212,6 +229,7 @@ void node_serve_epoch(struct job *job)
     const char *path = TEXT("%s/epoch", job->config->state_dir);
     node_check_epoch(job);
     if (job->epoch > read_served_epoch(job)) {
-        job_require(job, file_replace(path, TEXT("%s %u\n", job->config->group, job->epoch), true), "write", path);
+        job_require(job, file_replace(path, TEXT("%s %u\n", job->config->group, job->epoch), true), "write",
+                    path);
     }
 }

@@ -65,7 +65,8 @@ static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf
 static void on_read(uv_stream_t *socket, ssize_t length, const uv_buf_t *buffer)
 {
     struct operation *operation = socket->data;
-    if (length < 0 || !json_reader_feed(&operation->reader, buffer->base, (size_t)length, on_answer, operation)) {
+    if (length < 0 ||
+        !json_reader_feed(&operation->reader, buffer->base, (size_t)length, on_answer, operation)) {
         json_t *answer = json_pack("{s:i, s:s+}", "code", AGENT_TRY_LATER, "output", operation->config.node,
                                    ": the agent's worker process ended unexpectedly. See the agent's log");
         (void)on_answer(operation, answer);
@@ -76,8 +77,9 @@ static void on_read(uv_stream_t *socket, ssize_t length, const uv_buf_t *buffer)
 static void on_worker_exit(uv_process_t *process, int64_t status, int signal)
 {
     if (status != 0 || signal != 0) {
-        log_warning("operation.killed", "pid=%d status=%d signal=%d msg=\"a worker process ended unexpectedly\"",
-                    process->pid, (int)status, signal);
+        log_warning("operation.killed",
+                    "pid=%d status=%d signal=%d msg=\"a worker process ended unexpectedly\"", process->pid,
+                    (int)status, signal);
 #ifdef PGREGENT_FAILPOINTS
         (void)unsetenv("PGREGENT_FAILPOINT"); /* The next worker has to get past it. */
 #endif
@@ -116,7 +118,8 @@ struct operation *operation_start(uv_loop_t *loop, const struct agent_config *co
         return NULL;
     }
     struct operation *operation = allocate(sizeof *operation);
-    *operation = (struct operation){.n_handles = 2, .config = *config, .request = text, .cb = cb, .data = data};
+    *operation =
+        (struct operation){.n_handles = 2, .config = *config, .request = text, .cb = cb, .data = data};
     n_operations++;
     (void)uv_pipe_init(loop, &operation->socket, 0);
     int rv = spawn(loop, operation);

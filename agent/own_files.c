@@ -14,9 +14,9 @@ enum { INCLUDE_DEPTH_MAX = 10 }; /* As in PostgreSQL. */
 
 /* What the server needs for recovery comes from the primary, whatever the settings say. */
 static const char *const reserved[] = {
-    "PG_VERSION",   "backup_label", "base",        "global",      "pg_commit_ts", "pg_dynshmem", "pg_logical",
-    "pg_multixact", "pg_notify",    "pg_replslot", "pg_serial",   "pg_snapshots", "pg_stat",     "pg_stat_tmp",
-    "pg_subtrans",  "pg_tblspc",    "pg_twophase", "pg_wal",      "pg_xact",
+    "PG_VERSION",   "backup_label", "base",        "global",    "pg_commit_ts", "pg_dynshmem", "pg_logical",
+    "pg_multixact", "pg_notify",    "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat",     "pg_stat_tmp",
+    "pg_subtrans",  "pg_tblspc",    "pg_twophase", "pg_wal",    "pg_xact",
 };
 
 struct search {
@@ -88,9 +88,13 @@ static void keep_named(struct search *search, const char *directory, const struc
                        unsigned depth)
 {
     const char *name = setting->name, *value = setting->value;
-    const char *path = TEXT("%s/%s", *value == '/' ? "" : starts_with(name, "include") ? directory : search->data, value);
-    if (strcmp(name, "include") == 0 || strcmp(name, "include_if_exists") == 0 || strcmp(name, "hba_file") == 0 ||
-        strcmp(name, "ident_file") == 0) {
+    const char *path = TEXT("%s/%s",
+                            *value == '/'                  ? ""
+                            : starts_with(name, "include") ? directory
+                                                           : search->data,
+                            value);
+    if (strcmp(name, "include") == 0 || strcmp(name, "include_if_exists") == 0 ||
+        strcmp(name, "hba_file") == 0 || strcmp(name, "ident_file") == 0) {
         keep_configuration(search, path, depth + 1);
     } else if (strcmp(name, "include_dir") == 0) {
         keep_path(search, path);

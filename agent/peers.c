@@ -35,7 +35,8 @@ static void on_opened(struct tls_stream *stream)
         tls_stream_is_for(stream, tls_agent_name(config->cluster, link->peer.name, name))) {
         tls_stream_settle(stream);
     } else {
-        tls_stream_close(stream, &(struct error){.code = ERR_REJECTED, .message = "it has another node's certificate"});
+        tls_stream_close(
+            stream, &(struct error){.code = ERR_REJECTED, .message = "it has another node's certificate"});
     }
 }
 
@@ -43,7 +44,8 @@ static bool on_message(void *data, json_t *state)
 {
     struct link *link = data;
     if (json_object_get(state, "epoch") == NULL) {
-        tls_stream_close(&link->stream, &(struct error){.code = ERR_REJECTED, .message = "it refuses this agent"});
+        tls_stream_close(&link->stream,
+                         &(struct error){.code = ERR_REJECTED, .message = "it refuses this agent"});
         return false;
     }
     link->on_state(link->peer.name, state);
@@ -65,7 +67,8 @@ static void on_closed(struct tls_stream *stream, const struct error *why)
     link->is_connected = false;
     if (why->code == ERR_REJECTED) {
         link->retry_ms = clock_now_ms() + RETRY_REJECTED_MS;
-        log_warning("peer.refused", "node=%s message=\"%s\" msg=\"cannot use the agent of %s; check its certificate\"",
+        log_warning("peer.refused",
+                    "node=%s message=\"%s\" msg=\"cannot use the agent of %s; check its certificate\"",
                     link->peer.name, why->message, link->peer.name);
     }
 }
@@ -106,7 +109,8 @@ void peers_maintain(struct agent *agent, const struct routing *routing, peers_st
         }
         if (link == NULL) {
             link = allocate(sizeof *link);
-            *link = (struct link){.next = links, .agent = agent, .peer = *peer, .stream.data = link, .on_state = on_state};
+            *link = (struct link){
+                .next = links, .agent = agent, .peer = *peer, .stream.data = link, .on_state = on_state};
             links = link;
         }
         if (!link->is_connected && clock_now_ms() >= link->retry_ms) {

@@ -18,7 +18,9 @@ void places_require_movable(struct job *job)
 {
     char path[PATH_MAX];
     if (journal_find_mount_point(job, path) != NULL) {
-        job_refuse(job, "%s is a mount point inside the data directory. Mount that disk elsewhere and link to it", path);
+        job_refuse(job,
+                   "%s is a mount point inside the data directory. Mount that disk elsewhere and link to it",
+                   path);
     }
 }
 
@@ -61,8 +63,8 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
     (void)text_format(ret_place, PATH_MAX, "%s" PLACE_PREFIX "%08" PRIx32, disk, suffix);
     FILE *file = fopen(list, "ae");
     job_require(job,
-                file != NULL && fprintf(file, "%s\n", ret_place) > 0 && fclose(file) == 0 && path_sync(list) &&
-                    path_sync(job->work),
+                file != NULL && fprintf(file, "%s\n", ret_place) > 0 && fclose(file) == 0 &&
+                    path_sync(list) && path_sync(job->work),
                 "write", list);
     return ret_place;
 }
@@ -123,7 +125,8 @@ void places_forget(struct job *job, bool removes)
     struct names places;
     read_places(job, &places);
     for (size_t i = 0; removes && i < places.n; i++) {
-        job_require(job, is_in_use(job, places.list[i]) || tree_remove(places.list[i]), "remove", places.list[i]);
+        job_require(job, is_in_use(job, places.list[i]) || tree_remove(places.list[i]), "remove",
+                    places.list[i]);
     }
     names_release(&places);
     job_require(job, tree_remove(TEXT("%s/places", job->work)), "clean", job->work);
@@ -132,8 +135,8 @@ void places_forget(struct job *job, bool removes)
 /* The disk may hold other files too, among them the places of the clone. */
 static void clear_place(struct job *job, const char *place)
 {
-    const char *const prefixes[] = {TEXT("PG_%u_", job->version), "0000",     "RECOVERY", "xlogtemp",
-                                    "archive_status",             "summaries"};
+    const char *const prefixes[] = {
+        TEXT("PG_%u_", job->version), "0000", "RECOVERY", "xlogtemp", "archive_status", "summaries"};
     struct names names;
     (void)directory_list(place, &names);
     for (size_t i = 0; i < names.n; i++) {

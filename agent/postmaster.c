@@ -16,7 +16,8 @@ void postmaster_parse(const char *text, struct postmaster *ret_postmaster)
         int length = (int)strcspn(text, "\n");
         long number = length > 0 ? strtol(text, NULL, 10) : 0;
         if (line == LINE_PID) {
-            postmaster->pid = number > 1 && number < INT_MAX ? (pid_t)number : 0; /* Single-user mode: negative. */
+            postmaster->pid =
+                number > 1 && number < INT_MAX ? (pid_t)number : 0; /* Single-user mode: negative. */
         } else if (line == LINE_PORT) {
             postmaster->port = number > 0 && number <= UINT16_MAX ? (uint32_t)number : 0;
         } else if (line == LINE_SOCKET_DIR) {
@@ -24,8 +25,8 @@ void postmaster_parse(const char *text, struct postmaster *ret_postmaster)
         } else if (line == LINE_ADDRESS) {
             (void)text_format(postmaster->address, sizeof postmaster->address, "%.*s", length, text);
         } else if (line == LINE_STATUS) {
-            (void)text_format(postmaster->status, sizeof postmaster->status, "%.*s", (int)strcspn(text, " \n"),
-                              text);
+            (void)text_format(postmaster->status, sizeof postmaster->status, "%.*s",
+                              (int)strcspn(text, " \n"), text);
         }
         text += length + (text[length] == '\n');
     }

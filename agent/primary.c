@@ -82,7 +82,8 @@ static PGresult *query(struct primary *primary, const struct pg_conninfo *login,
 
 static bool can_log_in(struct primary *primary, const struct pg_conninfo *login, bool is_replication)
 {
-    PGresult *result = query(primary, login, is_replication, is_replication ? "IDENTIFY_SYSTEM" : "SELECT", NULL);
+    PGresult *result =
+        query(primary, login, is_replication, is_replication ? "IDENTIFY_SYSTEM" : "SELECT", NULL);
     PQclear(result);
     return result != NULL;
 }
@@ -178,9 +179,11 @@ const struct pg_conninfo *primary_database(struct job *job, struct primary *prim
     set(login, "user", json_text_at(job->arguments, "rewind_user"));
     set(login, "passfile", json_text_at(job->arguments, "rewind_passfile"));
     set(login, "dbname", "postgres");
-    set(login, "options", "-c jit=off"); /* Compiling pg_rewind's list of files takes longer than running it. */
+    set(login, "options",
+        "-c jit=off"); /* Compiling pg_rewind's list of files takes longer than running it. */
     /* pg_hba.conf may allow only replication on the replication network. */
-    if (json_is_true(json_object_get(node, "has_replication_address")) && !can_log_in(primary, login, false)) {
+    if (json_is_true(json_object_get(node, "has_replication_address")) &&
+        !can_log_in(primary, login, false)) {
         set(login, "host", json_text_at(node, "host"));
         set(login, "port", TEXT("%" PRIu64, json_count_at(node, "port")));
     }
@@ -189,7 +192,8 @@ const struct pg_conninfo *primary_database(struct job *job, struct primary *prim
 
 static char *take_cell(PGresult *result, int column)
 {
-    const char *cell = PQntuples(result) > 0 && PQnfields(result) > column ? PQgetvalue(result, 0, column) : "";
+    const char *cell =
+        PQntuples(result) > 0 && PQnfields(result) > column ? PQgetvalue(result, 0, column) : "";
     char *copy = allocate_copy(cell, strlen(cell) + 1);
     PQclear(result);
     return copy;
@@ -206,8 +210,8 @@ char *primary_history(struct job *job, struct primary *primary)
     if (primary->position.timeline <= 1) {
         return allocate(1);
     }
-    PGresult *result =
-        query(primary, &primary->replication, true, TEXT("TIMELINE_HISTORY %u", primary->position.timeline), NULL);
+    PGresult *result = query(primary, &primary->replication, true,
+                             TEXT("TIMELINE_HISTORY %u", primary->position.timeline), NULL);
     if (result == NULL) {
         job_try_later(job, "cannot fetch the timeline history from %s: %s", primary->name, primary->error);
     }

@@ -38,6 +38,7 @@ char *primary_history(struct job *job, struct primary *primary);
 bool primary_has_other_timeline(const struct job *job, uint32_t timeline, uint64_t rule_number);
 
 /* @login for a command line: without the password, which is returned or NULL. @name may be NULL. */
-const char *login_format(const struct pg_conninfo *login, const char *name, char ret_text[CONNINFO_TEXT_SIZE]);
+const char *login_format(const struct pg_conninfo *login, const char *name,
+                         char ret_text[CONNINFO_TEXT_SIZE]);
 
 #endif

@@ -26,7 +26,8 @@ struct reading {
     char line[1024];
 };
 
-static _Noreturn void execute(const struct job *job, const struct program *program, int output_fd, pid_t worker)
+static _Noreturn void execute(const struct job *job, const struct program *program, int output_fd,
+                              pid_t worker)
 {
     /* Nothing may go on writing to the data directory once the lock is free. */
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != worker || dup2(output_fd, STDOUT_FILENO) < 0 ||

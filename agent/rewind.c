@@ -68,7 +68,8 @@ static bool has_partial_record(const struct rejoin *rejoin, uint64_t lsn)
     if (next % wal->segment_bytes == 0) {
         next -= wal->page_bytes; /* The next segment may be missing: rather one rewind too many. */
     }
-    return wal_read(wal, (struct position){rejoin->timeline, next + PAGE_ADDRESS_OFFSET}, &address, sizeof address) &&
+    return wal_read(wal, (struct position){rejoin->timeline, next + PAGE_ADDRESS_OFFSET}, &address,
+                    sizeof address) &&
            address == next;
 }
 
@@ -85,9 +86,10 @@ static bool shares_wal(struct rejoin *rejoin, uint64_t lsn)
     struct position start = {wal_newest_timeline_at(wal, lsn - 1), lsn - length};
     char *theirs = primary_ask(
         rejoin->job, &rejoin->primary,
-        TEXT("SELECT encode(pg_read_binary_file('pg_wal/' || name, %" PRIu64 ", %zu, false), 'hex')"
-             " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
-             offset, length, wal_segment_name(wal, start, name) + 8));
+        TEXT(
+            "SELECT encode(pg_read_binary_file('pg_wal/' || name, %" PRIu64 ", %zu, false), 'hex')"
+            " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
+            offset, length, wal_segment_name(wal, start, name) + 8));
     if (theirs == NULL) {
         job_try_later(rejoin->job, "cannot read the WAL of %s: %s. Check the login and grants of rewind.user",
                       rejoin->primary.name, rejoin->primary.error);
@@ -108,12 +110,13 @@ static void await_source(struct rejoin *rejoin)
 {
     struct job *job = rejoin->job;
     struct primary *primary = &rejoin->primary;
-    char *checkpoint = primary_ask(job, primary,
-                                   "SELECT timeline_id FROM pg_control_checkpoint() WHERE has_function_privilege("
-                                   "'pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')");
+    char *checkpoint =
+        primary_ask(job, primary,
+                    "SELECT timeline_id FROM pg_control_checkpoint() WHERE has_function_privilege("
+                    "'pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')");
     if (checkpoint == NULL) {
-        job_try_later(job, "pg_rewind cannot log in to %s: %s. Check rewind.user and pg_hba.conf", primary->name,
-                      primary->error);
+        job_try_later(job, "pg_rewind cannot log in to %s: %s. Check rewind.user and pg_hba.conf",
+                      primary->name, primary->error);
     }
     if (*checkpoint == '\0') {
         job_try_later(job, "pg_rewind needs EXECUTE on pg_read_binary_file(). Grant it to rewind.user");
@@ -131,11 +134,13 @@ static void finish_recovery(struct job *job)
 {
     struct program program = {.has_no_deadline = true};
     job_require(job,
-                tree_remove(TEXT("%s/standby.signal", job->data)) && tree_remove(TEXT("%s/recovery.signal", job->data)),
+                tree_remove(TEXT("%s/standby.signal", job->data)) &&
+                    tree_remove(TEXT("%s/recovery.signal", job->data)),
                 "remove the signal files from", job->data);
-    if (server_run_postgres(job, ARGUMENTS("--single"),
-                            ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
-                            &program) != 0) {
+    if (server_run_postgres(
+            job, ARGUMENTS("--single"),
+            ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
+            &program) != 0) {
         job_quote(job, last_lines(program.output, 5));
         job_try_later(job, "crash recovery before the rewind failed: %s", last_lines(program.output, 1));
     }
@@ -157,15 +162,24 @@ static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry,
 {
     struct job *job = rejoin->job;
     char source[CONNINFO_TEXT_SIZE];
-    *ret_program = (struct program){
-        .password = login_format(primary_database(job, &rejoin->primary), NULL, source),
-        .arguments = ARGUMENTS(TEXT("%s/pg_rewind", job->bin), "--source-server", source, "--target-pgdata", target,
-                               "--no-ensure-shutdown", "--no-sync", is_dry ? "--dry-run" : "--progress"),
-        .has_no_deadline = true,
-        .on_line = on_progress};
+    *ret_program =
+        (struct program){.password = login_format(primary_database(job, &rejoin->primary), NULL, source),
+                         .arguments = ARGUMENTS(TEXT("%s/pg_rewind", job->bin), "--source-server", source,
+                                                "--target-pgdata", target, "--no-ensure-shutdown",
+                                                "--no-sync", is_dry ? "--dry-run" : "--progress"),
+                         .has_no_deadline = true,
+                         .on_line = on_progress};
     int status = program_run(job, ret_program);
     ret_program->arguments = NULL;
     return status;
+}
+
+/* The dry run stumbles over the node's own links and over lost+found, which the real one will not see. */
+static bool is_about_own_files(const char *output)
+{
+    return strstr(output, "is of different type") != NULL ||
+           strstr(output, "is not a regular file") != NULL || strstr(output, "is not a directory") != NULL ||
+           strstr(output, "error: could not open directory") != NULL;
 }
 
 /* A dry run, while the files are still in place. */
@@ -174,9 +188,7 @@ static struct position find_divergence(struct rejoin *rejoin)
     static const char at[] = "diverged at WAL location ", on[] = " on timeline ";
     struct program dry;
     struct position parted = {0};
-    /* An entry of another type than the primary's is one of the node's own links, which pg_rewind will not see. */
-    if (run_pg_rewind(rejoin, rejoin->job->data, true, &dry) != 0 && strstr(dry.output, "is of different type") == NULL &&
-        strstr(dry.output, "is not a regular file") == NULL && strstr(dry.output, "is not a directory") == NULL) {
+    if (run_pg_rewind(rejoin, rejoin->job->data, true, &dry) != 0 && !is_about_own_files(dry.output)) {
         job_refuse(rejoin->job, "cannot be rewound, so it needs a clone: %s", last_lines(dry.output, 2));
     }
     const char *lsn = strstr(dry.output, at), *timeline = lsn == NULL ? NULL : strstr(lsn, on);
@@ -197,7 +209,8 @@ static bool lacks_wal(struct rejoin *rejoin, const struct wal *wal, struct posit
     if (!backup_label_read(wal->directory, &label)) {
         return true;
     }
-    for (uint64_t segment = label.start.lsn / wal->segment_bytes; segment < parted.lsn / wal->segment_bytes; segment++) {
+    for (uint64_t segment = label.start.lsn / wal->segment_bytes; segment < parted.lsn / wal->segment_bytes;
+         segment++) {
         if (wal_newest_timeline_at(wal, segment * wal->segment_bytes) == 0) {
             return true;
         }
@@ -206,9 +219,10 @@ static bool lacks_wal(struct rejoin *rejoin, const struct wal *wal, struct posit
         return wal_newest_timeline_at(wal, parted.lsn) <= parted.timeline; /* A later one has what follows. */
     }
     /* It was this node that left the timeline, and a file of that name may be its own. */
-    char *found = primary_ask(rejoin->job, &rejoin->primary,
-                              TEXT("SELECT name FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name = '%s'",
-                                   wal_segment_name(wal, parted, name)));
+    char *found =
+        primary_ask(rejoin->job, &rejoin->primary,
+                    TEXT("SELECT name FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name = '%s'",
+                         wal_segment_name(wal, parted, name)));
     bool is_missing = found == NULL || *found == '\0';
     free(found);
     return is_missing;
@@ -219,6 +233,7 @@ static void rewind_files(struct rejoin *rejoin)
     struct job *job = rejoin->job;
     struct program program;
     struct wal wal = rejoin->wal;
+    char lsn[LSN_TEXT_SIZE];
     const char *old = wal.directory = TEXT("%s/old", job->work);
     places_require_movable(job);
     await_source(rejoin);
@@ -248,7 +263,8 @@ static void rewind_files(struct rejoin *rejoin)
     journal_write(job, JOURNAL_MOVING);
     job_step(job, "rewind.finished");
     journal_recover(job);
-    job_say(job, "rewound to timeline %u", parted.timeline);
+    job_say(job, "rewound; it had diverged at %s on timeline %u", lsn_format(parted.lsn, lsn, sizeof lsn),
+            parted.timeline);
 }
 
 /* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed
@@ -259,17 +275,21 @@ static void prepare(struct rejoin *rejoin)
     char lsn[LSN_TEXT_SIZE];
     primary_identify(job, &rejoin->primary);
     rejoin->state = control_read_state(job->data);
-    if (!wal_open(job, job->data, &rejoin->wal) || (rejoin->timeline = wal_newest_timeline(&rejoin->wal)) == 0) {
-        job_try_later(job, "cannot read pg_control or the WAL in %s. Check its disks, or run \"pgregent node reclone\"",
-                      job->data);
+    if (!wal_open(job, job->data, &rejoin->wal) ||
+        (rejoin->timeline = wal_newest_timeline(&rejoin->wal)) == 0) {
+        job_try_later(
+            job, "cannot read pg_control or the WAL in %s. Check its disks, or run \"pgregent node reclone\"",
+            job->data);
     }
     uint64_t limit = find_limit(rejoin);
     if (has_own_timeline(rejoin)) {
         job_refuse(job, "was promoted to a timeline %u of its own" NEEDS_CLONE, rejoin->timeline);
     }
     if (limit != 0 && !was_in_recovery(rejoin) && !shares_wal(rejoin, limit)) {
-        job_refuse(job, "its WAL before %s differs from the primary's, or the primary has removed that WAL" NEEDS_CLONE,
-                   lsn_format(limit, lsn, sizeof lsn));
+        job_refuse(
+            job,
+            "its WAL before %s differs from the primary's, or the primary has removed that WAL" NEEDS_CLONE,
+            lsn_format(limit, lsn, sizeof lsn));
     }
     if (limit == 0 || wal_has_record(job, &rejoin->wal, (struct position){rejoin->timeline, limit}) ||
         has_partial_record(rejoin, limit)) {

@@ -45,7 +45,8 @@ static void set_peers(struct routing *routing, const json_t *list)
         const char *name = json_text_at(json_array_get(list, i), "name");
         const char *address = json_text_at(json_array_get(list, i), "address");
         const struct peer *known = find_peer(routing, name);
-        if (fits(name, NAME_SIZE) && fits(address, PEER_ADDRESS_SIZE) && strcmp(name, routing->config->node) != 0) {
+        if (fits(name, NAME_SIZE) && fits(address, PEER_ADDRESS_SIZE) &&
+            strcmp(name, routing->config->node) != 0) {
             peers[n] = known != NULL ? *known : peers[n];
             (void)text_format(peers[n].name, sizeof peers[n].name, "%s", name);
             (void)text_format(peers[n].address, sizeof peers[n].address, "%s", address);
@@ -80,7 +81,8 @@ json_t *routing_save(const struct routing *routing)
 {
     json_t *peers = json_array();
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
-        (void)json_array_append_new(peers, json_pack("{s:s, s:s}", "name", peer->name, "address", peer->address));
+        (void)json_array_append_new(peers,
+                                    json_pack("{s:s, s:s}", "name", peer->name, "address", peer->address));
     }
     return json_pack("{s:o, s:s, s:I, s:b, s:b, s:b}", "peers", peers, "primary", routing->primary, "epoch",
                      (json_int_t)routing->primary_epoch, "settled", routing->is_settled, "asynchronous",
@@ -127,7 +129,8 @@ void routing_hear_peer(struct routing *routing, const char *name, const json_t *
     peer->epoch = (uint32_t)json_count_at(state, "epoch");
     peer->is_writable = is_true(state, "writable");
     bool is_known = strcmp(name, routing->primary) == 0 && peer->epoch == routing->primary_epoch;
-    bool is_newer = peer->epoch > routing->primary_epoch || (peer->epoch == routing->primary_epoch && !routing->is_settled);
+    bool is_newer = peer->epoch > routing->primary_epoch ||
+                    (peer->epoch == routing->primary_epoch && !routing->is_settled);
     if (!peer->is_writable || !(is_known || (is_newer && is_true(state, "primary")))) {
         return;
     }
@@ -136,7 +139,9 @@ void routing_hear_peer(struct routing *routing, const char *name, const json_t *
     routing->primary_heard_ms = now_ms;
     routing->primary_lsn = json_count_at(state, "lsn");
     routing->is_attached |= *sync != '\0';
-    routing->sync = strcmp(sync, "sync") == 0 ? SYNC_SYNC : strcmp(sync, "quorum") == 0 ? SYNC_QUORUM : SYNC_ASYNC;
+    routing->sync = strcmp(sync, "sync") == 0     ? SYNC_SYNC
+                    : strcmp(sync, "quorum") == 0 ? SYNC_QUORUM
+                                                  : SYNC_ASYNC;
 }
 
 static bool is_writable(const struct sample *local)
@@ -149,10 +154,12 @@ json_t *routing_describe(const struct routing *routing, uint64_t now_ms)
     const struct sample *local = &routing->local;
     json_t *standbys = json_object();
     for (unsigned i = 0; is_writable(local) && i < local->n_standbys; i++) {
-        (void)json_object_set_new(standbys, local->standbys[i].name, json_string(sync_names[local->standbys[i].sync]));
+        (void)json_object_set_new(standbys, local->standbys[i].name,
+                                  json_string(sync_names[local->standbys[i].sync]));
     }
-    return json_pack("{s:I, s:b, s:b, s:I, s:o}", "epoch", (json_int_t)local->epoch, "writable", is_writable(local),
-                     "primary", routing_is_primary(routing, now_ms), "lsn", (json_int_t)local->lsn, "standbys", standbys);
+    return json_pack("{s:I, s:b, s:b, s:I, s:o}", "epoch", (json_int_t)local->epoch, "writable",
+                     is_writable(local), "primary", routing_is_primary(routing, now_ms), "lsn",
+                     (json_int_t)local->lsn, "standbys", standbys);
 }
 
 /* --- Verdicts */
@@ -164,8 +171,18 @@ static bool is_superseded(const struct routing *routing, uint64_t now_ms)
         return false;
     }
     /* Without a stamp the cluster may have been released, and what the agent remembers may be obsolete. */
-    return epoch == 0 ? is_fresh(routing->controller_ms, now_ms)
-                      : routing->primary_epoch > epoch || (routing->primary_epoch == epoch && routing->is_settled);
+    return epoch == 0
+               ? is_fresh(routing->controller_ms, now_ms)
+               : routing->primary_epoch > epoch || (routing->primary_epoch == epoch && routing->is_settled);
+}
+
+static unsigned count_synchronous(const struct sample *local)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < local->n_standbys; i++) {
+        n += local->standbys[i].sync != SYNC_ASYNC;
+    }
+    return n;
 }
 
 bool routing_is_primary(const struct routing *routing, uint64_t now_ms)
@@ -179,10 +196,10 @@ bool routing_is_primary(const struct routing *routing, uint64_t now_ms)
         (is_fresh(routing->controller_ms, now_ms) && strcmp(routing->primary, routing->config->node) == 0)) {
         return true;
     }
-    if (local->epoch == 0 || routing->n_peers == 0) {
-        return local->acks == 0;
+    if (local->epoch == 0) {
+        return count_synchronous(local) >= local->acks; /* Unmanaged standbys reply only every ten seconds. */
     }
-    bool do_all_agree = true;
+    bool do_all_agree = routing->n_peers > 0;
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
         if (peer->epoch > local->epoch ||
             (peer->epoch == local->epoch && peer->is_writable && is_fresh(peer->heard_ms, now_ms))) {
@@ -211,8 +228,8 @@ static bool is_replica(const struct routing *routing, const char *query)
         (void)value_parse(&(struct value_type){.kind = VALUE_BOOL}, tag, &is_excluded);
     }
     bool is_left_behind = local->epoch != 0 && routing->primary_epoch > local->epoch && !routing->is_attached;
-    if (!local->is_running || !local->is_standby || local->is_fenced || is_excluded || routing->has_no_reads ||
-        is_left_behind) {
+    if (!local->is_running || !local->is_standby || local->is_fenced || is_excluded ||
+        routing->has_no_reads || is_left_behind) {
         return false;
     }
     if (http_query_get(query, "min_lsn", text, sizeof text) &&
@@ -220,8 +237,10 @@ static bool is_replica(const struct routing *routing, const char *query)
         return false;
     }
     /* Patroni ignores a limit that it cannot read. */
-    uint64_t end = most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
-    return !http_query_get(query, "lag", text, sizeof text) || !size_parse(text, &limit) || end - local->lsn <= limit;
+    uint64_t end =
+        most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
+    return !http_query_get(query, "lag", text, sizeof text) || !size_parse(text, &limit) ||
+           end - local->lsn <= limit;
 }
 
 static bool has_tags(const struct routing *routing, const char *query)
@@ -283,11 +302,13 @@ int routing_answer(const struct routing *routing, const char *target, uint64_t n
         [SYNC_ASYNC] = ASYNC_REPLICA, [SYNC_SYNC] = SYNC_REPLICA, [SYNC_QUORUM] = QUORUM_REPLICA};
     const char *query = target + strcspn(target, "?"), *path = target + strspn(target, "/");
     query += *query == '?';
-    unsigned is = ALWAYS | (routing->local.is_running ? RUNNING : 0) | (routing_is_primary(routing, now_ms) ? PRIMARY : 0) |
+    unsigned is = ALWAYS | (routing->local.is_running ? RUNNING : 0) |
+                  (routing_is_primary(routing, now_ms) ? PRIMARY : 0) |
                   (is_replica(routing, query) ? ANY_REPLICA | by_sync[routing->sync] : 0);
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
         if (starts_with(path, checks[i].path) && strlen(checks[i].path) == strcspn(path, "/?")) {
-            bool passes = (checks[i].accepts & is) != 0 && ((checks[i].accepts & IGNORES_TAGS) != 0 || has_tags(routing, query));
+            bool passes = (checks[i].accepts & is) != 0 &&
+                          ((checks[i].accepts & IGNORES_TAGS) != 0 || has_tags(routing, query));
             return passes ? 200 : 503;
         }
     }
@@ -297,17 +318,20 @@ int routing_answer(const struct routing *routing, const char *target, uint64_t n
 json_t *routing_show(const struct routing *routing)
 {
     const struct sample *local = &routing->local;
-    json_t *identity = json_pack("{s:s, s:s}", "scope", routing->config->cluster, "name", routing->config->node);
+    json_t *identity =
+        json_pack("{s:s, s:s}", "scope", routing->config->cluster, "name", routing->config->node);
     if (!local->is_running) {
         return json_pack("{s:s, s:o}", "state", "stopped", "patroni", identity);
     }
-    json_t *xlog = local->is_standby ? json_pack("{s:I, s:I, s:b}", "received_location",
-                                                 (json_int_t)most(local->received_lsn, local->lsn), "replayed_location",
-                                                 (json_int_t)local->lsn, "paused", local->is_paused)
-                                     : json_pack("{s:I}", "location", (json_int_t)local->lsn);
+    json_t *xlog = local->is_standby
+                       ? json_pack("{s:I, s:I, s:b}", "received_location",
+                                   (json_int_t)most(local->received_lsn, local->lsn), "replayed_location",
+                                   (json_int_t)local->lsn, "paused", local->is_paused)
+                       : json_pack("{s:I}", "location", (json_int_t)local->lsn);
     return json_pack("{s:s, s:s, s:I, s:o, s:o*, s:s*, s:o*, s:o}", "state", "running", "role",
-                     local->is_standby ? "replica" : "primary", "server_version", (json_int_t)local->version, "xlog",
-                     xlog, "timeline", local->timeline != 0 ? json_integer(local->timeline) : NULL, "replication_state",
-                     local->is_streaming ? "streaming" : NULL, "sync_standby",
-                     local->is_standby && routing->sync >= SYNC_SYNC ? json_true() : NULL, "patroni", identity);
+                     local->is_standby ? "replica" : "primary", "server_version", (json_int_t)local->version,
+                     "xlog", xlog, "timeline", local->timeline != 0 ? json_integer(local->timeline) : NULL,
+                     "replication_state", local->is_streaming ? "streaming" : NULL, "sync_standby",
+                     local->is_standby && routing->sync >= SYNC_SYNC ? json_true() : NULL, "patroni",
+                     identity);
 }

@@ -34,8 +34,9 @@ struct sample {
     bool is_streaming, is_paused;
     uint64_t received_lsn, upstream_lsn;
     /* A primary: */
-    unsigned acks;                  /* That a commit waits for. */
-    unsigned n_heard, n_heard_sync; /* Streaming standbys that replied within EVIDENCE_MS; of these, the listed. */
+    unsigned acks; /* That a commit waits for. */
+    unsigned n_heard,
+        n_heard_sync; /* Streaming standbys that replied within EVIDENCE_MS; of these, the listed. */
     unsigned n_standbys;
     struct {
         char name[64]; /* application_name */
@@ -65,7 +66,8 @@ struct routing {
     bool is_asynchronous; /* acks is 0: a primary without standbys can be replaced automatically. */
     bool has_no_reads;    /* In the specification. */
 
-    uint64_t controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */
+    uint64_t
+        controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */
     uint64_t primary_heard_ms, primary_lsn;
     enum sync_state sync; /* This node's, on the primary. */
     bool is_attached;     /* The primary or the leader sees it streaming. */

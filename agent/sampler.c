@@ -65,7 +65,8 @@ static struct reply read_reply(const struct sampler *sampler, const PGresult *re
             return *last;
         }
     }
-    bool has_recent_sample = sampler->previous_ms != 0 && sampler->asked_ms - sampler->previous_ms < EVIDENCE_MS;
+    bool has_recent_sample =
+        sampler->previous_ms != 0 && sampler->asked_ms - sampler->previous_ms < EVIDENCE_MS;
     uint64_t age_ms = strtoull(PQgetvalue(result, row, SENDER_REPLY_AGE_MS), NULL, 10);
     if (*reply.time != '\0' && (has_recent_sample || age_ms < EVIDENCE_MS)) {
         reply.heard_ms = sampler->asked_ms;
@@ -77,7 +78,8 @@ static void read_standbys(struct sampler *sampler, const PGresult *result)
 {
     struct sample *sample = sampler->sample;
     struct reply replies[STANDBYS_MAX] = {0};
-    for (int row = 0; row < PQntuples(result) && row < STANDBYS_MAX && !PQgetisnull(result, row, SENDER_PID); row++) {
+    for (int row = 0; row < PQntuples(result) && row < STANDBYS_MAX && !PQgetisnull(result, row, SENDER_PID);
+         row++) {
         const char *sync = PQgetvalue(result, row, SENDER_SYNC);
         replies[row] = read_reply(sampler, result, row);
         bool is_heard = replies[row].heard_ms != 0 && sampler->asked_ms - replies[row].heard_ms < EVIDENCE_MS;
@@ -132,12 +134,14 @@ static void close_session(struct sampler *sampler)
 /* @err may be NULL. A server that stops or starts is no news; one that refuses the login is. */
 static void fail(struct sampler *sampler, const struct error *err)
 {
-    if (err != NULL && err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57") && !sampler->has_complained) {
+    if (err != NULL && err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57") &&
+        !sampler->has_complained) {
         sampler->has_complained = true;
-        log_warning("health.failed",
-                    "message=\"%s\" msg=\"health checks fail because the agent cannot query its server; check "
-                    "health.dsn and pg_hba.conf\"",
-                    err->message);
+        log_warning(
+            "health.failed",
+            "message=\"%s\" msg=\"health checks fail because the agent cannot query its server; check "
+            "health.dsn and pg_hba.conf\"",
+            err->message);
     }
     close_session(sampler);
     *sampler->sample = (struct sample){.epoch = settings_read_stamp(sampler->config->data_dir).epoch};
@@ -161,8 +165,9 @@ static void send_question(struct sampler *sampler)
 {
     sampler->query.data = sampler;
     sampler->asked_ms = clock_now_ms();
-    if (pg_session_query(sampler->session, &sampler->query, sampler->is_prepared ? "EXECUTE sample" : question,
-                         TIMEOUT_MS, on_answer) != ERR_OK) {
+    if (pg_session_query(sampler->session, &sampler->query,
+                         sampler->is_prepared ? "EXECUTE sample" : question, TIMEOUT_MS,
+                         on_answer) != ERR_OK) {
         fail(sampler, NULL);
     }
 }
@@ -222,7 +227,8 @@ void sampler_ask(struct sampler *sampler)
                                      .port = postmaster.port,
                                      .dbname = "postgres",
                                      .application_name = "pgregent-agent",
-                                     .dsn = *sampler->config->health_dsn != '\0' ? sampler->config->health_dsn : NULL};
+                                     .dsn = *sampler->config->health_dsn != '\0' ? sampler->config->health_dsn
+                                                                                 : NULL};
     if (pg_session_open(sampler->loop, &target, TIMEOUT_MS, on_open, sampler, &sampler->session) != ERR_OK) {
         sampler->session = NULL;
         fail(sampler, NULL);

@@ -16,7 +16,7 @@ struct reply {
 struct sampler {
     uv_loop_t *loop;
     const struct agent_config *config;
-    struct sample *sample;  /* Updated before each callback. */
+    struct sample *sample;   /* Updated before each callback. */
     void (*on_sample)(void); /* Possibly from inside sampler_ask(). */
 
     bool is_busy;

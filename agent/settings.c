@@ -45,7 +45,8 @@ static bool parse_quoted(const char *text, char ret_value[SETTING_VALUE_SIZE])
 bool setting_parse(const char *line, struct setting_line *ret_setting)
 {
     size_t length = 0;
-    for (line += strspn(line, BLANKS); isalnum((unsigned char)*line) || *line == '_' || *line == '.'; line++) {
+    for (line += strspn(line, BLANKS); isalnum((unsigned char)*line) || *line == '_' || *line == '.';
+         line++) {
         if (length == sizeof ret_setting->name - 1) {
             return false;
         }

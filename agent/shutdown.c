@@ -10,8 +10,9 @@
 #include "base/json_stream.h"
 
 enum {
-    KILL_AFTER_MS = 1000,  /* For a process that is stopped or blocks signals. The postmaster gets twice as long. */
-    FIRST_LOOK_MS = 250,   /* Most shutdowns are over by then. */
+    KILL_AFTER_MS =
+        1000, /* For a process that is stopped or blocks signals. The postmaster gets twice as long. */
+    FIRST_LOOK_MS = 250, /* Most shutdowns are over by then. */
     LOOK_EVERY_MS = 100,
     AFTER_CHECKPOINT_MS = 1000,
     DEFAULT_DEMOTE_MS = 10000,
@@ -194,8 +195,9 @@ void verb_demote(struct job *job)
             job_say(job, "stopped after its shutdown checkpoint, without waiting for %s", obstacles.titles);
         }
     } else if (is_asynchronous(job)) {
-        job_try_later(job, "did not shut down cleanly%s. Replication is asynchronous, so the standbys may lack commits",
-                      cause);
+        job_try_later(
+            job, "did not shut down cleanly%s. Replication is asynchronous, so the standbys may lack commits",
+            cause);
     } else {
         job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
     }

@@ -84,13 +84,13 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
     options_add_last(job->config, job->data, &options);
     add_all(&options, more_options);
     char *quoted = quote_options(job, &options);
-    struct program program = {
-        .arguments = ARGUMENTS(TEXT("%s/pg_ctl", job->bin), "start", "--pgdata", job->data, "--options", quoted,
-                               "--log", TEXT("%s/server.log", job->config->state_dir), "--silent",
-                               waits ? "--wait" : "--no-wait", "--timeout",
-                               TEXT("%" PRIu64, job_remaining_ms(job) / 1000 + 1)),
-        .starts_server = true,
-        .should_stop = waits ? has_waited_enough : NULL};
+    struct program program = {.arguments = ARGUMENTS(TEXT("%s/pg_ctl", job->bin), "start", "--pgdata",
+                                                     job->data, "--options", quoted, "--log",
+                                                     TEXT("%s/server.log", job->config->state_dir),
+                                                     "--silent", waits ? "--wait" : "--no-wait", "--timeout",
+                                                     TEXT("%" PRIu64, job_remaining_ms(job) / 1000 + 1)),
+                              .starts_server = true,
+                              .should_stop = waits ? has_waited_enough : NULL};
     if (program_run(job, &program) == 127) {
         job_try_later(job, "%s. Check postgres.bin_dir in agent.yaml", program.output);
     }
@@ -127,12 +127,12 @@ static enum start_outcome diagnose(struct job *job, char ret_reason[START_REASON
     struct postmaster postmaster;
     unit_stop(job); /* It may be about to try again. */
     run_pg_ctl(job, true,
-               ARGUMENTS("-c", DIAGNOSIS_OPTION, "-c", "log_destination=stderr", "-c", "logging_collector=off",
-                         "-c", "lc_messages=C"));
+               ARGUMENTS("-c", DIAGNOSIS_OPTION, "-c", "log_destination=stderr", "-c",
+                         "logging_collector=off", "-c", "lc_messages=C"));
     if (postmaster_read(job->data, &postmaster) && strcmp(postmaster.status, "stopping") != 0) {
         server_stop_fast(job, DIAGNOSIS_SHUTDOWN_MS);
-        job_try_later(job, "PostgreSQL%s%s failed to start once; trying again", *job->config->service ? " as " : "",
-                      job->config->service);
+        job_try_later(job, "PostgreSQL%s%s failed to start once; trying again",
+                      *job->config->service ? " as " : "", job->config->service);
     }
     const char *path = TEXT("%s/server.log", job->config->state_dir);
     const char *log = last_lines(file_tail(path, text, sizeof text), 20);

@@ -52,7 +52,8 @@ static bool find_data_directory(struct job *job, char directory[PATH_MAX])
 {
     char value[SETTING_VALUE_SIZE];
     const char *file = TEXT("%s/postgresql.conf", directory);
-    if (path_is_same(directory, job->data) || path_exists(TEXT("%s/PG_VERSION", directory)) || !path_exists(file)) {
+    if (path_is_same(directory, job->data) || path_exists(TEXT("%s/PG_VERSION", directory)) ||
+        !path_exists(file)) {
         return true;
     }
     /* Our postgres may not understand the configuration of another major version. */
@@ -67,8 +68,9 @@ static bool verify(struct job *job, const char *unit, unsigned depth)
 {
     char groups[GROUPS_MAX][PATH_MAX], directory[PATH_MAX] = "", *rest = NULL;
     struct program show = {
-        .arguments = SYSTEMCTL("show", "--property",
-                               "LoadState,MainPID,ExecStart,Environment,EnvironmentFiles,PIDFile,ConsistsOf", unit)};
+        .arguments =
+            SYSTEMCTL("show", "--property",
+                      "LoadState,MainPID,ExecStart,Environment,EnvironmentFiles,PIDFile,ConsistsOf", unit)};
     if (program_run(job, &show) != 0) {
         return false;
     }
@@ -76,18 +78,21 @@ static bool verify(struct job *job, const char *unit, unsigned depth)
         job_refuse(job, "the unit %s does not exist. Check postgres.service in agent.yaml", unit);
     }
     pid_t pid = match("MainPID=([0-9]{1,9})", show.output, groups) ? (pid_t)strtol(groups[1], NULL, 10) : 0;
-    if ((process_is_postgres(pid) && readlink(TEXT("/proc/%d/cwd", pid), directory, sizeof directory - 1) > 0) ||
+    if ((process_is_postgres(pid) &&
+         readlink(TEXT("/proc/%d/cwd", pid), directory, sizeof directory - 1) > 0) ||
         (unit_find_directory(show.output, directory) && find_data_directory(job, directory))) {
         if (!path_is_same(directory, job->data)) {
-            job_refuse(job,
-                       "the unit %s runs the server in %s, not the one in %s. Nothing was changed. Check agent.yaml",
-                       unit, directory, job->data);
+            job_refuse(
+                job,
+                "the unit %s runs the server in %s, not the one in %s. Nothing was changed. Check agent.yaml",
+                unit, directory, job->data);
         }
         return true;
     }
     bool is_own = false; /* Debian's postgresql.service stops every cluster. */
     if (depth < PARTS_DEPTH_MAX && match("^ConsistsOf=(.*)$", show.output, groups)) {
-        for (const char *part = strtok_r(groups[1], " ", &rest); part != NULL; part = strtok_r(NULL, " ", &rest)) {
+        for (const char *part = strtok_r(groups[1], " ", &rest); part != NULL;
+             part = strtok_r(NULL, " ", &rest)) {
             is_own |= verify(job, part, depth + 1);
         }
     }
@@ -106,8 +111,8 @@ static bool manage(struct job *job, struct program *program)
     if (status == 127) {
         job_try_later(job, "%s. Remove postgres.service from agent.yaml to use pg_ctl", program->output);
     }
-    if (status != 0 &&
-        (strstr(program->output, "Access denied") != NULL || strstr(program->output, "authentication") != NULL)) {
+    if (status != 0 && (strstr(program->output, "Access denied") != NULL ||
+                        strstr(program->output, "authentication") != NULL)) {
         job_try_later(job, "the agent may not start and stop %s. Add the polkit rule from agent.md",
                       job->config->service);
     }
@@ -141,7 +146,8 @@ static bool is_abandoned(struct job *job, void *data)
 bool unit_start(struct job *job, bool waits)
 {
     const char *unit = job->config->service;
-    struct program program = {.arguments = waits ? SYSTEMCTL("start", unit) : SYSTEMCTL("start", "--no-block", unit),
+    struct program program = {.arguments =
+                                  waits ? SYSTEMCTL("start", unit) : SYSTEMCTL("start", "--no-block", unit),
                               .starts_server = true,
                               .should_stop = is_abandoned};
     return manage(job, &program) || is_abandoned(job, NULL);

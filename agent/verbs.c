@@ -31,8 +31,8 @@ enum {
 };
 
 enum access {
-    READS,      /* After the identity checks. */
-    CHANGES,    /* Also waits for the lock, ends a running copy, and refuses an outdated request. */
+    READS,           /* After the identity checks. */
+    CHANGES,         /* Also waits for the lock, ends a running copy, and refuses an outdated request. */
     CHANGES_IF_IDLE, /* The same, but fails at once during another operation or repair. */
 };
 
@@ -114,7 +114,8 @@ static void refuse_late(struct job *job)
         job_refuse(job, "nothing was changed: the node was reconfigured after this request");
     }
     if (strcmp(job->verb, "reclone") != 0 && node_has_newer_orders(job)) {
-        job_refuse(job, "nothing was changed: the node is in a newer epoch than this request (%u)", job->epoch);
+        job_refuse(job, "nothing was changed: the node is in a newer epoch than this request (%u)",
+                   job->epoch);
     }
 }
 
@@ -140,9 +141,11 @@ static json_t *receive(struct agent_config *ret_config)
 {
     char *line = NULL;
     size_t size = 0;
-    int fd = fcntl(WORKER_FD, F_SETFD, FD_CLOEXEC) == 0 && fcntl(WORKER_FD, F_SETFL, 0) == 0 ? dup(WORKER_FD) : -1;
+    int fd =
+        fcntl(WORKER_FD, F_SETFD, FD_CLOEXEC) == 0 && fcntl(WORKER_FD, F_SETFL, 0) == 0 ? dup(WORKER_FD) : -1;
     FILE *agent = fd < 0 ? NULL : fdopen(fd, "r");
-    if (agent == NULL || fread(ret_config, sizeof *ret_config, 1, agent) != 1 || getline(&line, &size, agent) <= 0) {
+    if (agent == NULL || fread(ret_config, sizeof *ret_config, 1, agent) != 1 ||
+        getline(&line, &size, agent) <= 0) {
         _exit(2);
     }
     (void)fclose(agent);
@@ -156,7 +159,8 @@ static void read_request(struct job *job, const json_t *request)
     uint64_t epoch = json_count_at(request, "epoch"), timeout_ms = json_count_at(request, "timeout_ms");
     timeout_ms = timeout_ms < TIMEOUT_MOST_MS ? timeout_ms : TIMEOUT_MOST_MS;
     job->started_ms = clock_now_ms();
-    job->deadline_ms = job->started_ms + timeout_ms - (timeout_ms > 5 * ANSWER_MARGIN_MS ? ANSWER_MARGIN_MS : 0);
+    job->deadline_ms =
+        job->started_ms + timeout_ms - (timeout_ms > 5 * ANSWER_MARGIN_MS ? ANSWER_MARGIN_MS : 0);
     job->verb = json_text_at(request, "verb");
     job->epoch = (uint32_t)epoch;
     job->stamp_text = json_text_at(request, "stamp");
@@ -181,7 +185,8 @@ void worker_main(void)
     log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
     read_request(&job, request);
     const struct verb *verb = find_verb(job.verb);
-    log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb, job.node);
+    log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,
+             job.node);
     node_locate(&job);
     if (verb == NULL) { /* VERB_RECOVER */
         take_lock(&job, false);

@@ -71,7 +71,8 @@ static uint32_t find_newest_timeline(const struct wal *wal, const char *suffix)
     (void)directory_list(TEXT("%s/pg_wal", wal->directory), &names);
     for (size_t i = names.n; i > 0 && timeline == 0; i--) {
         const char *name = names.list[i - 1];
-        if (strlen(name) == SEGMENT_NAME_SIZE - 1 && name[strspn(name, HEX)] == '\0' && ends_with(name, suffix)) {
+        if (strlen(name) == SEGMENT_NAME_SIZE - 1 && name[strspn(name, HEX)] == '\0' &&
+            ends_with(name, suffix)) {
             timeline = (uint32_t)strtoul(TEXT("%.8s", name), NULL, 16);
         }
     }
@@ -93,25 +94,29 @@ uint32_t wal_newest_timeline_at(const struct wal *wal, uint64_t lsn)
 bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t size)
 {
     char path[PATH_MAX];
-    return file_read_at(segment_path(wal, at, path), at.lsn % wal->segment_bytes, ret_bytes, size) == (long)size;
+    return file_read_at(segment_path(wal, at, path), at.lsn % wal->segment_bytes, ret_bytes, size) ==
+           (long)size;
 }
 
 /* --- Records */
 
 /* Unless pg_waldump is told where to look, it reads any segment first, and gives up if that one is still empty.
  * The record may end in the next segment. */
-static bool dump_record(struct job *job, const struct wal *wal, struct position at, struct program *ret_program)
+static bool dump_record(struct job *job, const struct wal *wal, struct position at,
+                        struct program *ret_program)
 {
     char first[PATH_MAX], next[PATH_MAX], lsn[LSN_TEXT_SIZE];
     (void)segment_path(wal, (struct position){at.timeline, at.lsn + wal->segment_bytes}, next);
-    *ret_program = (struct program){
-        .arguments = ARGUMENTS(TEXT("%s/pg_waldump", job->bin), "--start", lsn_format(at.lsn, lsn, sizeof lsn),
-                               "--limit", "1", segment_path(wal, at, first), path_exists(next) ? next : NULL),
-        .has_no_deadline = true};
+    *ret_program = (struct program){.arguments = ARGUMENTS(TEXT("%s/pg_waldump", job->bin), "--start",
+                                                           lsn_format(at.lsn, lsn, sizeof lsn), "--limit",
+                                                           "1", segment_path(wal, at, first),
+                                                           path_exists(next) ? next : NULL),
+                                    .has_no_deadline = true};
     int status = program_run(job, ret_program);
     ret_program->arguments = NULL;
     if (status > 1) { /* It never read the WAL, which must not pass for "no record". */
-        job_try_later(job, "pg_waldump failed with status %d: %s", status, last_lines(ret_program->output, 1));
+        job_try_later(job, "pg_waldump failed with status %d: %s", status,
+                      last_lines(ret_program->output, 1));
     }
     return status == 0;
 }
@@ -132,7 +137,8 @@ static uint64_t find_next_xid(struct job *job, const struct wal *wal)
         return 0;
     }
     uint32_t newest = wal_newest_timeline_at(wal, label.checkpoint_lsn);
-    for (struct position at = {label.start.timeline, label.checkpoint_lsn}; at.timeline <= newest; at.timeline++) {
+    for (struct position at = {label.start.timeline, label.checkpoint_lsn}; at.timeline <= newest;
+         at.timeline++) {
         const char *record = path_exists(segment_path(wal, at, path)) && dump_record(job, wal, at, &program)
                                  ? strstr(program.output, "CHECKPOINT_")
                                  : NULL;

@@ -5,7 +5,8 @@
 
 static bool append(struct json_reader *reader, const char *bytes, size_t length)
 {
-    char *grown = length > JSON_LINE_MAX - reader->used ? NULL : realloc(reader->bytes, reader->used + length + 1);
+    char *grown =
+        length > JSON_LINE_MAX - reader->used ? NULL : realloc(reader->bytes, reader->used + length + 1);
     if (grown == NULL) {
         return false;
     }

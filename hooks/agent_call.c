@@ -64,9 +64,10 @@ static void on_opened(struct tls_stream *stream)
     tls_stream_peer(stream, &peer);
     if (!peer.is_agent || strcmp(peer.group, link->group) != 0 || !tls_stream_is_for(stream, link->name)) {
         struct error why = {0};
-        (void)error_set(&why, ERR_REJECTED,
-                        "its certificate (CN=%s, O=%s) is not this node's. Check the node's host and agent_port",
-                        peer.name, peer.group);
+        (void)error_set(
+            &why, ERR_REJECTED,
+            "its certificate (CN=%s, O=%s) is not this node's. Check the node's host and agent_port",
+            peer.name, peer.group);
         tls_stream_close(stream, &why);
         return;
     }
@@ -111,7 +112,8 @@ struct agent_link *agent_link_open(uv_loop_t *loop, const struct agent_order *or
     static const struct tls_stream_options options = {.timeout_ms = CONNECT_MS, .silence_ms = SILENCE_MS};
     char address[AGENT_ADDRESS_SIZE];
     struct agent_link *link = allocate(sizeof *link);
-    *link = (struct agent_link){.stream.data = link, .request = compose_request(order), .cb = cb, .data = data};
+    *link =
+        (struct agent_link){.stream.data = link, .request = compose_request(order), .cb = cb, .data = data};
     (void)tls_agent_name(order->cluster, order->node->name, link->name);
     (void)snprintf(link->label, sizeof link->label, "%s: the agent at %s", order->node->name,
                    agent_address(order->node, address));

@@ -34,20 +34,21 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
 {
     json_t *timelines = json_array();
     for (unsigned i = 0; i < context->n_timelines; i++) {
-        (void)json_array_append_new(timelines,
-                                    json_pack("{s:I, s:I}", "timeline", (json_int_t)context->timelines[i].number,
-                                              "rule", (json_int_t)context->timelines[i].rule_number));
+        (void)json_array_append_new(timelines, json_pack("{s:I, s:I}", "timeline",
+                                                         (json_int_t)context->timelines[i].number, "rule",
+                                                         (json_int_t)context->timelines[i].rule_number));
     }
-    json_t *arguments = json_pack("{s:s, s:i, s:o, s:I, s:b}", "host", node->host, "port", (int)node->port,
-                                  "timeline_rules", timelines, "switchover_deadline_ms",
-                                  (json_int_t)context->switchover_deadline_ms, "asynchronous",
-                                  context->is_asynchronous);
+    json_t *arguments =
+        json_pack("{s:s, s:i, s:o, s:I, s:b}", "host", node->host, "port", (int)node->port, "timeline_rules",
+                  timelines, "switchover_deadline_ms", (json_int_t)context->switchover_deadline_ms,
+                  "asynchronous", context->is_asynchronous);
     const struct node_spec *primary = context->primary;
     if (primary != NULL) {
-        (void)json_object_set_new(arguments, "primary",
-                                  json_pack("{s:s, s:s, s:i, s:b}", "name", primary->name, "host", primary->host,
-                                            "port", (int)primary->port, "has_replication_address",
-                                            *primary->replication_host != '\0' || primary->replication_port != 0));
+        (void)json_object_set_new(
+            arguments, "primary",
+            json_pack("{s:s, s:s, s:i, s:b}", "name", primary->name, "host", primary->host, "port",
+                      (int)primary->port, "has_replication_address",
+                      *primary->replication_host != '\0' || primary->replication_port != 0));
     }
     put_text(arguments, "primary_conninfo", context->primary_conninfo);
     put_text(arguments, "primary_route", context->primary_route);
@@ -67,7 +68,7 @@ static bool is_excused(const struct agent_hook *hook, const struct agent_call *c
 
 static void add_output(struct agent_hook *hook, const struct agent_call *call)
 {
-    const char *advice = call->error == ERR_REJECTED  ? ". Check the certificates"
+    const char *advice = call->error == ERR_REJECTED   ? ". Check the certificates"
                          : call->error == ERR_OK       ? ""
                          : call->error == ERR_CANCELED ? ""
                                                        : ". Check pgregent-agent there";
@@ -96,7 +97,9 @@ static void on_call(struct agent_call *call)
             bool has_failed = each->code != AGENT_DONE && !is_excused(hook, each);
             if (has_failed == (wants_failures == 1)) {
                 add_output(hook, each);
-                run->exit_code = !has_failed ? AGENT_DONE : hook->is_check ? AGENT_TRY_LATER : (int)each->code;
+                run->exit_code = !has_failed      ? AGENT_DONE
+                                 : hook->is_check ? AGENT_TRY_LATER
+                                                  : (int)each->code;
             }
         }
     }

@@ -73,7 +73,8 @@ static const char *find_word(const char *text, const char *const *words)
 static json_t *read_progress(const json_t *progress)
 {
     static const char *const operations[] = {"clone", "rewind", NULL};
-    static const char *const phases[] = {"checkpoint", "copying", "restoring", "rewinding", "installing", "starting", NULL};
+    static const char *const phases[] = {"checkpoint", "copying",  "restoring", "rewinding",
+                                         "installing", "starting", NULL};
     const char *operation = find_word(json_text_at(progress, "operation"), operations);
     const char *phase = find_word(json_text_at(progress, "phase"), phases);
     json_int_t bytes = (json_int_t)json_count_at(progress, "bytes");
@@ -82,9 +83,10 @@ static json_t *read_progress(const json_t *progress)
     if (operation == NULL || phase == NULL) {
         return NULL;
     }
-    return json_pack("{s:s, s:s, s:I, s:o?, s:I, s:o?}", "operation", operation, "phase", phase, "bytes", bytes,
-                     "total_bytes", total > 0 ? json_integer(total) : NULL, "bytes_per_second", rate,
-                     "remaining_seconds", total >= bytes && rate > 0 ? json_integer((total - bytes) / rate) : NULL);
+    return json_pack("{s:s, s:s, s:I, s:o?, s:I, s:o?}", "operation", operation, "phase", phase, "bytes",
+                     bytes, "total_bytes", total > 0 ? json_integer(total) : NULL, "bytes_per_second", rate,
+                     "remaining_seconds",
+                     total >= bytes && rate > 0 ? json_integer((total - bytes) / rate) : NULL);
 }
 
 static void on_answer(void *data, json_t *answer, const struct error *err)
@@ -95,9 +97,11 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     if (result == NULL) {
         contact->link = answer == NULL ? NULL : contact->link;
         hang_up(contact);
-        contact->due_ms = now + (answer != NULL || err->code == ERR_REJECTED ? RETRY_REJECTED_MS : ASK_EVERY_MS);
+        contact->due_ms =
+            now + (answer != NULL || err->code == ERR_REJECTED ? RETRY_REJECTED_MS : ASK_EVERY_MS);
         (void)snprintf(contact->trouble, sizeof contact->trouble, "%s",
-                       answer == NULL ? err->message : "the agent refuses this controller. Check the certificates");
+                       answer == NULL ? err->message
+                                      : "the agent refuses this controller. Check the certificates");
         return;
     }
     const char *version = json_text_at(result, "version");
@@ -123,7 +127,8 @@ static json_t *list_peers(const struct watch *watch)
     json_t *peers = json_array();
     for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
         if (*contact->name != '\0') {
-            (void)json_array_append_new(peers, json_pack("{s:s, s:s}", "name", contact->name, "address", contact->address));
+            (void)json_array_append_new(
+                peers, json_pack("{s:s, s:s}", "name", contact->name, "address", contact->address));
         }
     }
     return peers;
@@ -140,11 +145,12 @@ static json_t *compose_view(const struct core *core, uint32_t node, json_t *peer
     core_node_status(core, node, &own);
     core_node_status(core, record->primary, &primary);
     bool has_lsn = primary.latest != NULL && primary.latest->observation.answered;
-    return json_pack("{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers", peers, "primary",
-                     record->nodes[record->primary].spec.name, "epoch", (json_int_t)record->epoch, "primary_lsn",
-                     (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0), "asynchronous",
-                     record->settings.acks == 0, "quorum", record->settings.method == METHOD_ANY, "synchronous",
-                     own.synchronous, "streaming", own.streaming, "no_reads", record->nodes[node].spec.no_reads);
+    return json_pack("{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers", peers,
+                     "primary", record->nodes[record->primary].spec.name, "epoch", (json_int_t)record->epoch,
+                     "primary_lsn", (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0),
+                     "asynchronous", record->settings.acks == 0, "quorum",
+                     record->settings.method == METHOD_ANY, "synchronous", own.synchronous, "streaming",
+                     own.streaming, "no_reads", record->nodes[node].spec.no_reads);
 }
 
 static void ask(struct watch *watch, const struct core *core, uint32_t node)
@@ -154,11 +160,12 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node)
     uint64_t view = (uint64_t)core->record.epoch << 1 | record_is_unsettled(&core->record);
     if (contact->is_asking && now - contact->asked_ms > SILENT_MS) {
         hang_up(contact);
-        (void)snprintf(contact->trouble, sizeof contact->trouble, "%s: the agent at %s does not answer", contact->name,
-                       contact->address);
+        (void)snprintf(contact->trouble, sizeof contact->trouble, "%s: the agent at %s does not answer",
+                       contact->name, contact->address);
     }
     /* A new primary is announced at once. */
-    if (contact->is_asking || (now < contact->due_ms && (contact->link == NULL || contact->told_view == view))) {
+    if (contact->is_asking ||
+        (now < contact->due_ms && (contact->link == NULL || contact->told_view == view))) {
         return;
     }
     bool needs_peers = contact->link == NULL || contact->told_peers != watch->peers;
@@ -166,7 +173,8 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node)
     const struct agent_order order = {.verb = "status",
                                       .cluster = core->cluster,
                                       .node = &core->record.nodes[node].spec,
-                                      .arguments = compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
+                                      .arguments =
+                                          compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     contact->told_view = view;
     contact->told_peers = watch->peers;
     contact->asked_ms = now;
@@ -187,7 +195,8 @@ static void follow_specification(struct watch *watch, const struct record *recor
         const struct node_spec *spec = &record->nodes[i].spec;
         struct contact *contact = &watch->contacts[i];
         char address[AGENT_ADDRESS_SIZE];
-        if (strcmp(contact->address, agent_address(spec, address)) != 0 || strcmp(contact->name, spec->name) != 0) {
+        if (strcmp(contact->address, agent_address(spec, address)) != 0 ||
+            strcmp(contact->name, spec->name) != 0) {
             hang_up(contact);
             *contact = (struct contact){.watch = watch, .heard_ms = uv_now(watch->loop)};
             (void)snprintf(contact->name, sizeof contact->name, "%s", spec->name);
@@ -246,9 +255,11 @@ static void report_progress(const struct contact *contact, struct reconciler_rep
 {
     report_node_member(report, contact->name, "progress", json_deep_copy(contact->progress));
     report_gauge(report, "pgregent_repair_bytes", "Bytes that the running rewind or clone has copied.",
-                 json_pack("{s:s}", "node", contact->name), (double)json_count_at(contact->progress, "bytes"));
+                 json_pack("{s:s}", "node", contact->name),
+                 (double)json_count_at(contact->progress, "bytes"));
     report_gauge(report, "pgregent_repair_total_bytes", "Bytes that it has to copy; 0 if that is not known.",
-                 json_pack("{s:s}", "node", contact->name), (double)json_count_at(contact->progress, "total_bytes"));
+                 json_pack("{s:s}", "node", contact->name),
+                 (double)json_count_at(contact->progress, "total_bytes"));
 }
 
 static void report_agents(void *self, const struct core *core, struct reconciler_report *report)
@@ -271,11 +282,13 @@ static void report_agents(void *self, const struct core *core, struct reconciler
         }
         /* A host that is down is reported as such. */
         core_node_status(core, i, &status);
-        if (!contact->has_answered && uv_now(watch->loop) - contact->heard_ms > SILENT_MS && status.verdict == VERDICT_UP) {
+        if (!contact->has_answered && uv_now(watch->loop) - contact->heard_ms > SILENT_MS &&
+            status.verdict == VERDICT_UP) {
             (void)snprintf(message, sizeof message, "the agent of %s is unreachable", contact->name);
-            (void)snprintf(hint, sizeof hint,
-                           "Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be stopped or repaired.",
-                           contact->name);
+            (void)snprintf(
+                hint, sizeof hint,
+                "Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be stopped or repaired.",
+                contact->name);
             report_problem(report, REPORT_WARNING, contact->name, message, contact->trouble, hint);
         }
     }

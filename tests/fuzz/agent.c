@@ -1,0 +1,113 @@
+/* What pgregent-agent reads. The first byte chooses the parser. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/copy.h"
+#include "agent/http.h"
+#include "agent/postmaster.h"
+#include "agent/program.h"
+#include "agent/routing.h"
+#include "agent/settings.h"
+#include "agent/unit.h"
+#include "agent/wal.h"
+#include "base/json_stream.h"
+#include "tests/fuzz/fuzz.h"
+
+static const struct agent_config config = {
+    .cluster = "main", .node = "pg1", .n_tags = 1, .tags = {"site=east"}};
+
+/* However the bytes are split, the request is the same. A standby is never a primary. */
+static void read_http(const char *bytes, size_t length)
+{
+    struct http_request whole = {0}, split = {0};
+    const struct routing standby = {.config = &config, .local = {.is_running = true, .is_standby = true}};
+    bool is_complete = false;
+    for (size_t i = 0; i < length && !is_complete; i++) {
+        is_complete = http_request_feed(&split, bytes + i, 1);
+    }
+    assert(http_request_feed(&whole, bytes, length) == is_complete && whole.error == split.error);
+    if (is_complete && whole.error == 0) {
+        assert(strcmp(whole.target, split.target) == 0);
+        assert(routing_answer(&standby, whole.target, 1) != 200 || !starts_with(whole.target, "/primary"));
+    }
+}
+
+/* No message makes a fenced server a primary, and what is saved reads back. */
+static bool on_message(void *data, json_t *message)
+{
+    struct routing *routing = data, loaded = {.config = &config};
+    if (json_object_get(message, "settled") != NULL) {
+        routing_hear_controller(routing, message, 1);
+    } else {
+        routing_hear_peer(routing, "pg2", message, 1);
+    }
+    assert(!routing_is_primary(routing, 1));
+    json_t *saved = routing_save(routing);
+    routing_load(&loaded, saved);
+    json_t *again = routing_save(&loaded);
+    assert(json_equal(saved, again));
+    json_decref(saved);
+    json_decref(again);
+    return true;
+}
+
+static void read_messages(const char *bytes, size_t length)
+{
+    struct routing routing = {.config = &config,
+                              .local = {.is_running = true, .is_fenced = true, .epoch = 5}};
+    struct json_reader reader = {0};
+    if (json_reader_feed(&reader, bytes, length / 2, on_message, &routing)) {
+        (void)json_reader_feed(&reader, bytes + length / 2, length - length / 2, on_message, &routing);
+    }
+    json_reader_release(&reader);
+}
+
+static void read_postgres_files(const char *text)
+{
+    struct setting_line setting;
+    struct postmaster postmaster;
+    struct backup_label label;
+    struct names options = {0};
+    char path[PATH_MAX];
+    uint64_t bytes, total_bytes;
+    assert(!setting_parse(text, &setting) ||
+           (*setting.name != '\0' && strlen(setting.value) < sizeof setting.value));
+    assert(settings_count_acks(text) > 0 || text[strspn(text, " \t\r")] == '\0');
+    postmaster_parse(text, &postmaster);
+    assert(postmaster.pid == 0 || postmaster.pid > 1); /* It is signalled. */
+    assert(!backup_label_parse(text, &label) || label.start.timeline != 0);
+    options_parse(text, &options);
+    assert(!names_have(&options, "-D"));
+    (void)options_config_file(&options);
+    names_release(&options);
+    (void)history_find_end(text, 1);
+    (void)progress_parse(text, &bytes, &total_bytes);
+    (void)copy_expand(text, "/new", path);
+    assert(ends_with(text, last_lines(text, 2)));
+    assert(strstr(path_normalize(TEXT("/%s", text)), "/../") == NULL);
+}
+
+void fuzz_agent(const uint8_t *bytes, size_t length)
+{
+    static struct agent_config parsed;
+    struct error err;
+    char directory[PATH_MAX];
+    if (length == 0) {
+        return;
+    }
+    const char *rest = (const char *)bytes + 1;
+    char *text = strndup(rest, length - 1);
+    assert(text != NULL);
+    switch (bytes[0]) {
+    case 'h': read_http(rest, length - 1); break;
+    case 'm': read_messages(rest, length - 1); break;
+    case 'u': assert(!unit_find_directory(text, directory) || *directory == '/'); break;
+    case 'y':
+        (void)keys_read(agent_config_keys, text, strlen(text), "/agent.yaml",
+                        memset(&parsed, 0, sizeof parsed), &err);
+        break;
+    default: read_postgres_files(text); break;
+    }
+    free(text);
+}
