@@ -160,8 +160,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node)
     uint64_t view = (uint64_t)core->record.epoch << 1 | record_is_unsettled(&core->record);
     if (contact->is_asking && now - contact->asked_ms > SILENT_MS) {
         hang_up(contact);
-        (void)snprintf(contact->trouble, sizeof contact->trouble, "%s: the agent at %s does not answer",
-                       contact->name, contact->address);
+        (void)snprintf(contact->trouble, sizeof contact->trouble, "its agent is connected, but silent");
     }
     /* A new primary is announced at once. */
     if (contact->is_asking ||
