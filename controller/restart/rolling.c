@@ -304,6 +304,8 @@ static void tick_stopping_primary(const struct turn *turn)
 
 /* --- RETURNING */
 
+enum { UNVERIFIED, CATCHING_UP, CAUGHT_UP }; /* The stages. */
+
 static void complete_step(const struct turn *turn)
 {
     struct restart next = *turn->restart;
@@ -317,7 +319,7 @@ static void judge_postmaster(const struct turn *turn)
 {
     const char *cause = is_primary_step(turn) ? turn->core->record.recovery.again : turn->rolling->error;
     if (turn->job->code == ERR_OK) {
-        turn->rolling->stage++;
+        turn->rolling->stage = CATCHING_UP;
     } else if (turn->job->code != ERR_REFUSED) {
         retry_after(turn, RETRY_MS);
         wait_for(turn, PATIENCE_MS, turn->job->text);
@@ -326,14 +328,28 @@ static void judge_postmaster(const struct turn *turn)
     }
 }
 
-static void tick_returning(const struct turn *turn)
+static void await_fitness(const struct turn *turn)
 {
-    enum { UNVERIFIED };
     const struct core *core = turn->core;
-    const struct record *record = &core->record;
     struct node_status status;
     char why[PLAN_WHY_SIZE];
     core_node_status(core, turn->node, &status);
+    if (!fitness_of_node(core, turn->node, why, sizeof why)) {
+        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, why);
+    } else if (turn->rolling->stage == CATCHING_UP) {
+        turn->rolling->stage = CAUGHT_UP;
+        turn->rolling->since_ms = core->now_ms;
+    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
+        wait_for(turn, PATIENCE_MS, why);
+    } else {
+        complete_step(turn);
+    }
+}
+
+static void tick_returning(const struct turn *turn)
+{
+    const struct core *core = turn->core;
+    const struct record *record = &core->record;
     if (is_primary_step(turn) && record_is_unsettled(record)) {
         turn->rolling->since_ms = core->now_ms; /* The core has its own deadlines. */
         wait_for(turn, PATIENCE_MS, "it stops and starts");
@@ -344,16 +360,10 @@ static void tick_returning(const struct turn *turn)
         judge_postmaster(turn);
     } else if (turn->rolling->stage == UNVERIFIED) {
         run(turn, run_verify_restart, SQL_TIMEOUT_MS, false, "");
-    } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
+    } else if (turn->restart->is_cancelled || find_interruption(record) != NULL) {
         complete_step(turn); /* The next step, if any, says why it ends. */
-    } else if (!fitness_of_node(core, turn->node, why, sizeof why)) {
-        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, why);
-    } else if (turn->rolling->stage++ == UNVERIFIED + 1) {
-        turn->rolling->since_ms = core->now_ms; /* It has caught up, however long that took. */
-    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
-        wait_for(turn, PATIENCE_MS, why);
     } else {
-        complete_step(turn);
+        await_fitness(turn);
     }
 }
 

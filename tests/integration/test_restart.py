@@ -7,10 +7,10 @@ import threading
 
 import pytest
 
-from lab import postgres
+from lab import agents, postgres
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.frontends import PgBouncer
-from lab.hosts import Lab, wait_for
+from lab.hosts import Lab, process_state, wait_for
 from lab.session import Session
 from lab.writer import Writer, check
 
@@ -18,11 +18,13 @@ from lab.writer import Writer, check
 class Site:
     """Servers, their controllers and a pooler. The tests of this file use it one after the other."""
 
-    def __init__(self, lab, count=3):
+    def __init__(self, lab, count=3, has_agents=True):
         self.servers = postgres.cluster(lab, count)
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), *self.servers)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[self.pooler.hook(), *node_hooks(lab)], keeps_journal=False)
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), *([] if has_agents else node_hooks(lab))],
+                                 keeps_journal=False, **(agents.CONTROLLER_KEYS if has_agents else {}))
+        self.agents = agents.start(self.servers, self.group.tls) if has_agents else {}
         self.group.start()
         self.group.apply(*self.servers, switchover={"pause_deadline": "20s", "deadline": "60s"})
 
@@ -96,10 +98,10 @@ class Site:
         assert verdict.sound, verdict
 
 
-@pytest.fixture(name="site", scope="module")
-def fixture_site():
+@pytest.fixture(name="site", scope="module", params=["agents", pytest.param("ssh-node", marks=pytest.mark.on_request)])
+def fixture_site(request):
     with Lab() as lab:
-        site = Site(lab)
+        site = Site(lab, has_agents=request.param == "agents")
         yield site
         site.group.stop()
 
@@ -109,10 +111,11 @@ def test_refuses_what_would_not_end_well(site):
     before = site.started()
     assert site.restart("--pending") == "main has no node to restart\n"
     for name, line, refusal in [
-            ("postgresql.conf", "shared_buffers = plenty", "invalid value for shared_buffers"),
+            ("postgresql.conf", "shared_buffers = plenty", "shared_buffers"),
             ("postgresql.conf", "hot_standby = off", "hot_standby would be off"),
             ("postgresql.conf", "max_connections = 300", "max_connections would be 300 there, below 400"),
-            ("pg_hba.conf", "host all all nowhere", "pg_hba.conf:")]:
+            ("pg_hba.conf", "host all all nowhere", "pg_hba.conf"),
+            *([("postgresql.conf", "shared_preload_libraries = absent", "would not start")] if site.agents else [])]:
         text = (pg2.data / name).read_text()
         (pg2.data / name).write_text(f"{text}{line}\n")
         assert refusal in site.restart("--pending", expect=3)
@@ -201,10 +204,10 @@ def test_stops_at_a_standby_that_does_not_start(site):
     pg1, pg2, pg3 = site.servers
     before = [server.postmaster for server in (pg1, pg3)]
     text = (pg2.data / "postgresql.conf").read_text()
-    (pg2.data / "postgresql.conf").write_text(f"{text}shared_preload_libraries = 'absent'\n")
+    (pg2.data / "postgresql.conf").write_text(f"{text}unix_socket_directories = '/absent'\n")
     with site.undisturbed():
         said = site.restart("--pending", expect=1)
-    assert "stopped after 0 of 2 steps" in said and "pg2 is down and did not start" in said and '"absent"' in said
+    assert "stopped after 0 of 2 steps" in said and "pg2 is down and did not start" in said and "/absent" in said
     assert [server.postmaster for server in (pg1, pg3)] == before
     assert "the rolling restart stopped" in site.group.run("status").stdout
     assert "pg2 does not answer" in site.group.cli("restart", CLUSTER, expect=3)["message"]
@@ -231,6 +234,22 @@ def test_cancelling_leaves_a_standby_with_a_long_reader_running(site):
     assert site.show("max_connections") == 3 * ["150"]
 
 
+def test_a_standby_comes_back_although_its_agent_dies_after_stopping_it(site):
+    if not site.agents:
+        pytest.skip("ssh-node has no process that could die")
+    pg3, agent = site.servers[2], site.agents["pg3"]
+    before = pg3.postmaster
+    agent.stop()
+    agent.start(failpoint="server.stopped:stop")
+    wait_for(site.group.is_whole, "a healthy cluster", every=0.2)
+    with site.undisturbed(), site.begin_restart("--node", "pg3") as command:
+        wait_for(lambda: "T" in map(process_state, agent.workers()) and not pg3.pids(), "pg3 has stopped", every=0.1)
+        agent.kill()
+        agent.start()
+        assert command.wait(120) == 0
+    assert pg3.postmaster != before
+
+
 def test_a_scheduled_switchover_survives_its_leader_and_can_be_cancelled(site):
     group = site.group
     group.cli("switchover", CLUSTER, "--to", "pg3", "--at", "2999-01-31 02:30+01")
@@ -250,7 +269,7 @@ def test_a_primary_that_does_not_start_is_replaced_and_its_schedule_dropped(site
     group = site.group
     primary = next(server for server in site.servers if server.name == group.status()["primary"])
     group.cli("switchover", CLUSTER, "--at", "+1h")
-    primary.configure(shared_preload_libraries="absent")
+    primary.configure(unix_socket_directories="/absent")
     writer = Writer(site.client, site.pooler.dsn(), interval=0.05, patience=120)
     writer.wait_write()
     assert f"{primary.name} did not come back" in site.restart("--pending", expect=1)
@@ -264,7 +283,7 @@ def test_a_primary_that_does_not_start_is_replaced_and_its_schedule_dropped(site
 
 @pytest.mark.on_request
 def test_commits_wait_for_the_only_standby_and_the_plan_says_so(lab):
-    pair = Site(lab, count=2)
+    pair = Site(lab, count=2, has_agents=False)
     pair.configure(max_connections=300)
     with pair.undisturbed():
         assert "warning: commits wait while pg2 is down" in pair.restart()
