@@ -28,6 +28,7 @@ void fuzz_words(const uint8_t *bytes,
                 size_t length); /* LSNs, stamps, timeline histories, conninfos, addresses, units. */
 
 void fuzz_conninfo(const uint8_t *bytes, size_t length); /* A node's primary_conninfo. */
+void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent reads. */
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */
 void fuzz_timestamp(const uint8_t *bytes, size_t length); /* The time of a scheduled switchover. */
 void fuzz_probe(const uint8_t *bytes,

@@ -29,6 +29,7 @@ static const struct target {
     {"words", fuzz_words, NULL},
     {"api", fuzz_api, NULL},
     {"conninfo", fuzz_conninfo, NULL},
+    {"agent", fuzz_agent, NULL},
     {"setup", fuzz_setup, NULL},
     {"timestamp", fuzz_timestamp, NULL},
     {"probe", fuzz_probe, NULL},
