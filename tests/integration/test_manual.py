@@ -4,6 +4,7 @@ Only what a lab host does not have is replaced: its directory stands in for /etc
 """
 import re
 import shlex
+import shutil
 
 import pytest
 import yaml
@@ -15,6 +16,7 @@ from lab.hosts import wait_for
 from lab.writer import Writer, check
 
 MANUAL = (ROOT / "docs/manual.md").read_text()
+SSH = "ssh instead of agents"
 CLIENTS = """
 CREATE ROLE app LOGIN PASSWORD 'SECRET';
 CREATE DATABASE app OWNER app;
@@ -23,7 +25,7 @@ CREATE DATABASE app OWNER app;
 
 def blocks(heading):
     """What stands between ``` in a section."""
-    section = re.search(rf"^## \d+\. {heading}$([\s\S]*?)^## ", MANUAL, re.MULTILINE)[1]
+    section = re.search(rf"^## (?:\d+\. )?{heading}$([\s\S]*?)(?:^## |\Z)", MANUAL, re.MULTILINE)[1]
     return re.findall(r"^```.*\n([\s\S]*?)^```$", section, re.MULTILINE)
 
 
@@ -90,8 +92,25 @@ class Site:
         self.write("userlist.txt", '"pgregent" "SECRET"\n"app" "SECRET"\n')
         self.host.start(["pgbouncer", "pgbouncer.ini"], log="pooler", user=postgres.USER)
 
+    def start_agent(self, tls):
+        config = yaml.safe_load(blocks("Agents")[0].replace("pg1", self.server.name))
+        for key, path in config["tls"].items():
+            config["tls"][key] = name = path.removeprefix("tls/")
+            self.write(name, (tls / name).read_text())
+        config["postgres"] = {"data_dir": str(self.server.data), "bin_dir": str(postgres.programs())}
+        config["state_dir"] = "agent"
+        (self.host.directory / "agent").mkdir(exist_ok=True)
+        postgres.give(self.host.directory / "agent")
+        self.write("agent.yaml", yaml.safe_dump(config))
+        program = shutil.copy(BUILD / "agent/pgregent-agent", self.host.directory)  # The checkout may be closed to it.
+        self.host.start([program, "--config", self.host.directory / "agent.yaml"], log="agent", user=postgres.USER)
+
     def start_controller(self, ssh, tls):
+        """@ssh None: with agents."""
         config = yaml.safe_load(self.here((ROOT / "packaging/pgregent.yaml").read_text()))
+        if ssh:
+            del config["agents"]
+            config["hooks"] += [{**hook, "env": {"HOOK_SSH": ssh.command}} for hook in yaml.safe_load(blocks(SSH)[0])]
         name = config["name"] = f"c{self.number}"
         for port in ("peer", "api"):
             config[port]["listen"] = config["controllers"][self.number - 1][port]
@@ -100,7 +119,6 @@ class Site:
         config["tls"] = {"ca": f"{tls}/ca.crt", "cert": f"{tls}/{name}.crt", "key": f"{tls}/{name}.key"}
         for hook in config["hooks"]:
             hook["command"] = str(SCRIPTS / hook["command"].rpartition("/")[2])
-            hook.setdefault("env", {})["HOOK_SSH"] = ssh.command
         self.write("pgpass", echoed("/etc/pgregent/pgpass"))
         controller = Controller(self.host, config)
         controller.bootstrap()
@@ -108,23 +126,23 @@ class Site:
         return controller
 
 
-def specification(sites):
+def specification(sites, ssh):
     """packaging/main.yaml, with the files of these hosts."""
     spec = yaml.safe_load((ROOT / "packaging/main.yaml").read_text())
-    for node, site in zip(spec["nodes"], sites):
-        node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs()), "ssh": node["host_ops"]["ssh"]}
+    for node, site in zip(spec["nodes"], sites if ssh else []):
+        target = yaml.safe_load(blocks(SSH)[1].replace("10.0.0.11", site.host.address))["host_ops"]["ssh"]
+        node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs()), "ssh": target}
     spec["replication"] = {"passfile": str(sites[0].host.directory / ".pgpass")}
     return yaml.safe_dump(spec)
 
 
-@pytest.mark.main
 @pytest.mark.since(15)
-def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
+@pytest.mark.parametrize("way", ["agents", "ssh"])
+def test_manual_leads_to_a_cluster_that_survives_a_host(lab, way):
     sites = [Site(lab, number) for number in (1, 2, 3)]
     db1 = sites[0]
-    ssh = sshd.Access(lab)
+    ssh = sshd.Access(lab) if way == "ssh" else None
     for site in sites:
-        ssh.serve(site.host)
         site.write(".pgpass", echoed("/var/lib/postgresql/.pgpass"))
         site.start_primary() if site is db1 else site.start_standby()
         site.start_pooler()
@@ -135,14 +153,19 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
     words[2] = tls
     (you.directory / ".config").mkdir()
     (you.directory / ".config/pgregent.yaml").write_text(blocks("Certificates")[0].replace("/root/pgregent-tls", str(tls)))
-    (you.directory / "main.yaml").write_text(specification(sites))
+    (you.directory / "main.yaml").write_text(specification(sites, ssh))
 
     def pgregent(*words, expect=0):
         done = you.run([BUILD / "cli/pgregent", *words], env={"HOME": str(you.directory)}, cwd=you.directory, timeout=120)
         assert done.returncode == expect, f"{words}: {done.stdout}{done.stderr}"
         return done.stdout
 
+    def open_for_repairs(site):
+        ssh.serve(site.host) if ssh else site.start_agent(tls)
+
     pgregent(*words)
+    for site in sites:
+        open_for_repairs(site)
     controllers = [site.start_controller(ssh, tls) for site in sites]
     wait_for(lambda: " leader " in pgregent("controller", "list"), "a leader")
     assert not re.search("^(error|warning)", pgregent("check", "-f", "main.yaml"), re.MULTILINE)
@@ -161,7 +184,7 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab):
     db1.host.kill()
     writer.wait_write()
     lab.heal()
-    ssh.serve(db1.host)
+    open_for_repairs(db1)
     controllers[0].start()
     db1.start_pooler()
     wait_for(lambda: db1.server.value("SELECT status = 'streaming' FROM pg_stat_wal_receiver"), "the old primary rejoins", every=0.1)

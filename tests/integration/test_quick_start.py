@@ -1,0 +1,122 @@
+"""Follows docs/quick-start.md word for word on three machines, with the built package, and loses the primary's host."""
+import re
+
+import psycopg2
+import pytest
+
+from lab import postgres
+from lab.controllers import ROOT
+from lab.hosts import wait_for
+from lab.writer import Writer, check
+from machines import Machine, wait_until_healthy
+
+PAGE = (ROOT / "docs/quick-start.md").read_text()
+PASSWORD = "correct-horse"
+TOKEN = re.compile(r"^    (\S+:7434/\d+/[0-9a-f]{32})$", re.MULTILINE)
+
+
+def commands():
+    """(host, command), from each indented block and the hosts that the paragraph before it begins with."""
+    blocks = re.findall(r"^On ((?:db\d(?:, | and )?)+).*\n(?:\S.*\n)*\n((?: {4}.*\n)+)", PAGE, re.MULTILINE)
+    assert sum(len(block.splitlines()) for _, block in blocks) == len(re.findall(r"^ {4}\S", PAGE, re.MULTILINE))
+    return [(host, line.strip()) for hosts, block in blocks for host in re.findall(r"db\d", hosts)
+            for line in block.splitlines()]
+
+
+def follow(machines):
+    """Types only what the commands ask for. Returns the last output."""
+    token = output = None
+    for host, command in commands():
+        typed = (f"{PASSWORD}\n" * 2 if "--pwprompt" in command else f"{token}\ny\n" if " join" in command else "y\n")
+        output = machines[host].run(command, typed)
+        token = TOKEN.search(output)[1] if " init" in command else token
+    return output
+
+
+def ask(client, dsn, query):
+    with client.network():
+        connection = psycopg2.connect(dsn)
+    try:
+        connection.autocommit = True
+        with connection.cursor() as cursor:
+            cursor.execute(query)
+            return cursor.fetchone()[0] if cursor.description else None
+    finally:
+        connection.close()
+
+
+def check_poolers(client, machines, dsn):
+    """Each has a write pool and a read pool, and a certificate for its address."""
+    ca = client.directory / "server-ca.crt"
+    ca.write_text(machines[0].path("/etc/pgregent/tls/server-ca.crt").read_text())
+    for machine in machines:
+        own = f"{dsn} host={machine.address} sslmode=verify-full sslrootcert={ca}"
+        wait_for(lambda own=own: ask(client, own, "SELECT NOT pg_is_in_recovery()"), f"{machine.name} has a write pool")
+        wait_for(lambda own=own: ask(client, f"{own} dbname=app_ro", "SELECT pg_is_in_recovery()"),
+                 f"{machine.name} has a read pool", every=0.2)
+
+
+def check_without_warnings(machine):
+    output = machine.run("pgregent check main")
+    assert " 0 warnings" in output, output
+    return True
+
+
+def check_security(client, machines, dsn):
+    db1 = machines[0]
+    assert db1.value("SELECT count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)"
+                     " WHERE client_addr IS NOT NULL AND NOT ssl") == 0
+    assert db1.value("SELECT count(*) FROM pg_authid WHERE rolname ~ '^pgregent' AND rolpassword ~ '^SCRAM'") == 3
+    if int(postgres.version()) >= 14:  # Before, createuser makes an MD5 password, and init says so.
+        assert db1.sql("SELECT DISTINCT auth_method FROM pg_hba_file_rules WHERE type = 'hostssl'") == [("scram-sha-256",)]
+    db1.sql(f"ALTER ROLE postgres PASSWORD '{PASSWORD}'")
+    for change in ("sslmode=disable", "password=wrong", "user=postgres"):
+        with pytest.raises(psycopg2.OperationalError):
+            ask(client, f"{dsn} {change}", "SELECT 1")
+    for machine in machines:
+        assert machine.path("/etc/pgregent/ca").exists() == (machine is db1)
+        secrets = machine.run("cd /etc/pgregent; stat -c '%n %U %a' *pgpass setup.json tls/*.key").splitlines()
+        assert sorted(secrets) == [
+            "pgpass pgregent 600", "replication.pgpass postgres 600", "setup.json root 600", "tls/agent.key postgres 600",
+            "tls/controller.key pgregent 600", "tls/operator.key root 600", "tls/server.key postgres 600"]
+        password = machine.path("/etc/pgregent/pgpass").read_text().strip().rpartition(":")[2]
+        assert password not in machine.run("journalctl; cat /var/log/postgresql/*")
+
+
+@pytest.mark.main
+@pytest.mark.versions
+def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
+    assert len(commands()) <= 10
+    machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3)]
+    db1, db2, _ = machines
+    assert "can fail over now: yes" in follow({machine.name: machine for machine in machines})
+    wait_for(lambda: check_without_warnings(db1), "a check that finds nothing", every=1)
+    assert len(db1.status()["controllers"]) == 3
+    assert db2.path(f"{db2.data}.before-pgregent/PG_VERSION").exists()
+
+    client = lab.host("client", "10.0.3.1")
+    dsn = re.search(r"^```\n(.*)$", PAGE, re.MULTILINE)[1] + f" password={PASSWORD}"
+    check_poolers(client, machines, dsn)
+    check_security(client, machines, dsn)
+    db1.sql(f"CREATE ROLE later LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE later OWNER later")
+    assert ask(client, f"{dsn} host={db2.address} user=later dbname=later", "SELECT current_user") == "later"
+
+    ask(client, dsn, "CREATE TABLE ledger (id bigint PRIMARY KEY)")
+    writer = Writer(client, *(f"{dsn} host={machine.address}" for machine in machines), interval=0.02)
+    lost = wait_until_healthy(db1, machines)
+    writer.wait_write(lost.address)
+    lost.power_off()
+    assert writer.wait_write().server != lost.address
+    lab.heal()
+    lost.power_on()
+    primary = wait_until_healthy(db2, machines)
+    assert primary is not lost
+    check_poolers(client, machines, dsn)
+
+    writer.wait_write(primary.address)
+    ledger = writer.stop()
+    written = primary.value("SELECT pg_current_wal_lsn()")
+    wait_for(lambda: primary.value(f"SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= '{written}'") == 2,
+             "the standbys have caught up", every=0.2)
+    verdict = check(ledger, primary, *(machine for machine in machines if machine is not primary))
+    assert verdict.sound, verdict
