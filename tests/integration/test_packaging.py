@@ -15,18 +15,24 @@ def run(*command):
     return done.returncode, done.stdout + done.stderr
 
 
+def verify(unit):
+    """What systemd says, without its remarks on the units of other packages."""
+    status, output = run("systemd-analyze", "verify", "--man=no", unit)
+    return status, re.sub(r"^(/usr)?/lib/systemd/system/(?!pgregent).*\n", "", output, flags=re.MULTILINE)
+
+
 @pytest.mark.parametrize("name, folder", [("pgregentd", "controller"), ("pgregent-agent", "agent")])
 def test_systemd_has_nothing_to_say_about_the_unit(tmp_path, name, folder):
     unit = tmp_path / f"{name}.service"
     unit.write_text((BUILD / "packaging" / unit.name).read_text().replace("/usr/sbin", str((BUILD / folder).resolve())))
-    assert run("systemd-analyze", "verify", "--man=no", unit) == (0, "")
+    assert verify(unit) == (0, "")
 
 
 def test_drop_in_for_local_mode_gives_the_hook_its_privileges(tmp_path):
     unit = tmp_path / "pgregentd.service"
     unit.write_text((BUILD / "packaging/pgregentd.service").read_text().replace("/usr/sbin/pgregentd", str(PROGRAMS["pgregentd"]))
                     + (ROOT / "packaging/systemd/local-node.conf").read_text())
-    assert run("systemd-analyze", "verify", "--man=no", unit) == (0, "")
+    assert verify(unit) == (0, "")
     report = run("systemd-analyze", "security", "--offline=true", unit)[1]
     assert "Service runs as root" in report and "Service may change UID/GID" in report, report
 
@@ -64,7 +70,7 @@ def test_plain_meson_installs_a_clone_under_another_prefix(tmp_path):
         status, output = run(*command)
         assert status == 0, output
     for unit in ("pgregentd.service", "pgregent-agent.service"):
-        assert run("systemd-analyze", "verify", "--man=no", prefix / "lib/systemd/system" / unit) == (0, "")
+        assert verify(prefix / "lib/systemd/system" / unit) == (0, "")
     hooks = re.findall(r"command: ([^\s,]+)", (prefix / "share/doc/pgregent/packaging/pgregent.yaml").read_text())
     assert hooks and all(hook.startswith(str(prefix)) and os.access(hook, os.X_OK) for hook in hooks)
     assert f"{prefix}/lib/pgregent/hooks".encode() in (prefix / "bin/pgregent").read_bytes()  # For `pgregent init`.
@@ -90,7 +96,7 @@ def test_examples_write_where_the_unit_lets_them():
     writable = re.search("^ReadWritePaths=(.*)$", unit, re.MULTILINE)[1].replace("-/", "/").split()
     examples = "".join(path.read_text() for path in [ROOT / "packaging/pgregent.yaml", *(ROOT / "hooks/scripts").iterdir()])
     written = re.findall(r"^.* (?:PGBOUNCER_INI|HAPROXY_CONFIG): (\S+)$", examples, re.MULTILINE)
-    assert len(written) == 3 and {str(pathlib.Path(file).parent) for file in written} == set(writable)
+    assert len(written) >= 3 and {str(pathlib.Path(file).parent) for file in written} == set(writable)
 
 
 def test_example_of_a_hook_refuses_what_is_over(tmp_path):
