@@ -60,6 +60,18 @@ bool hold_applies(const struct hook_config *hook, const struct core *core)
            (core->leads || hook->run_on == RUN_ON_EVERY);
 }
 
+/* A majority finds the primary's port closed. Then the hook need not spend the clients' time on asking again. */
+static bool is_refusing(const struct core *core)
+{
+    unsigned count = 0;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = &core->opinions[c][core->record.primary];
+        count += opinion->at_ms != 0 && opinion->verdict == VERDICT_DOWN &&
+                 strstr(opinion->message, "connection refused") != NULL;
+    }
+    return count > core->n_controllers / 2;
+}
+
 static void on_run(struct hook_run *run)
 {
     struct hold *hold = run->data;
@@ -84,7 +96,9 @@ static void start(const struct holds *holds, struct hold *hold, const struct hoo
     for (unsigned i = 0; i < hook->n_env; i++) {
         configured[i] = hook->env[i];
     }
-    configured[hook->n_env] = hold->outage == OUTAGE_FAILOVER ? "PGREGENT_FAILOVER=1" : NULL;
+    configured[hook->n_env] = hold->outage == OUTAGE_FAILOVER ? "PGREGENT_FAILOVER=1"
+                              : is_refusing(core)             ? "PGREGENT_REFUSING=1"
+                                                              : NULL;
     hold->attempts++;
     hold->started_ms = core->now_ms;
     const char **environment = hook_environment_new(&(struct hook_context){

@@ -56,11 +56,11 @@ is_reader() { # NAME CONNECTION_STRING
 read_databases() {
     local entry="^([[:space:]]*('([^']+)'|([[:alnum:]_.*-]+))[[:space:]]*=)(.*)\$"
     local heading='^[[:space:]]*\[([a-z]+)\][[:space:]]*([;#].*)?$' comment='^[[:space:]]*([;#].*)?$'
-    local lines line number=0 section=databases name key value options route listed_writers listed_readers
+    local lines line number=0 section=databases name key value options route listed_writers=() listed_readers=()
     [[ -r $PGBOUNCER_INI ]] || try_later "$(id -un) cannot read $PGBOUNCER_INI on $HOSTNAME. Check PGBOUNCER_INI."
     mapfile -t lines <"$PGBOUNCER_INI"
-    mapfile -t listed_writers < <(split_names "${PGBOUNCER_DATABASES:-}")
-    mapfile -t listed_readers < <(split_names "${PGBOUNCER_READONLY:-}")
+    [[ -z ${PGBOUNCER_DATABASES:-} ]] || mapfile -t listed_writers < <(split_names "$PGBOUNCER_DATABASES")
+    [[ -z ${PGBOUNCER_READONLY:-} ]] || mapfile -t listed_readers < <(split_names "$PGBOUNCER_READONLY")
     find_read_route
     for line in "${lines[@]}"; do
         [[ $line != 'pgregent_reload_test = '* ]] || continue # Left by a `pause` that was killed.

@@ -117,7 +117,9 @@ release_leases() {
 # --- hold
 #
 # After one failed login, PgBouncer disconnects every client that sends a query while its pool has no server
-# connection. No setting changes that, but a paused database is exempt.
+# connection. No setting changes that, but a paused database is exempt. The controller sets PGREGENT_FAILOVER once a
+# failover has begun, and PGREGENT_REFUSING if the primary's port is closed. Each process that is started before the
+# PAUSE costs clients.
 
 # Returns as pg_isready does: 0 if the primary accepts connections, 1 if it rejects them, 2 if the attempt failed.
 # 124 means no answer, and a primary that is only busy must not be paused.
@@ -177,7 +179,7 @@ hold() {
     local seconds status=0
     read_seconds PGBOUNCER_HOLD_SECONDS 30
     ((seconds > 0)) || return 0
-    if [[ -z ${PGREGENT_FAILOVER:-} ]]; then
+    if [[ -z ${PGREGENT_FAILOVER:-}${PGREGENT_REFUSING:-} ]]; then
         probe_primary || status=$?
         ((status == 1 || status == 2)) || try_later "$PGREGENT_PRIMARY_NAME does not refuse connections from $HOSTNAME."
     fi
