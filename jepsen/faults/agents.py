@@ -10,6 +10,7 @@ from typing import Any
 from jepsen.faults.doubles import SUCCESSION_S
 from jepsen.faults.processes import stop_process
 from jepsen.faults.registry import awake, fault, give_up, primary_of, put_off, standby_of, wait_or_put_off
+from jepsen.faults.returns import bring_back
 from lab.agents import PORT, Agent
 from lab.controllers import CLUSTER
 from lab.postgres import Postgres
@@ -90,11 +91,11 @@ def kill_at_work(world: Any, agent: Agent, server: Postgres) -> Proof:
         yield f"{server.name}: agent gone {'with' if with_workers else 'without'} its workers, leaving {names}"
 
 
-@fault("A5", "an agent is killed while it repairs the old primary", moves=True)
+@fault("A5", "an agent is killed while it rewinds the old primary", moves=True)
 def _(world: Any) -> Proof:
     server = primary_of(world)
     agent = agent_of(world, server)
-    server.kill()
+    next(bring_back(world, lambda *_: "as a primary"))  # It has diverged: otherwise there is nothing to rewind.
     yield from kill_at_work(world, agent, server)
 
 
