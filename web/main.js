@@ -92,6 +92,8 @@ window.addEventListener("hashchange", () => {
   refresh();
 });
 
+window.addEventListener("resize", render);
+
 takeToken();
 startPolling(render);
 render();

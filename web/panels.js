@@ -76,21 +76,26 @@ export function slots({ slots: list }) {
     bytes(slot.retained_bytes), survival(slot)])));
 }
 
-/** @param {Archive} it */
-function archiveState(it) {
+/**
+ * @param {Archive} it
+ * @param {boolean} isPrimaryUp
+ */
+function archiveState(it, isPrimaryUp) {
   if (it.gap) {
     return badge("error", `gap of ${count(it.gap.files, "file")}`);
   }
-  if (it.failing === null) {
+  if (it.failing === null || !isPrimaryUp) {
     return badge("muted", "unknown");
   }
   return it.failing ? badge("error", "failing") : badge("good", "archiving");
 }
 
 /** @param {Cluster} cluster */
-export function archive({ archive: it }) {
+export function archive({ archive: it, nodes }) {
+  const isPrimaryUp = nodes.some((node) => node.role === "primary" && node.health === "up");
   return panel("archive", "WAL archive", !it ? note("No archiving is reported.") : [
-    h("p", archiveState(it), it.archived_before && [" up to ", h("span.lsn", it.archived_before)]),
+    h("p", archiveState(it, isPrimaryUp)),
+    !it.gap && it.archived_before && h("p.note", "complete up to ", h("span.lsn", it.archived_before)),
     it.gap && h("p", h("span.lsn", it.gap.first), " to ", h("span.lsn", it.gap.last), `: ${it.gap.reason}`),
     it.waiting !== null && note(`${count(it.waiting, "segment")} waiting`),
     it.inherited > 0 && note(`${count(it.inherited, "file")} of former primaries waiting`)]);

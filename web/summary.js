@@ -74,9 +74,11 @@ function durabilityFact({ rule }) {
 /** @param {Cluster} cluster */
 export function facts(cluster) {
   const { ready, reason } = cluster.failover_ready;
+  const [cause, hint] = (reason || "").replace(/^yes,? ?/, "").split(" HINT: ");
+  const isHintListed = (cluster.problems || []).some((problem) => problem.hint === hint);
   return h("dl.facts", writesFact(cluster), durabilityFact(cluster),
     fact("readiness", "Automatic failover", ready ? "good" : "warning", ready ? "Ready" : "Not ready",
-      (reason || "").replace(/^yes,? ?/, "")));
+      hint && !isHintListed ? `${cause} ${hint}` : cause));
 }
 
 /**

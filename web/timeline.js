@@ -84,13 +84,13 @@ function phase(it, i, waitingFor) {
         i === 0 && frozenPositions(it)));
   }
   const [from, until] = [reachedAfter(it, STEPS[i]), reachedAfter(it, STEPS[i + 1])];
-  if (from === null) {
+  if (from === null || until === null) {
     return h("li.ahead", h("span.name", name), h("span.took", "skipped"));
   }
   const total = Math.max(1, ...it.steps.map((step) => step.after_ms));
-  const took = until === null ? null : Math.max(until - from, 0);
-  return h("li.done", h("span.name", name), h("span.took", took === null ? "" : duration(took)),
-    took !== null && bar(from / total, took / total), h("div.result", result(it)));
+  const took = Math.max(until - from, 0);
+  return h("li.done", h("span.name", name), h("span.took", duration(took)),
+    bar(from / total, took / total), h("div.result", result(it)));
 }
 
 /** @param {Recovery} it */
@@ -110,7 +110,7 @@ function cause(it) {
  */
 function recovery(it, isOpen, waitingFor) {
   const took = reachedAfter(it, "committed");
-  const nodes = it.restart ? it.old_primary : `${it.old_primary} → ${it.new_primary || "?"}`;
+  const nodes = it.restart || it.rolled_back ? it.old_primary : `${it.old_primary} → ${it.new_primary || "?"}`;
   return tag("details.recovery", { "data-key": it.id, open: isOpen },
     h("summary", h("strong", `${recoveryTitle(it)} ${it.id}: ${nodes}`), " ", verdict(it), " ",
       it.rolled_back && badge("warning", "rolled back"), " ",

@@ -63,8 +63,8 @@ function card(cluster, node) {
     h("div.row", h("h3", node.name), badge(tone, text)),
     h("p.note", `${node.host}:${node.port}`, node.site ? ` · ${node.site}` : null),
     node.replay_lsn !== null &&
-      h("p.note", node.health === "up" ? "" : "last seen at ", h("span.lsn", node.replay_lsn),
-        ` · timeline ${node.timeline}`),
+      h("p.note", h("span.lsn", node.replay_lsn), ` · timeline ${node.timeline}`),
+    node.replay_lsn !== null && node.health !== "up" && h("p.note", "when it last answered"),
     marks.length > 0 && h("p.flags", marks), progress(node));
 }
 
@@ -121,7 +121,10 @@ function branch(cluster, node, root) {
 /** @param {Cluster} cluster */
 export function topology(cluster) {
   const root = cluster.nodes.find((node) => node.name === cluster.primary);
+  // Side by side, there is room for two levels at most.
+  const isIndented = matchMedia("(max-width: 48rem)").matches ||
+    cluster.nodes.some((node) => node.upstream && node.upstream !== cluster.primary);
   return panel("topology", "Replication", h("div.scroll", root
-    ? h("div.tree", branch(cluster, root, root))
+    ? h(isIndented ? "div.tree.indented" : "div.tree", branch(cluster, root, root))
     : h("div.unadopted", cluster.nodes.map((node) => card(cluster, node)))));
 }

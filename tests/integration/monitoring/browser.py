@@ -41,7 +41,7 @@ class Browser(webdriver.Remote):
         home = {"HOME": str(host.directory), "TMPDIR": str(host.directory)}
         host.start(["chromedriver", f"--port={DRIVER_PORT}"], log="chromedriver", env=home)
         with host.network():
-            wait_for(lambda: socket.create_connection(("127.0.0.1", DRIVER_PORT)).close() or True, "chromedriver listens")
+            wait_for(lambda: socket.create_connection(("127.0.0.1", DRIVER_PORT)), "chromedriver listens").close()
         options = webdriver.ChromeOptions()
         options.binary_location = shutil.which("chromium")
         options.ignore_local_proxy_environment_variables()
@@ -76,7 +76,9 @@ class Browser(webdriver.Remote):
             shown = self.execute_script("return document.querySelector(arguments[0]).innerText", selector)
             assert text in shown, shown
             return shown
-        return wait_for(look, f"{selector} shows {text!r}", every=0.2)
+        shown = wait_for(look, f"{selector} shows {text!r}", every=0.2)
+        assert not re.search(r"\b(NaN|undefined|null|object)\b", shown), shown
+        return shown
 
     def press(self, *keys):
         self.switch_to.active_element.send_keys(*keys)

@@ -69,7 +69,8 @@ class Api:
         assert expect in (None, response.status), f"{method} {path}: {response.status} {text}"
         answer = json.loads(text) if media_type == "application/json" else text
         responses = operation["responses"]
-        validate(answer, resolve(responses.get(str(response.status), responses["default"]))["content"][media_type]["schema"])
+        described = resolve(responses.get(str(response.status), responses["default"]))
+        validate(answer, described["content"][media_type]["schema"])
         if response.status == 200:
             self.succeeded.add(operation["operationId"])
         return answer

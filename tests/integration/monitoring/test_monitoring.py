@@ -56,7 +56,7 @@ class Watched:
         """Returns the primary and the standbys."""
         def look():
             status = self.status()
-            is_whole = all(node["role"] == "primary" or (node["streaming"] and node["sync"]) for node in status["nodes"])
+            is_whole = all(it["role"] == "primary" or (it["streaming"] and it["sync"]) for it in status["nodes"])
             return is_whole and status["phase"] == "steady" and not status["busy"] and status["primary"]
         primary = self.servers[wait_for(look, "all nodes stream", timeout=120, every=0.3)]
         return primary, [server for server in self.servers.values() if server is not primary]
@@ -105,7 +105,8 @@ def test_page_watches_a_failover_and_performs_a_switchover(watched, browser, ui)
     assert ui.token not in browser.current_url
     browser.wait_text("#readiness", "Ready")
     wait_for(lambda: browser.count("#topology .link.sync") == 2, "two synchronous standbys", every=0.2)
-    for panel, text in [("controllers", "leader"), ("poolers", "pgbouncer"), ("slots", "backup"), ("archive", "archiving")]:
+    for panel, text in [("topology", "lag "), ("controllers", "leader"), ("poolers", "pgbouncer"), ("slots", "backup"),
+                        ("archive", "archiving")]:
         browser.wait_text(f"#{panel}", text)
     watched.look()
 
