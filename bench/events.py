@@ -80,7 +80,7 @@ def main() -> int:
           f"{platform.machine()}; milliseconds\n\n| subscriber | min | median | max |\n|---|---|---|---|")
     for name, delays in [("first", [min(run) for run in results]), ("last", [max(run) for run in results])]:
         print(f"| {name} | {min(delays):.0f} | {statistics.median(delays):.0f} | {max(delays):.0f} |")
-    return 0 if max(map(max, results)) <= TARGET_MS else 1
+    return 0 if max(max(run) for run in results) <= TARGET_MS else 1
 
 
 if __name__ == "__main__":

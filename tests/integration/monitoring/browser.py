@@ -77,7 +77,7 @@ class Browser(webdriver.Remote):
             assert text in shown, shown
             return shown
         shown = wait_for(look, f"{selector} shows {text!r}", every=0.2)
-        assert not re.search(r"\b(NaN|undefined|null|object)\b", shown), shown
+        assert not re.search(r"\b(NaN|undefined|object|(?<!:)null)\b", shown), shown  # A refusal is JSON.
         return shown
 
     def press(self, *keys):
