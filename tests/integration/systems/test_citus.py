@@ -23,7 +23,8 @@ def start_pair(lab, name, number):
     for server in pair:
         with open(server.data / "postgresql.conf", "a", encoding="utf-8") as file:
             file.write(f"cluster_name = '{server.name}'\nshared_preload_libraries = citus\n"
-                       "citus.node_conninfo = 'sslmode=prefer'\ncitus.metadata_sync_retry_interval = 500\n"
+                       "citus.node_conninfo = 'sslmode=prefer tcp_user_timeout=3000 keepalives_idle=1"
+                       " keepalives_interval=1'\ncitus.node_connection_timeout = 5s\n"
                        f"synchronous_standby_names = '{pair[1].name if server is pair[0] else postgres.NOBODY}'\n")
         access = server.data / "pg_hba.conf"
         access.write_text("host all postgres 10.0.1.0/24 trust\n" + access.read_text())
