@@ -10,8 +10,8 @@ ROOT = Path(__file__).resolve().parents[2]
 LAYERS = [
     "base",
     "cluster yaml raftlog web",
-    "health hooks agent setup controller/core",
-    "cli",
+    "health hooks agent setup",
+    "cli controller/core",
     "controller/config controller/action controller/format1",
     "controller/steps controller/reconcile",
     "controller/check",
