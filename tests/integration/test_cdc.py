@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from lab import agents, consumers, postgres
+from lab import consumers, postgres
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
@@ -23,9 +23,8 @@ class Site:
         self.servers = postgres.cluster(lab)
         consumers.enable(self.servers)
         self.client = lab.host("client", "10.0.3.1")
-        host_ops = agents.CONTROLLER_KEYS if has_agents else {"hooks": node_hooks(lab)}
+        host_ops = {"agents": True} if has_agents else {"hooks": node_hooks(lab)}
         self.group = Controllers(lab, keeps_journal=False, **host_ops)
-        self.fleet = agents.start(self.servers, self.group.tls) if has_agents else None
         self.group.start()
         self.group.apply(*self.servers, **SETTINGS)
         self.consumers = [consumers.Stream(self.client, self.servers, "pgoutput"),
