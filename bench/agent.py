@@ -1,7 +1,7 @@
 """What an idle agent costs: ./dev bench agent [--seconds N]
 
-Three agents run under a leader, report to each other, and each answers two health checks every three seconds, as for Patroni's
-example of an HAProxy configuration. Fails above 12 MB or 0.3 % of a core.
+Three agents run under a leader, report to each other, and each answers two health checks every three seconds, as for
+Patroni's example of an HAProxy configuration. Fails above 12 MB or 0.3 % of a core.
 """
 import argparse
 import os

@@ -46,11 +46,13 @@ class Site:
                          detection={"timeout": "3s", "down_after": "3s"})
         lines = "".join(f"    server {server.name} {server.address}:5432 check port 8008\n" for server in self.servers)
         path = self.balancer.directory / "haproxy.cfg"
-        path.write_text(HAPROXY + "".join(PROXY.format(port=port, check=check) + lines for port, check in PROXIES.items()))
+        proxies = (PROXY.format(port=port, check=check) + lines for port, check in PROXIES.items())
+        path.write_text(HAPROXY + "".join(proxies))
         self.balancer.start([program("haproxy"), "-db", "-f", path], log="haproxy")
 
     def get(self, server, path, method="GET"):
-        with self.balancer.network(), contextlib.closing(http.client.HTTPConnection(server.address, 8008, timeout=20)) as client:
+        client = http.client.HTTPConnection(server.address, 8008, timeout=20)
+        with self.balancer.network(), contextlib.closing(client):
             client.request(method, path)
             response = client.getresponse()
             return response.status, response.read()
@@ -68,7 +70,8 @@ class Site:
         found = set()
         for _ in range(4):
             dsn = postgres.dsn(self.balancer.address, port, "app", "app", connect_timeout=5)
-            with self.balancer.network(), contextlib.closing(psycopg2.connect(dsn)) as session, session.cursor() as cursor:
+            with self.balancer.network(), contextlib.closing(psycopg2.connect(dsn)) as session:
+                cursor = session.cursor()
                 cursor.execute("SHOW cluster_name")
                 found.add(cursor.fetchone()[0])
         return found
@@ -111,7 +114,8 @@ def test_patronis_paths_answer_as_patroni_does(site):
 
     second.sql("SELECT pg_wal_replay_pause()")
     end = primary.value("SELECT pg_logical_emit_message(true, '', repeat('x', 3000000))")
-    site.expect({"/replica?lag=1MB": [first], "/replica?lag=1073741824": [first, second], f"/replica?min_lsn={end}": [first]})
+    site.expect({"/replica?lag=1MB": [first], "/replica?lag=1073741824": [first, second],
+                 f"/replica?min_lsn={end}": [first]})
     site.expect_routes(primary, first)
     second.sql("SELECT pg_wal_replay_resume()")
 
@@ -126,8 +130,9 @@ def test_health_checks_use_tls_unless_asked_and_wait_for_their_port(site):
     context = ssl.create_default_context(cafile=site.group.tls / "ca.crt")
 
     def status(path):
-        with site.balancer.network(), context.wrap_socket(socket.create_connection((agent.host.address, 8008), timeout=20),
-                                                          server_hostname="pg3.main.pgregent-agent") as client:
+        with site.balancer.network():
+            connection = socket.create_connection((agent.host.address, 8008), timeout=20)
+        with context.wrap_socket(connection, server_hostname="pg3.main.pgregent-agent") as client:
             client.sendall(f"OPTIONS {path} HTTP/1.0\r\n\r\n".encode())
             return client.recv(100).split()[1]
     wait_for(lambda: status("/health?tag_site=east") == b"200", "HTTPS is served", every=0.1)
@@ -203,7 +208,8 @@ def test_no_client_is_sent_to_an_old_primary_while_the_controllers_are_down(site
     others = [controller.host, *(standby.host for standby in standbys)]
     old.configure(wal_sender_timeout="60s")  # The default: its walsenders keep claiming to stream.
     site.lab.cut(old.host, others)
-    new = wait_for(lambda: next((s for s in standbys if not s.value("SELECT pg_is_in_recovery()")), None), "a promotion")
+    new = wait_for(lambda: next((s for s in standbys if not s.value("SELECT pg_is_in_recovery()")), None),
+                   "a promotion")
     standby, = set(standbys) - {new}
     wait_for(lambda: site.group.status()["phase"] == "steady" and site.group.status()["primary"] == new.name,
              "the failover is complete", every=0.2)

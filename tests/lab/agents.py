@@ -56,7 +56,8 @@ class Agent:
         self.process: Any = None
         self._starts = 0
         self.config: dict[str, Any] = {  # As in agent.yaml; read at each start.
-            "cluster": cluster, "node": self.name, "listen": f"{self.host.address}:{PORT}", "state_dir": str(self.state),
+            "cluster": cluster, "node": self.name, "listen": f"{self.host.address}:{PORT}",
+            "state_dir": str(self.state),
             "postgres": {"data_dir": str(server.data), "bin_dir": str(postgres.programs())},
             "health": {"listen": f"{self.host.address}:{HEALTH_PORT}", "tls": False, "dsn": "user=postgres"},
             "tls": {"ca": "ca.crt", "cert": "agent.crt", "key": "agent.key"}, "log": {"level": "debug"}, **settings}

@@ -58,8 +58,8 @@ def work_directory(server):
 
 
 def is_unstartable(server):
-    started = subprocess.run([postgres.program("postgres"), "-D", server.data, "-p", "1"], user="postgres", group="postgres",
-                             extra_groups=[], cwd="/", capture_output=True, timeout=60, check=False)
+    started = subprocess.run([postgres.program("postgres"), "-D", server.data, "-p", "1"], user="postgres",
+                             group="postgres", extra_groups=[], cwd="/", capture_output=True, timeout=60, check=False)
     return started.returncode != 0 and not (server.data / "PG_VERSION").exists()
 
 
@@ -93,8 +93,8 @@ class Connection:
 
 def hook_variables(server, epoch, primary, variables):
     lab = server.host.lab
-    return {"PGREGENT_NODE_NAME": server.name, "PGREGENT_NODE_HOST": server.address, "PGREGENT_NODE_DATA_DIR": server.data,
-            "PGREGENT_NODE_BIN_DIR": postgres.programs(),
+    return {"PGREGENT_NODE_NAME": server.name, "PGREGENT_NODE_HOST": server.address,
+            "PGREGENT_NODE_DATA_DIR": server.data, "PGREGENT_NODE_BIN_DIR": postgres.programs(),
             "PGREGENT_PRIMARY_CONNINFO": postgres.standby_source(lab, primary, f"{server.name}_e{epoch}"),
             "PGREGENT_STAMP": f"lab/main/{server.name}/e{epoch}/r1",
             "PGREGENT_REWIND_USER": "rewinder", "PGREGENT_REWIND_PASSFILE": postgres.passfile(lab), **variables}
@@ -106,14 +106,16 @@ def compose_request(server, event, epoch, primary, **variables):
              for name, value in hook_variables(server, epoch, primary, variables).items()}
     rules = [map(int, pair.split("=")) for pair in given.get("timeline_rules", "").split()]
     return {"verb": event, "cluster": "main", "node": server.name, "epoch": epoch, "stamp": given["stamp"],
-            "system_identifier": given.get("system_identifier", "0"), "timeout_ms": int(given.get("deadline_ms", 60000)),
+            "system_identifier": given.get("system_identifier", "0"),
+            "timeout_ms": int(given.get("deadline_ms", 60000)),
             "arguments": {
                 "host": given["node_host"], "port": int(given.get("node_port", 5432)),
                 "primary": {"name": primary.name, "host": primary.address, "port": 5432},
                 "timeline_rules": [{"timeline": timeline, "rule": rule} for timeline, rule in rules],
                 "switchover_deadline_ms": int(given.get("switchover_deadline_ms", 0)),
                 "asynchronous": bool(given.get("asynchronous")),
-                **{key: given.get(key, "") for key in ("primary_conninfo", "primary_route", "rewind_user", "rewind_passfile")}}}
+                **{key: given.get(key, "")
+                   for key in ("primary_conninfo", "primary_route", "rewind_user", "rewind_passfile")}}}
 
 
 def prepare_agent(server, **variables):
@@ -140,7 +142,8 @@ def act(server, event, epoch, primary, host=None, **variables):
     """Has @event carried out on @server, from the host of the new primary or from @host. Returns the exit code."""
     host = host or primary.host
     if not is_agent():
-        return run(host, node_hooks(host.lab)[0], event, epoch, primary, **hook_variables(server, epoch, primary, variables))
+        return run(host, node_hooks(host.lab)[0], event, epoch, primary,
+                   **hook_variables(server, epoch, primary, variables))
     prepare_agent(server, **variables)
     try:
         with Connection(host, server) as connection:

@@ -20,8 +20,8 @@ pytestmark = agent_only
 MOVING_OUT = ["journal.leaving", "journal.half_out", "journal.moved_out"]
 MOVING_IN = ["journal.half_in", "journal.moved_in"]
 # While these are the last steps taken, the data directory holds no whole server.
-INCOMPLETE = {"journal.half_out", "journal.moved_out", "journal.half_in", "rewind.begun", "rewind.copied", "rewind.finished",
-              "clone.installing", "clone.discarding"}
+INCOMPLETE = {"journal.half_out", "journal.moved_out", "journal.half_in", "rewind.begun", "rewind.copied",
+              "rewind.finished", "clone.installing", "clone.discarding"}
 
 
 @contextlib.contextmanager
@@ -60,8 +60,8 @@ def test_only_a_controller_of_its_group_is_served(servers, lab):
     foreign = make_group(lab.directory / "foreign", "lab")
     sibling = lab.directory / "sibling"
     subprocess.run(["openssl", "req", "-x509", "-CA", group / "ca.crt", "-CAkey", group / "ca.key", "-newkey", "ec",
-                    "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{sibling}.key", "-out", f"{sibling}.crt",
-                    "-subj", "/O=other/OU=controller/CN=c1"], check=True, capture_output=True)
+                    "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{sibling}.key",
+                    "-out", f"{sibling}.crt", "-subj", "/O=other/OU=controller/CN=c1"], check=True, capture_output=True)
     demote = compose_request(pg1, "demote", 2, pg2)
 
     def answer(request, **caller):
@@ -74,7 +74,8 @@ def test_only_a_controller_of_its_group_is_served(servers, lab):
         refusal = answer(demote, caller=caller)
         assert refusal is None or "only from the controllers" in refusal["output"], caller
     assert answer(demote, caller=group / "main.pg2", protocol="pgregent-peer/1") is None
-    for change in {"node": "pg2"}, {"cluster": "other"}, {"verb": "recover"}, {"verb": 7}, {"stamp": "lab/main/pg2/e2/r1"}:
+    for change in ({"node": "pg2"}, {"cluster": "other"}, {"verb": "recover"}, {"verb": 7},
+                   {"stamp": "lab/main/pg2/e2/r1"}):
         assert answer({**demote, **change})["code"] == 2, change
     assert answer(["not", "an", "object"]) is None
     assert pg1.postmaster == before and "step=server.stopping" not in agent.log
@@ -177,7 +178,8 @@ def test_an_unattended_clone_replaces_nothing_and_gives_way_to_other_requests(se
     pg1, _, pg3 = servers
     pg1.sql("CREATE TABLE later ()")
     programs, gate = link_programs(lab), lab.directory / "gate"
-    replace(programs, "pg_basebackup", f'until [ -e {gate} ]; do sleep 0.05; done\nexec {postgres.program("pg_basebackup")} "$@"')
+    replace(programs, "pg_basebackup",
+            f'until [ -e {gate} ]; do sleep 0.05; done\nexec {postgres.program("pg_basebackup")} "$@"')
     variables = {"PGREGENT_NODE_BIN_DIR": programs}
     agent, before = prepare_agent(pg3, **variables), pg3.postmaster
 
@@ -216,8 +218,8 @@ def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers,
     place = lab.directory / "backrest"
     place.mkdir()
     postgres.give(place)
-    (place / "conf").write_text(f"[global]\nrepo1-path={place}/repo\nlock-path={place}\nspool-path={place}\nlog-level-file=off\n"
-                                f"compress-type=none\nstart-fast=y\nrepo1-bundle=y\n"
+    (place / "conf").write_text(f"[global]\nrepo1-path={place}/repo\nlock-path={place}\nspool-path={place}\n"
+                                f"log-level-file=off\ncompress-type=none\nstart-fast=y\nrepo1-bundle=y\n"
                                 f"[main]\npg1-path={pg1.data}\npg1-socket-path={pg1.host.storage}\n")
     pgbackrest = [shutil.which("pgbackrest"), f"--config={place}/conf", "--stanza=main"]
     pg1.configure(archive_mode="on", archive_command=f"{' '.join(pgbackrest)} archive-push %p")
