@@ -47,7 +47,8 @@ exec setpriv --bounding-set {powers} env -i container=lab /lib/systemd/systemd
 
 # Only the services that a test needs may start: the others would set up hardware and networks.
 FIRST_BOOT = """
-rm -rf {{/lib,/etc}}/systemd/system/*.wants /etc/systemd/system/*.service /etc/init.d/* /etc/rc?.d/* /usr/sbin/policy-rc.d
+rm -rf {{/lib,/etc}}/systemd/system/*.wants /etc/systemd/system/*.service /etc/init.d/* /etc/rc?.d/*
+rm -f /usr/sbin/policy-rc.d
 find /lib/systemd/system-generators -mindepth 1 ! -name postgresql-generator -delete
 rm -rf /var/lib/apt/lists/* /etc/apt/apt.conf.d/* /var/lib/man-db/auto-update /var/log/journal
 rm -rf /etc/pgregent /var/lib/pgregent /etc/postgresql/* /var/lib/postgresql/* /var/log/postgresql/*
@@ -55,7 +56,8 @@ echo {identity} >/etc/machine-id
 echo {name} >/etc/hostname
 echo '127.0.0.1 localhost {name}' >/etc/hosts
 mkdir -p /etc/systemd/system/{{sockets,multi-user}}.target.wants /etc/systemd/system.conf.d
-ln -s /lib/systemd/system/{{dbus,systemd-journald,systemd-journald-dev-log}}.socket /etc/systemd/system/sockets.target.wants
+ln -s /lib/systemd/system/{{dbus,systemd-journald,systemd-journald-dev-log}}.socket \
+    /etc/systemd/system/sockets.target.wants
 ln -s /lib/systemd/system/{{postgresql,pgbouncer}}.service /etc/systemd/system/multi-user.target.wants
 ln -sf /lib/systemd/system/multi-user.target /etc/systemd/system/default.target
 # LeakSanitizer needs ptrace, which the units forbid.
@@ -126,8 +128,8 @@ class Machine:
             self._init = wait_for(self._find_init, f"{self.name} runs systemd", every=0.2)
             self.run("systemctl is-system-running --wait", expect=None)
             self.host.start([*self._enter(), "journalctl", "--follow", "--lines=all", "--no-hostname"], log="journal")
-            self.host.start([*self._enter(), "tail", "-F", f"/var/log/postgresql/postgresql-{postgres.version()}-main.log",
-                             "/var/log/postgresql/pgbouncer.log"], log="servers")
+            log = f"/var/log/postgresql/postgresql-{postgres.version()}-main.log"
+            self.host.start([*self._enter(), "tail", "-F", log], log="postgresql")
         return ["nsenter", f"--target={self._init}", "--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup",
                 "--wdns=/root", "env", "-i", *ENVIRONMENT]
 
@@ -155,7 +157,8 @@ class Machine:
 
     def sql(self, statement, dbname="postgres"):
         """As Postgres.sql(), for single columns of numbers or text."""
-        output = self.run(f"cd /; setpriv --reuid postgres --regid postgres --clear-groups env HOME=/var/lib/postgresql "
+        output = self.run(f"cd /; setpriv --reuid postgres --regid postgres --clear-groups "
+                          "env HOME=/var/lib/postgresql "
                           f"/usr/lib/postgresql/{postgres.version()}/bin/psql -XAtq -h /run/postgresql "
                           f"-v ON_ERROR_STOP=1 {dbname}", typed=statement)
         return [(int(line) if line.isdigit() else line,) for line in output.splitlines()]

@@ -80,8 +80,8 @@ def test_migration_from_patroni_loses_no_commit(lab):
         print(machine.run(join, typed=f"{TOKEN.search(output)[1]}\ny\n"))
     assert "can fail over now: yes" in db2.run(verify)
     assert inodes == [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
-    wait_for(lambda: db1.sql("SELECT slot_name FROM pg_replication_slots ORDER BY 1") == [("pgregent_db2",), ("pgregent_db3",)],
-             "Patroni's slots are gone", every=0.5)
+    wait_for(lambda: db1.value("SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots")
+             == "pgregent_db2 pgregent_db3", "Patroni's slots are gone", every=0.5)
     with client.network(), urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
             "http://10.0.0.11:8008/primary", timeout=10) as answer:
         assert answer.status == 200

@@ -1,4 +1,4 @@
-"""The set-up commands on a cluster that is in use, killed at every step; then a fourth host, and node add and remove."""
+"""The set-up commands on a cluster that is in use, killed at every step; a fourth host; node add and remove."""
 import json
 import os
 import re
@@ -16,7 +16,8 @@ listen_addresses = '*'
 work_mem = '7MB'
 max_connections = 120
 END
-printf '# caf\xe9\nhost replication shipper 10.0.0.0/24 scram-sha-256\nhost all banned 0.0.0.0/0 reject\n' >>{etc}/pg_hba.conf
+printf '# caf\xe9\nhost replication shipper 10.0.0.0/24 scram-sha-256\n' >>{etc}/pg_hba.conf
+echo 'host all banned 0.0.0.0/0 reject' >>{etc}/pg_hba.conf
 systemctl restart {unit}
 cat >/etc/pgbouncer/pgbouncer.ini <<'END'
 [databases]
@@ -65,8 +66,8 @@ systemctl start {unit}
 """
 
 INIT_POINTS = ["file.setup.json", "ca.drafted", "file.agent.key", "credentials", "file.postgresql.conf", "settings",
-               "access", "restart.stopped", "restart", "roles", "login", "lookup", "file.pgbouncer.ini", "pooler", "pools",
-               "agent", "controller", "node", "endpoints", "routes"]
+               "access", "restart.stopped", "restart", "roles", "login", "lookup", "file.pgbouncer.ini", "pooler",
+               "pools", "agent", "controller", "node", "endpoints", "routes"]
 CLONE_POINTS = ["credentials", "aside.copied", "aside", "clone.copied", "clone", "unpack.moving", "unpack", "access",
                 "restart", "controller", "member", "spec.read", "node"]
 
@@ -88,7 +89,8 @@ def prepare(db1, db2, db3):
     db1.sql(DATA)
     db2.run(STANDBY.format(**vars(db2)))
     db1.sql("ALTER SYSTEM SET synchronous_standby_names = 'old_name'; SELECT pg_reload_conf()")
-    wait_for(lambda: db1.sql("SELECT sync_state FROM pg_stat_replication") == [("sync",)], "a synchronous standby", every=0.2)
+    wait_for(lambda: db1.sql("SELECT sync_state FROM pg_stat_replication") == [("sync",)], "a synchronous standby",
+             every=0.2)
     db3.run(MOUNT_POINT.format(**vars(db3)))
     db3.sql("CREATE TABLE precious AS SELECT 1")
     for machine in (db1, db2, db3):
@@ -166,7 +168,8 @@ def join_without_controller(db1, db4):
 def remove_during_an_apply(machine):
     """`node remove` has read the specification when another operator changes it."""
     removal = machine.start("PGREGENT_FAILPOINT=setup.spec.read:stop pgregent node remove main db4 --wait; exit")
-    stopped = wait_for(lambda: next(pid for pid in machine.host.pids() if process_state(pid) == "T"), "it has read", every=0.2)
+    stopped = wait_for(lambda: next(pid for pid in machine.host.pids() if process_state(pid) == "T"), "it has read",
+                       every=0.2)
     machine.run("pgregent spec main | sed 's/cooldown: 5min/cooldown: 7s/' | pgregent apply -f -")
     os.kill(stopped, signal.SIGCONT)
     output = removal.communicate(timeout=120)[0]
