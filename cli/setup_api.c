@@ -7,7 +7,7 @@
 #include "cli/setup.h"
 #include "setup/spec_edit.h"
 
-enum { POLL_MS = 200, PATIENCE_MS = 30000, FRONTENDS_MOST = 4 };
+enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, FRONTENDS_MOST = 4 };
 
 int setup_complain(const struct error *err)
 {
@@ -168,7 +168,7 @@ int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **
                      (rv == ERR_REFUSED && (strstr(err->message, "has changed since it was read") != NULL ||
                                             strstr(err->message, "is being applied") != NULL ||
                                             strstr(err->message, "is still running") != NULL));
-    } while (is_passing && pause_within(start_ms, PATIENCE_MS));
+    } while (is_passing && pause_within(start_ms, CHANGE_PATIENCE_MS));
     if (has_failed_check) { /* Its hint names a file, which the operator does not have. */
         json_t *checked;
         *strstr(err->message, "\nHINT: ") = '\0';

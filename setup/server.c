@@ -223,8 +223,9 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
     for (uint64_t seen_ms = clock_now_ms(); clock_now_ms() - seen_ms < APPEAR_MS; (void)usleep(POLL_US)) {
         if (server_is_running(setup)) {
             seen_ms = clock_now_ms();
+            const char *conninfo = text_format("%s dbname=postgres", local_conninfo(setup));
             act_as(&setup->postgres);
-            PGPing answer = PQping(text_format("%s dbname=postgres", local_conninfo(setup)));
+            PGPing answer = PQping(conninfo);
             act_as(&root_account);
             if (answer == PQPING_OK) {
                 return ERR_OK;

@@ -69,14 +69,19 @@ INIT_POINTS = ["file.setup.json", "ca.drafted", "file.agent.key", "credentials",
                "access", "restart.stopped", "restart", "roles", "login", "lookup", "file.pgbouncer.ini", "pooler",
                "pools", "agent", "controller", "node", "endpoints", "routes"]
 CLONE_POINTS = ["credentials", "aside.copied", "aside", "clone.copied", "clone", "unpack.moving", "unpack", "access",
-                "restart", "controller", "member", "spec.read", "node"]
+                "restart", "controller", "member"]
+
+# Four hosts share one machine's processors.
+SLOW_ELECTIONS = "echo 'raft: {election_timeout: 3s}' >>/etc/pgregent/pgregent.yaml; systemctl restart pgregentd"
+SLOW_DETECTION = ("pgregent spec main | sed 's/^detection:.*/detection: {timeout: 5s, down_after: 20s, "
+                  "storage_hung_after: 30s}/; s/^switchover:.*/switchover: {deadline: 60s, pause_deadline: 30s}/' "
+                  "| pgregent apply --force -f -")
 
 
 def kill_at(machine, points, command):
     """Each run gets a little further than the one before."""
     for point in points:
         machine.run(f"PGREGENT_FAILPOINT=setup.{point}:crash {command} --yes; exit", expect=128 + signal.SIGKILL)
-    return machine.run(f"{command} --yes")
 
 
 def fingerprint(machine):
@@ -108,7 +113,10 @@ def found(db1, db2):
     assert fingerprint(db1) == before
 
     points = [point for point in INIT_POINTS if point != "restart.stopped" or "RESTART" in plan]
-    token = TOKEN.search(kill_at(db1, points, "pgregent init"))[1]
+    kill_at(db1, points, "pgregent init")
+    db1.run(SLOW_ELECTIONS)
+    token = TOKEN.search(db1.run("pgregent init --yes"))[1]
+    assert "election_timeout" in db1.path("/etc/pgregent/pgregent.yaml").read_text()
     before = fingerprint(db1)
     assert "nothing to do" in db1.run("pgregent init") and fingerprint(db1) == before
     assert "with other options" in db1.run("pgregent init --name other", expect=3)
@@ -130,7 +138,10 @@ def join_standby(db1, db2, token):
     before = fingerprint(db2)
     assert "pg_basebackup" not in db2.run("pgregent join --dry-run", typed=token) and fingerprint(db2) == before
     inode = db2.path(f"{db2.data}/PG_VERSION").stat().st_ino
-    db2.run("pgregent join --yes", typed=token)
+    kill_at(db2, ["login", "member"], f"pgregent join {token}")
+    db2.run(SLOW_ELECTIONS)
+    db2.run("pgregent join --yes")
+    wait_for(lambda: db2.run(SLOW_DETECTION), "slower detection", every=1)
     assert db2.path(f"{db2.data}/PG_VERSION").stat().st_ino == inode
     wait_for(lambda: db1.value("SELECT usename FROM pg_stat_replication WHERE application_name ~ '^db2'")
              == "pgregent_replicator", "db2 streams under its new name and role", every=0.2)
@@ -148,7 +159,10 @@ def join_by_bundle(db1, db3, token):
     db3.path("/root/db3.json").write_text(bundle)
     assert "holds the data of another cluster" in db3.run("pgregent join db3.json --yes", expect=3)
     table = db3.value("SELECT pg_relation_filepath('precious')")
-    assert "can fail over now: yes" in kill_at(db3, CLONE_POINTS, "pgregent join db3.json --replace-data")
+    kill_at(db3, CLONE_POINTS, "pgregent join db3.json --replace-data")
+    db3.run(SLOW_ELECTIONS)
+    kill_at(db3, ["spec.read", "node"], "pgregent join")
+    assert "can fail over now: yes" in db3.run("pgregent join --yes")
     assert db3.path(f"{db3.data}.before-pgregent/{table}").stat().st_size > 0
     assert db3.value("SHOW work_mem") == "7MB" and "banned" in db3.path(f"{db3.etc}/pg_hba.conf").read_text()
 
@@ -200,7 +214,7 @@ def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
     old = wait_until_healthy(db2, machines)
     assert "is the primary" in db2.run(f"pgregent node remove main {old.name}", expect=3)
     new = db2 if old is db1 else db1
-    db2.run(f"pgregent switchover main --to {new.name} --deadline 60s --wait")
+    db2.run(f"pgregent switchover main --to {new.name} --wait")
     writer.wait_write(new.address)
     wait_for(lambda: ask(client, f"{dsn} dbname=app_ro", "SELECT pg_is_in_recovery()"), "a read pool", every=0.2)
 
