@@ -73,14 +73,13 @@ static void judge_missing(const struct slots_world *world, bool is_released, str
     (void)memcpy(named.name, it->name, sizeof named.name);
     const struct slot *there = slot_view_find(world->views[world->record->primary], it->name);
     bool has_moved = world->carried->primary != world->record->primary;
-    if (is_released || !slot_is_outside(&named, &world->record->settings) ||
+    bool has_expired = it->state == CARRIED_LOST && world->wall_ms - it->lost_ms >= LOST_SHOWN_MS;
+    if (is_released || has_expired || !slot_is_outside(&named, &world->record->settings) ||
         (there != NULL && !there->is_invalid)) {
         it->state = CARRIED_DROPPED;
     } else if (it->state == CARRIED_PRESENT) {
         it->state = has_moved ? CARRIED_LOST : CARRIED_DROPPED;
         it->lost_ms = world->wall_ms;
-    } else if (it->state == CARRIED_LOST && world->wall_ms - it->lost_ms >= LOST_SHOWN_MS) {
-        it->state = CARRIED_DROPPED;
     }
     it->lost_ms = it->state == CARRIED_LOST ? it->lost_ms : 0;
 }

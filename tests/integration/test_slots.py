@@ -65,7 +65,7 @@ class Site:
     def receive_wal(self, primary):
         """Until the backup host has every finished segment."""
         end = primary.value("SELECT pg_current_wal_flush_lsn() - 1")
-        done = self.backup.run([postgres.program("pg_receivewal"), "--directory", self.backup.directory, "--slot=barman",
+        done = self.backup.run([postgres.program("pg_receivewal"), "-D", self.backup.directory, "--slot=barman",
                                 "--no-loop", "--endpos", end, "--dbname", primary.dsn("replicator", "replication")])
         assert done.returncode == 0, done.stderr
 
@@ -114,7 +114,8 @@ def test_pg_receivewal_continues_without_a_gap(site):
     site.wait_whole()
     fill_segments(second, 2)
     second.sql("CHECKPOINT")
-    wait_for(lambda: site.group.status()["slots"][0]["ready_on"] == [first.name, third.name], "the slot is ready", every=0.3)
+    wait_for(lambda: site.group.status()["slots"][0]["ready_on"] == [first.name, third.name], "the slot is ready",
+             every=0.3)
     second.crash()
     wait_for(lambda: site.group.status()["primary"] != second.name, "a new primary", every=0.3)
     primary, *standbys = site.wait_whole()
