@@ -15,7 +15,8 @@ def fill_segment(server):
 
 def metrics(group):
     address = group.leader().config["api"]["listen"]
-    return group.operator.run(["curl", "--silent", "--cacert", group.tls / "ca.crt", f"https://{address}/metrics"]).stdout
+    command = ["curl", "--silent", "--cacert", group.tls / "ca.crt", f"https://{address}/metrics"]
+    return group.operator.run(command).stdout
 
 
 def test_a_gap_is_refused_then_reported_until_it_is_acknowledged(lab, servers):

@@ -60,7 +60,8 @@ def backrest_command(server, repository):
 
 
 def run(server, *words):
-    done = server.host.run(words, user=postgres.USER, group=postgres.USER, extra_groups=[], cwd="/", timeout=180, env={})
+    done = server.host.run(words, user=postgres.USER, group=postgres.USER, extra_groups=[], cwd="/", env={},
+                           timeout=180)
     assert done.returncode == 0, done.stdout + done.stderr
 
 

@@ -1,4 +1,4 @@
-"""The citus hook against the real extension, which Debian does not package: one pgregent cluster for each Citus group."""
+"""The citus hook against the real extension, which Debian does not package. Each Citus group is one cluster."""
 import pytest
 import yaml
 
@@ -94,7 +94,7 @@ def test_pg_dist_node_follows_workers_and_the_coordinator(lab):
     lab.isolate(coordinator.host)
     coordinator.host.kill()
     expected[0] = next_coordinator.address
-    wait_for(lambda: primaries(next_worker1) == expected, "the workers know the new coordinator", timeout=120, every=0.2)
+    wait_for(lambda: primaries(next_worker1) == expected, "the workers know the coordinator", timeout=120, every=0.2)
     assert write_and_count(next_coordinator, 3) == 4 * ROWS
 
     stale = {"PATH": "/usr/bin:/bin", "PGREGENT_EVENT": "switch", "PGREGENT_CLUSTER": "worker1", "PGREGENT_EPOCH": "1",

@@ -1,7 +1,6 @@
 """pg_partman and pg_cron keep rotating partitions on a new primary, and do not keep the old one from rejoining."""
 import pytest
 
-from lab import postgres
 from lab.cluster import SETTINGS
 from lab.controllers import Controllers
 from lab.hosts import wait_for

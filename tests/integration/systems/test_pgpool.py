@@ -40,7 +40,8 @@ def start_pgpool(host, servers):
     directory = host.directory
     backends = "".join(f"backend_hostname{i} = '{server.address}'\nbackend_port{i} = 5432\nbackend_weight{i} = 1\n"
                        for i, server in enumerate(servers))
-    files = {"pgpool.conf": CONFIG.format(port=PORT, directory=directory, password=postgres.password("pgregent")) + backends,
+    config = CONFIG.format(port=PORT, directory=directory, password=postgres.password("pgregent"))
+    files = {"pgpool.conf": config + backends,
              "pool_passwd": f"app:TEXT{postgres.password('app')}\n",
              "pcp.conf": f"pgregent:{hashlib.md5(b'secret').hexdigest()}\n",
              "pcppass": "*:*:pgregent:secret\n"}
@@ -100,8 +101,9 @@ def test_pgpool_routes_by_statement_after_a_switchover_and_a_failover(lab, serve
     wait_routes(primary, standby)
     assert [number for number, in primary.sql("SELECT id FROM ledger ORDER BY id", dbname="app")] == acknowledged
 
-    stale = {"PATH": "/usr/sbin:/usr/bin", "PGREGENT_EVENT": "switch", "PGREGENT_CLUSTER": "main", "PGREGENT_EPOCH": "1",
-             "PGREGENT_PRIMARY_HOST": pg2.address, "PGREGENT_PRIMARY_PORT": "5432", **hook["env"]}
+    stale = {"PATH": "/usr/sbin:/usr/bin", "PGREGENT_EVENT": "switch", "PGREGENT_CLUSTER": "main",
+             "PGREGENT_EPOCH": "1", "PGREGENT_PRIMARY_HOST": pg2.address, "PGREGENT_PRIMARY_PORT": "5432",
+             **hook["env"]}
     done = group.operator.run([hook["command"]], env=stale)
     assert (done.returncode, "outdated" in done.stderr) == (2, True), done.stderr
     assert write() == primary.address
