@@ -89,12 +89,11 @@ void job_finish(struct job *job)
     _exit(0);
 }
 
-__attribute__((format(printf, 3, 0))) static _Noreturn void fail(struct job *job, enum agent_code code,
-                                                                 const char *format, va_list args)
+__attribute__((noreturn)) static void fail(struct job *job, enum agent_code code, const char *why)
 {
     if (job->code == AGENT_DONE) {
         job->code = code;
-        add_line(job, "", format, args);
+        job_say(job, "%s", why);
         if (job->on_failure != NULL) {
             char output[sizeof job->output];
             (void)memcpy(output, job->output, sizeof output);
@@ -107,16 +106,22 @@ __attribute__((format(printf, 3, 0))) static _Noreturn void fail(struct job *job
 
 void job_try_later(struct job *job, const char *format, ...)
 {
+    char why[LINE_SIZE];
     va_list args;
     va_start(args, format);
-    fail(job, AGENT_TRY_LATER, format, args);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    fail(job, AGENT_TRY_LATER, why);
 }
 
 void job_refuse(struct job *job, const char *format, ...)
 {
+    char why[LINE_SIZE];
     va_list args;
     va_start(args, format);
-    fail(job, AGENT_REFUSED, format, args);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    fail(job, AGENT_REFUSED, why);
 }
 
 void job_require(struct job *job, bool is_done, const char *action, const char *path)

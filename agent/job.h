@@ -60,9 +60,11 @@ void job_warn(struct job *job, const char *format, ...) __attribute__((format(pr
 void job_quote(struct job *job, const char *lines);
 
 /* These answer the request and end the process. The message follows "NODE: ". */
-_Noreturn void job_finish(struct job *job);
-_Noreturn void job_try_later(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
-_Noreturn void job_refuse(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+__attribute__((noreturn)) void job_finish(struct job *job);
+__attribute__((noreturn)) void job_try_later(struct job *job, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+__attribute__((noreturn)) void job_refuse(struct job *job, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
 /* Unless @is_done, fails with "could not @action @path" and errno. */
 void job_require(struct job *job, bool is_done, const char *action, const char *path);

@@ -62,10 +62,11 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
     job_require(job, getrandom(&suffix, sizeof suffix, 0) == sizeof suffix, "name a directory in", disk);
     (void)text_format(ret_place, PATH_MAX, "%s" PLACE_PREFIX "%08" PRIx32, disk, suffix);
     FILE *file = fopen(list, "ae");
-    job_require(job,
-                file != NULL && fprintf(file, "%s\n", ret_place) > 0 && fclose(file) == 0 &&
-                    path_sync(list) && path_sync(job->work),
-                "write", list);
+    bool is_written = file != NULL && fprintf(file, "%s\n", ret_place) > 0;
+    if (file != NULL) {
+        is_written &= fclose(file) == 0;
+    }
+    job_require(job, is_written && path_sync(list) && path_sync(job->work), "write", list);
     return ret_place;
 }
 
