@@ -1,7 +1,8 @@
 """Whom a switchover and a failover disconnect: ./dev bench clients [--clients N] [--relay]
 
-10,000 clients share 200 server connections of PgBouncer, and take turns at writing 200 rows a second. A required fence hook
-makes each failover take about five seconds. Exits with 1 if a row is lost or the switchover disconnects a client.
+10,000 clients share 200 server connections of PgBouncer, and take turns at writing 200 rows a second. A required
+fence hook makes each failover take about five seconds. Exits with 1 if a row is lost or the switchover disconnects a
+client.
 """
 import argparse
 import os
@@ -78,7 +79,7 @@ def main() -> int:
         bench = Bench(lab, options)
         print(f"{bench.pooler.console('SHOW VERSION')[0][0]}, PostgreSQL {postgres.version()}: {options.clients} "
               f"clients, {len(bench.pooler.console('SHOW SERVERS'))} server connections, {options.rate} rows/s\n")
-        print("| event | without a write | disconnected on the server | other clients disconnected |\n|---|---|---|---|")
+        print("| event | without a write | disconnected on the server | others disconnected |\n|---|---|---|---|")
         switchover, *_ = [bench.measure(name, options.rate) for name in ("switchover", "crash", "host lost")]
         present = {row[0] for row in bench.primary.sql("SELECT id FROM ledger", dbname="app")}
         lost = bench.crowd.acknowledged.keys() - present

@@ -3,7 +3,7 @@
 #
 # Each pause has a lease: a file with a token, and a detached watchdog. `switch` and `resume` remove the file after
 # their RESUME. If they do not come in time, the watchdog resumes the clients itself. systemd kills the watchdog along
-# with the controller, so the unit runs `pgbouncer --release` afterwards, which finds the settings in ~/pgbouncer-leases.
+# with the controller, so the unit runs `pgbouncer --release` afterwards, with the settings in ~/pgbouncer-leases.
 
 # Appends the statements that undo any pause of this hook. An idle database of `*` stays paused but disappears from
 # SHOW DATABASES, so the names are recorded in a file.

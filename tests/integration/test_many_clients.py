@@ -1,4 +1,4 @@
-"""Hundreds of clients on few server connections, through a switchover and a slow failover. bench/clients.py has 10,000."""
+"""Hundreds of clients on few server connections, through a switchover and a slow failover."""
 import concurrent.futures
 
 from lab.controllers import CLUSTER, Controllers, node_hooks
@@ -14,7 +14,7 @@ def count_waiting(pooler):
 
 
 def test_clients_without_a_transaction_stay_connected(lab, servers):
-    """The failover stands still until 100 clients wait in each pooler. Without the hold, none would wait in the direct one."""
+    """The failover stands still until 100 clients wait in each pooler. Without the hold, PgBouncer drops them."""
     settings = {"auth_type": "trust", "max_client_conn": CLIENTS + 10, "default_pool_size": POOL, "log_connections": 0}
     poolers = [PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0], **settings),
                RelayedPgBouncer(lab.host("relayed", "10.0.2.2"), servers[0], **settings)]
@@ -22,7 +22,8 @@ def test_clients_without_a_transaction_stay_connected(lab, servers):
     fence.write_text(f"#!/bin/sh\nuntil [ -e {fenced} ]; do sleep 0.1; done\n")
     fence.chmod(0o755)
     slow = {"name": "fence", "command": str(fence), "events": ["fence"], "required": True, "timeout": "60s"}
-    group = Controllers(lab, hooks=[slow, *(pooler.hook() for pooler in poolers), *node_hooks(lab)], keeps_journal=False)
+    hooks = [slow, *(pooler.hook() for pooler in poolers), *node_hooks(lab)]
+    group = Controllers(lab, hooks=hooks, keeps_journal=False)
     group.start()
     group.apply(*servers, failover={"cooldown": "0s"}, switchover={"deadline": "60s", "pause_deadline": "30s"})
     client = lab.host("client", "10.0.3.1")
@@ -53,7 +54,7 @@ def test_clients_without_a_transaction_stay_connected(lab, servers):
     print(direct, relayed)
     assert direct.on_server <= POOL and relayed.on_server <= POOL
     assert relayed.bystanders == 0
-    assert direct.bystanders < 100  # Those whose query came before the PAUSE, or between the RESUME and the first login.
+    assert direct.bystanders < 100  # Their query came before the PAUSE, or between the RESUME and the first login.
 
     primary = next(server for server in servers if server.name == group.status()["primary"])
     present = {row[0] for row in primary.sql("SELECT id FROM ledger", dbname="app")}

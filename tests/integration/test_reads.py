@@ -76,7 +76,8 @@ class Service:
         """The status code of a balancer's check."""
         context = ssl.create_default_context(cafile=self.group.tls / "ca.crt")
         url = f"https://{self.group['c1'].host.address}:{API_PORT}/v1/clusters/{CLUSTER}/nodes/{name}/{query}"
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
+        opener = urllib.request.build_opener(*handlers)
         try:
             with self.client.network(), opener.open(url, timeout=30) as answer:
                 return answer.status
