@@ -249,7 +249,7 @@ static void choose_restore_command(struct job *job, const char *new)
 {
     char source[SETTING_VALUE_SIZE], text[SETTING_VALUE_SIZE];
     struct program program;
-    (void)settings_read(TEXT("%s/" SOURCE_CONF, job->work), "restore_command", source);
+    (void)settings_find(TEXT("%s/" SOURCE_CONF, job->work), "restore_command", source);
     if (is_marked(job, "restored")) {
         const char *own = server_show(job, "restore_command", &program),
                    *path = TEXT("%s/restored", job->config->state_dir);
@@ -296,7 +296,7 @@ static bool resumes_earlier_clone(struct job *job)
 {
     char cloned[STAMP_SIZE], stamp[SETTING_VALUE_SIZE], reason[START_REASON_SIZE];
     (void)file_head(TEXT("%s/cloned", job->config->state_dir), cloned, sizeof cloned);
-    (void)settings_read(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp);
+    (void)settings_find(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp);
     bool is_finished =
         strcmp(cloned, stamp) == 0 && (strcmp(cloned, job->stamp_text) == 0 || job->has_awaited_clone);
     if ((!is_finished && journal_read(job) != JOURNAL_INSTALLED) ||
@@ -337,7 +337,7 @@ void verb_reclone(struct job *job)
     const char *path = TEXT("%s/cloned", job->config->state_dir);
     job_require(
         job,
-        file_replace(path, settings_read(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp), false),
+        file_replace(path, settings_find(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp), false),
         "write", path);
     clone_remove_leftovers(job);
 }

@@ -94,7 +94,7 @@ static bool compose_own_login(const struct job *job, const char *specified, stru
     char own[SETTING_VALUE_SIZE];
     struct pg_conninfo route;
     if (!pg_conninfo_parse(json_text_at(job->arguments, "primary_route"), &route) || route.n == 0 ||
-        strcmp(settings_read(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", own), specified) == 0) {
+        strcmp(settings_find(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", own), specified) == 0) {
         return false;
     }
     char *trial = strstr(own, TRIAL_MARK);

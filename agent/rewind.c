@@ -328,7 +328,7 @@ void verb_rejoin(struct job *job)
     bool is_standby = path_exists(TEXT("%s/standby.signal", job->data));
     /* An earlier request may have done the work, and the server is still recovering. */
     if (strcmp(postmaster.status, "starting") != 0 || !is_standby ||
-        strcmp(settings_read(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", conninfo),
+        strcmp(settings_find(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", conninfo),
                rejoin.primary.conninfo) != 0) {
         /* Without a new primary, the old one may be needed for a rollback and has to stay up. */
         primary_identify(job, &rejoin.primary);

@@ -67,7 +67,7 @@ bool setting_parse(const char *line, struct setting_line *ret_setting)
     return length > 0;
 }
 
-char *settings_read(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE])
+char *settings_find(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE])
 {
     struct setting_line setting;
     char *line = NULL;
@@ -90,7 +90,7 @@ struct stamp settings_read_stamp(const char *directory)
 {
     struct stamp stamp;
     char value[SETTING_VALUE_SIZE];
-    return stamp_parse(settings_read(TEXT("%s/" AUTO_CONF, directory), "pgregent.stamp", value), &stamp)
+    return stamp_parse(settings_find(TEXT("%s/" AUTO_CONF, directory), "pgregent.stamp", value), &stamp)
                ? stamp
                : (struct stamp){0};
 }

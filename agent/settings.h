@@ -22,7 +22,7 @@ struct setting_line {
 bool setting_parse(const char *line, struct setting_line *ret_setting);
 
 /* The last value of @name in the file @path; "" if it has none. */
-char *settings_read(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE]);
+char *settings_find(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE]);
 
 /* The stamp in @directory's postgresql.auto.conf; all empty if it has none. */
 struct stamp settings_read_stamp(const char *directory);

@@ -60,7 +60,7 @@ static bool find_data_directory(struct job *job, char directory[PATH_MAX])
     struct program program = {
         .arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "-C", "data_directory", "-D", directory)};
     const char *found = program_run(job, &program) == 0 ? last_lines(program.output, 1)
-                                                        : settings_read(file, "data_directory", value);
+                                                        : settings_find(file, "data_directory", value);
     return *text_format(directory, PATH_MAX, "%s", found) != '\0';
 }
 

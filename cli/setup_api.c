@@ -99,7 +99,7 @@ const char *endpoints_of(const json_t *group)
     size_t i;
     json_array_foreach(json_object_get(group, "controllers"), i, item)
     {
-        list = text_format("%s%s%s", list, i == 0 ? "" : ",", text_of(item, "api"));
+        list = text_printf("%s%s%s", list, i == 0 ? "" : ",", text_of(item, "api"));
     }
     return list;
 }
@@ -128,7 +128,7 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
 {
     char target[256] = "/v1/apply";
     json_t *current;
-    int rv = api_read(cli, text_format("/v1/clusters/%s/spec", change->cluster), &current, err);
+    int rv = api_read(cli, text_printf("/v1/clusters/%s/spec", change->cluster), &current, err);
     const char *revision = text_of(current, "revision");
     *ret_answer = NULL;
     if (rv == ERR_NOT_FOUND && change->first != NULL) {

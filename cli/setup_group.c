@@ -9,7 +9,7 @@ enum { PATIENCE_MS = 60000, READINESS_MS = 30000 };
 
 static const char *status_target(const struct setup *setup)
 {
-    return text_format("/v1/clusters/%s", setup->bundle.cluster);
+    return text_printf("/v1/clusters/%s", setup->bundle.cluster);
 }
 
 /* --- The Raft group */
@@ -148,7 +148,7 @@ static bool plan_routes(struct setup *setup)
 
 static int run_routes(struct setup *setup, struct error *err)
 {
-    const char *target = text_format("%s/hooks/" POOLER_HOOK "@%s/run?event=replicas", status_target(setup),
+    const char *target = text_printf("%s/hooks/" POOLER_HOOK "@%s/run?event=replicas", status_target(setup),
                                      setup->bundle.name);
     uint64_t start_ms = clock_now_ms();
     json_t *cluster;

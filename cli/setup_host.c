@@ -25,7 +25,7 @@ static int read_name(const struct cli *cli, const char **ret_name, struct error 
 {
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host - 1);
-    char *name = text_format("%.*s", (int)strcspn(host, "."), host);
+    char *name = text_printf("%.*s", (int)strcspn(host, "."), host);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)tolower((unsigned char)*at);
     }
@@ -63,7 +63,7 @@ static int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct 
         if (*directory != '/' || length == 0) {
             return error_set(err, ERR_INVALID, "--data-dir: expected the absolute path of a data directory");
         }
-        ret_wishes->data_dir = text_format("%.*s", (int)length, directory);
+        ret_wishes->data_dir = text_printf("%.*s", (int)length, directory);
     }
     if (service != NULL) {
         const char *dot = strrchr(service, '.');
@@ -72,7 +72,7 @@ static int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct 
         if (!isalnum((unsigned char)*service) || strpbrk(service, " /\n") != NULL) {
             return error_set(err, ERR_INVALID, "--service: expected the name of a systemd unit");
         }
-        ret_wishes->service = text_format("%.*s", (int)length, service);
+        ret_wishes->service = text_printf("%.*s", (int)length, service);
     }
     return ERR_OK;
 }
@@ -180,7 +180,7 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
     int rv;
     if (is_token) {
         rv = fetch_bundle(cli, &token, &text, err);
-    } else if (cli->n_arguments == 1 && path_exists(given)) {
+    } else if (cli->n_arguments == 1 && path_is_there(given)) {
         char *content;
         size_t length;
         rv = file_read(given, &content, &length, err);
@@ -213,7 +213,7 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
 /* @ret_cluster is NULL if the first host has left the adoption to the first standby. */
 static int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
 {
-    int rv = api_read(cli, text_format("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
+    int rv = api_read(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
     setup->primary_host = setup->bundle.origin_address;
     setup->primary_port = setup->bundle.origin_port;
     if (rv != ERR_OK) {
@@ -420,7 +420,7 @@ static int run_setup(struct cli *cli, bool is_init)
     if (!has_work || cli->options[OPTION_DRY_RUN] != NULL) {
         if (!print_answer(cli, answer)) {
             say("%s\n", has_work ? "nothing was changed (--dry-run)"
-                                 : text_format("this host is already node %s of cluster %s; nothing to do",
+                                 : text_printf("this host is already node %s of cluster %s; nothing to do",
                                                setup.bundle.name, setup.bundle.cluster));
         }
         return EXIT_DONE;

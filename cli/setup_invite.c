@@ -63,7 +63,7 @@ static const char *issue_bundle(struct bundle bundle, const char *name, const ch
 static const char *format_time(int64_t time_s)
 {
     char text[CLOCK_TEXT_SIZE];
-    return text_format("%.19sZ", clock_format(time_s * 1000, text, sizeof text));
+    return text_printf("%.19sZ", clock_format(time_s * 1000, text, sizeof text));
 }
 
 /* --- The service */
@@ -133,12 +133,12 @@ static int start_service(const struct token *token, struct error *err)
     if (readlink("/proc/self/exe", program, sizeof program - 1) < 0) {
         return path_error(err, "read", "/proc/self/exe");
     }
-    int rv = program_run(&root_account,
+    int rv = account_run(&root_account,
                          ARGUMENTS("systemd-run", "--unit", UNIT, "--collect", "--description",
                                    "pgregent: answer joining hosts", "--property=CapabilityBoundingSet=",
                                    "--property=NoNewPrivileges=yes", "--property=ProtectSystem=strict",
                                    "--property=ProtectHome=read-only", "--property",
-                                   text_format("ReadWritePaths=" ETC_DIR), program, "invite", "--serve"),
+                                   text_printf("ReadWritePaths=" ETC_DIR), program, "invite", "--serve"),
                          NULL, err);
     uint64_t start_ms = clock_now_ms();
     while (rv == ERR_OK && time(NULL) < token->expires_s) {
@@ -190,7 +190,7 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
         return error_set(err, ERR_INVALID,
                          "--bundle needs a node name for --name, and an IP address for --address");
     }
-    if (path_exists(path)) {
+    if (path_is_there(path)) {
         return error_set(err, ERR_REFUSED, "%s exists\nHINT: Remove it, or name another file.", path);
     }
     int rv = draft_bundle(cli, setup, lifetime_ms, &bundle, err);
@@ -213,7 +213,7 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
 {
     struct setup setup;
     json_t *answer = keep_json(json_pack("{s:b}", "revoked", 1));
-    if (!path_exists(CA_DIR "/ca.key")) {
+    if (!path_is_there(CA_DIR "/ca.key")) {
         return error_set(
             err, ERR_REFUSED,
             "this host does not have the CA\nHINT: Run the command where you ran \"pgregent init\", or "

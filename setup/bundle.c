@@ -123,8 +123,8 @@ int bundle_parse(const char *text, struct bundle *ret_bundle, struct error *err)
                           : bundle_decode(json, ret_bundle, err);
     for (const char *const *pair = bundle_pairs; rv == ERR_OK && *pair != NULL; pair++) {
         if (bundle_file(ret_bundle, "ca.crt") == NULL || bundle_file(ret_bundle, "server-ca.crt") == NULL ||
-            bundle_file(ret_bundle, text_format("%s.crt", *pair)) == NULL ||
-            bundle_file(ret_bundle, text_format("%s.key", *pair)) == NULL) {
+            bundle_file(ret_bundle, text_printf("%s.crt", *pair)) == NULL ||
+            bundle_file(ret_bundle, text_printf("%s.key", *pair)) == NULL) {
             rv = error_set(err, ERR_INVALID, "it is damaged: a certificate is missing");
         }
     }

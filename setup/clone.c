@@ -14,12 +14,12 @@
 
 static const char *staging_of(const struct setup *setup)
 {
-    return text_format("%s/" STAGING, setup->host.data_dir);
+    return text_printf("%s/" STAGING, setup->host.data_dir);
 }
 
 static int remove_tree(const struct setup *setup, const char *path, struct error *err)
 {
-    return program_run(&setup->postgres, ARGUMENTS("rm", "-rf", "--one-file-system", "--", path), NULL, err);
+    return account_run(&setup->postgres, ARGUMENTS("rm", "-rf", "--one-file-system", "--", path), NULL, err);
 }
 
 /* --- The old data */
@@ -49,13 +49,13 @@ static int rename_as_owner(const char *from, const char *to, struct error *err)
 static int handle_entries(const struct setup *setup, const char *target, struct error *err)
 {
     int rv = ERR_OK;
-    for (char **name = directory_list(setup->host.data_dir); rv == ERR_OK && name != NULL && *name != NULL;
+    for (char **name = list_directory(setup->host.data_dir); rv == ERR_OK && name != NULL && *name != NULL;
          name++) {
-        const char *path = text_format("%s/%s", setup->host.data_dir, *name);
+        const char *path = text_printf("%s/%s", setup->host.data_dir, *name);
         if (strcmp(*name, "lost+found") != 0) {
             rv = target == NULL
                      ? remove_tree(setup, path, err)
-                     : program_run(&setup->postgres, ARGUMENTS("cp", "-a", "--", path, target), NULL, err);
+                     : account_run(&setup->postgres, ARGUMENTS("cp", "-a", "--", path, target), NULL, err);
         }
     }
     return rv;
@@ -64,12 +64,12 @@ static int handle_entries(const struct setup *setup, const char *target, struct 
 /* A mount point cannot be renamed. It is emptied only once the copy is on disk under its final name. */
 static int copy_aside(const struct setup *setup, struct error *err)
 {
-    const char *draft = text_format("%s.pgregent-new", setup->host.aside);
+    const char *draft = text_printf("%s.pgregent-new", setup->host.aside);
     int rv = ERR_OK;
-    if (!path_exists(setup->host.aside)) {
+    if (!path_is_there(setup->host.aside)) {
         rv = directory_make(draft, setup->postgres.uid, setup->postgres.gid, 0700, err);
         rv = rv == ERR_OK ? handle_entries(setup, draft, err) : rv;
-        rv = rv == ERR_OK ? program_run(&setup->postgres, ARGUMENTS("sync", "-f", draft), NULL, err) : rv;
+        rv = rv == ERR_OK ? account_run(&setup->postgres, ARGUMENTS("sync", "-f", draft), NULL, err) : rv;
         rv = rv == ERR_OK ? rename_as_owner(draft, setup->host.aside, err) : rv;
     }
     (void)FAILPOINT("setup.aside.copied");
@@ -85,11 +85,11 @@ static int run_aside(struct setup *setup, struct error *err)
     }
     /* It follows a link, too, whose target is where the operator wants the data. */
     bool stays =
-        program_run(&root_account, ARGUMENTS("mountpoint", "-q", host->data_dir), NULL, NULL) == ERR_OK ||
+        account_run(&root_account, ARGUMENTS("mountpoint", "-q", host->data_dir), NULL, NULL) == ERR_OK ||
         readlink(host->data_dir, (char[1]){0}, 1) > 0;
-    return stays                      ? copy_aside(setup, err)
-           : path_exists(host->aside) ? ERR_OK
-                                      : rename_as_owner(host->data_dir, host->aside, err);
+    return stays                        ? copy_aside(setup, err)
+           : path_is_there(host->aside) ? ERR_OK
+                                        : rename_as_owner(host->data_dir, host->aside, err);
 }
 
 const struct step aside_step = {"aside", plan_aside, run_aside, false};
@@ -107,7 +107,7 @@ static bool plan_clone(struct setup *setup)
 
 static int make_standby(const struct setup *setup, const char *conninfo, struct error *err)
 {
-    const char *path = text_format("%s/postgresql.auto.conf", staging_of(setup)), *old;
+    const char *path = text_printf("%s/postgresql.auto.conf", staging_of(setup)), *old;
     struct text text;
     int rv = file_get(path, &old, err);
     if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
@@ -115,13 +115,13 @@ static int make_standby(const struct setup *setup, const char *conninfo, struct 
     }
     text_begin(&text);
     for (char **line = text_split(old, '\n'); *line != NULL; line++) {
-        if (!setting_is_local(text_format("%.*s", (int)strcspn(*line, " ="), *line))) {
+        if (!setting_is_local(text_printf("%.*s", (int)strcspn(*line, " ="), *line))) {
             text_add(&text, "%s\n", *line);
         }
     }
     text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n", quote_setting(conninfo));
     rv = file_put(path, text_end(&text), setup->postgres.uid, setup->postgres.gid, 0600, err);
-    return rv == ERR_OK ? file_put(text_format("%s/standby.signal", staging_of(setup)), "",
+    return rv == ERR_OK ? file_put(text_printf("%s/standby.signal", staging_of(setup)), "",
                                    setup->postgres.uid, setup->postgres.gid, 0600, err)
                         : rv;
 }
@@ -157,8 +157,8 @@ static bool plan_unpack(struct setup *setup)
 
 static int move_up(const struct setup *setup, const char *name, struct error *err)
 {
-    const char *from = text_format("%s/%s", staging_of(setup), name);
-    return !path_exists(from) || rename(from, text_format("%s/%s", setup->host.data_dir, name)) == 0
+    const char *from = text_printf("%s/%s", staging_of(setup), name);
+    return !path_is_there(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
                ? ERR_OK
                : path_error(err, "rename", from);
 }
@@ -167,10 +167,10 @@ static int run_unpack(struct setup *setup, struct error *err)
 {
     int rv = ERR_OK;
     act_as(&setup->postgres);
-    for (char **name = directory_list(staging_of(setup)); rv == ERR_OK && name != NULL && *name != NULL;
+    for (char **name = list_directory(staging_of(setup)); rv == ERR_OK && name != NULL && *name != NULL;
          name++) {
         if (strcmp(*name, "lost+found") == 0) {
-            (void)rmdir(text_format("%s/%s", staging_of(setup), *name));
+            (void)rmdir(text_printf("%s/%s", staging_of(setup), *name));
         } else if (strcmp(*name, "PG_VERSION") != 0) {
             rv = move_up(setup, *name, err);
             (void)FAILPOINT("setup.unpack.moving");

@@ -38,7 +38,7 @@ static int run_settings(struct setup *setup, struct error *err)
         return rv;
     }
     return file_edit(setup->host.config_file,
-                     text_format("%s%s", block_remove(old, "settings"),
+                     text_printf("%s%s", block_remove(old, "settings"),
                                  block_format("settings", list_settings(setup, "", "\n"))),
                      err);
 }
@@ -59,7 +59,7 @@ static const char *list_rules(const struct setup *setup, const char *who, const 
 
 static const char *own_rules(const struct setup *setup)
 {
-    return text_format(
+    return text_printf(
         "%s%s",
         list_rules(setup, "all " CONTROLLER_ROLE "," REPLICATION_ROLE "," POOLER_ROLE, "scram-sha-256"),
         list_rules(setup, "replication " REPLICATION_ROLE, "scram-sha-256"));
@@ -112,7 +112,7 @@ static int run_access(struct setup *setup, struct error *err)
     int rv = file_get(host->hba_file, &old, err);
     return rv != ERR_OK ? rv
                         : file_edit(host->hba_file,
-                                    text_format("%s%s%s", block_format("roles", own_rules(setup)),
+                                    text_printf("%s%s%s", block_format("roles", own_rules(setup)),
                                                 block_remove(block_remove(old, "roles"), "clients"),
                                                 *clients == '\0' ? "" : block_format("clients", clients)),
                                     err);
@@ -163,8 +163,8 @@ static void reload(struct session *session)
 static int enable_service(const struct host *host, struct error *err)
 {
     const char *start_conf;
-    (void)file_get(text_format("%s/start.conf", path_parent(host->config_file)), &start_conf, NULL);
-    bool is_automatic = strstr(text_format("\n%s", start_conf), "\nauto") != NULL;
+    (void)file_get(text_printf("%s/start.conf", path_parent(host->config_file)), &start_conf, NULL);
+    bool is_automatic = strstr(text_printf("\n%s", start_conf), "\nauto") != NULL;
     return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
 }
 
@@ -172,7 +172,7 @@ static int run_restart(struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
     int rv = enable_service(host, err);
-    rv = rv == ERR_OK ? server_start(setup, err) : rv;
+    rv = rv == ERR_OK ? server_launch(setup, err) : rv;
     if (rv != ERR_OK) {
         return rv;
     }
@@ -218,7 +218,7 @@ static int run_login(struct setup *setup, struct error *err)
         replication_conninfo(setup, setup->host.is_founder ? "/pgregent_detached" : setup->primary_host,
                              setup->primary_port, SERVER_CA_FILE);
     if (*name != '\0' && *name != '\'') {
-        conninfo = text_format("%s application_name=%s", conninfo, quote_setting(name));
+        conninfo = text_printf("%s application_name=%s", conninfo, quote_setting(name));
     }
     (void)session_run(&session, "ALTER SYSTEM SET primary_conninfo = %s",
                       session_literal(&session, conninfo));

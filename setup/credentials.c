@@ -15,8 +15,8 @@
 
 static void remove_flat_directory(const char *path)
 {
-    for (char **name = directory_list(path); name != NULL && *name != NULL; name++) {
-        (void)unlink(text_format("%s/%s", path, *name));
+    for (char **name = list_directory(path); name != NULL && *name != NULL; name++) {
+        (void)unlink(text_printf("%s/%s", path, *name));
     }
     (void)rmdir(path);
 }
@@ -24,15 +24,15 @@ static void remove_flat_directory(const char *path)
 /* It appears whole or not at all. */
 static int make_ca(const char *directory, struct error *err)
 {
-    const char *draft = text_format("%s.pgregent-new", directory);
-    if (path_exists(directory)) {
+    const char *draft = text_printf("%s.pgregent-new", directory);
+    if (path_is_there(directory)) {
         return ERR_OK;
     }
     remove_flat_directory(draft);
     int rv = certificates_make_ca(draft, NULL, err);
-    rv = rv == ERR_OK ? program_run(&root_account,
-                                    ARGUMENTS("sync", text_format("%s/ca.crt", draft),
-                                              text_format("%s/ca.key", draft), draft),
+    rv = rv == ERR_OK ? account_run(&root_account,
+                                    ARGUMENTS("sync", text_printf("%s/ca.crt", draft),
+                                              text_printf("%s/ca.key", draft), draft),
                                     NULL, err)
                       : rv;
     (void)FAILPOINT("setup.ca.drafted");
@@ -55,11 +55,11 @@ static int issue_pair(struct bundle *bundle, const char *pair, struct error *err
 {
     bool is_server = strcmp(pair, "server") == 0, is_agent = strcmp(pair, "agent") == 0;
     const char *ca = is_server ? SERVER_CA_DIR : CA_DIR;
-    char *scratch = text_format(CA_DIR "/issuing.XXXXXX");
+    char *scratch = text_printf(CA_DIR "/issuing.XXXXXX");
     int rv;
     if (mkdtemp(scratch) == NULL ||
-        symlink(text_format("%s/ca.crt", ca), text_format("%s/ca.crt", scratch)) != 0 ||
-        symlink(text_format("%s/ca.key", ca), text_format("%s/ca.key", scratch)) != 0) {
+        symlink(text_printf("%s/ca.crt", ca), text_printf("%s/ca.crt", scratch)) != 0 ||
+        symlink(text_printf("%s/ca.key", ca), text_printf("%s/ca.key", scratch)) != 0) {
         rv = path_error(err, "create", scratch);
     } else if (is_agent) {
         rv = certificates_issue_agent(scratch, bundle->cluster, bundle->name, err);
@@ -70,9 +70,9 @@ static int issue_pair(struct bundle *bundle, const char *pair, struct error *err
                                 is_server ? TLS_ROLE_NONE : TLS_ROLE_CONTROLLER, err);
     }
     const char *stem =
-        text_format("%s/%s%s%s", scratch, is_agent ? bundle->cluster : "", is_agent ? "." : "", bundle->name);
-    rv = rv == ERR_OK ? take_file(bundle, text_format("%s.crt", pair), text_format("%s.crt", stem), err) : rv;
-    rv = rv == ERR_OK ? take_file(bundle, text_format("%s.key", pair), text_format("%s.key", stem), err) : rv;
+        text_printf("%s/%s%s%s", scratch, is_agent ? bundle->cluster : "", is_agent ? "." : "", bundle->name);
+    rv = rv == ERR_OK ? take_file(bundle, text_printf("%s.crt", pair), text_printf("%s.crt", stem), err) : rv;
+    rv = rv == ERR_OK ? take_file(bundle, text_printf("%s.key", pair), text_printf("%s.key", stem), err) : rv;
     remove_flat_directory(scratch);
     return rv;
 }
@@ -92,9 +92,9 @@ const char *credentials_cli_settings(const char *endpoints)
 {
     const char *list = "";
     for (char **endpoint = text_split(endpoints, ','); *endpoint != NULL; endpoint++) {
-        list = text_format("%s%s%s", list, *list == '\0' ? "" : ", ", quote_yaml(*endpoint));
+        list = text_printf("%s%s%s", list, *list == '\0' ? "" : ", ", quote_yaml(*endpoint));
     }
-    return text_format(
+    return text_printf(
         "# For `pgregent`, unless ~/.config/pgregent.yaml exists. init and join rewrite this file.\n"
         "endpoints: [%s]\nca: " TLS_DIR "/ca.crt\ncert: " TLS_DIR "/operator.crt\nkey: " TLS_DIR
         "/operator.key\n",
@@ -116,7 +116,7 @@ static int find_controller_user(struct account *ret_account, struct error *err)
     if (account_find(CONTROLLER_USER, ret_account)) {
         return ERR_OK;
     }
-    int rv = program_run(&root_account, ARGUMENTS("systemd-sysusers", PGREGENT_SYSUSERSDIR "/pgregent.conf"),
+    int rv = account_run(&root_account, ARGUMENTS("systemd-sysusers", PGREGENT_SYSUSERSDIR "/pgregent.conf"),
                          NULL, err);
     return rv != ERR_OK || account_find(CONTROLLER_USER, ret_account)
                ? rv
@@ -126,15 +126,15 @@ static int find_controller_user(struct account *ret_account, struct error *err)
 static int install(const struct setup *setup, const char *name, const struct account *owner,
                    struct error *err)
 {
-    return file_put(text_format(TLS_DIR "/%s", name), bundle_file(&setup->bundle, name), owner->uid,
+    return file_put(text_printf(TLS_DIR "/%s", name), bundle_file(&setup->bundle, name), owner->uid,
                     owner->gid, strstr(name, ".key") != NULL ? 0600 : 0644, err);
 }
 
 static int install_pair(const struct setup *setup, const char *pair, const struct account *user,
                         struct error *err)
 {
-    int rv = install(setup, text_format("%s.crt", pair), &root_account, err);
-    return rv == ERR_OK ? install(setup, text_format("%s.key", pair), user, err) : rv;
+    int rv = install(setup, text_printf("%s.crt", pair), &root_account, err);
+    return rv == ERR_OK ? install(setup, text_printf("%s.key", pair), user, err) : rv;
 }
 
 static int install_for_controller(const struct setup *setup, struct error *err)
@@ -147,7 +147,7 @@ static int install_for_controller(const struct setup *setup, struct error *err)
     rv = install_pair(setup, "controller", &user, err);
     rv = rv == ERR_OK
              ? file_put(CONTROLLER_PASSFILE,
-                        text_format("*:*:*:" CONTROLLER_ROLE ":%s\n", setup->bundle.controller_password),
+                        text_printf("*:*:*:" CONTROLLER_ROLE ":%s\n", setup->bundle.controller_password),
                         user.uid, user.gid, 0600, err)
              : rv;
     rv = rv == ERR_OK ? directory_make(CONTROLLER_HOME, user.uid, user.gid, 0700, err) : rv;
@@ -178,7 +178,7 @@ static int run_credentials(struct setup *setup, struct error *err)
     rv = rv == ERR_OK ? install_pair(setup, "server", &setup->postgres, err) : rv;
     rv = rv == ERR_OK && setup->host.is_controller ? install_for_controller(setup, err) : rv;
     rv = rv == ERR_OK ? file_put(REPLICATION_PASSFILE,
-                                 text_format("*:*:*:" REPLICATION_ROLE ":%s\n", bundle->replication_password),
+                                 text_printf("*:*:*:" REPLICATION_ROLE ":%s\n", bundle->replication_password),
                                  setup->postgres.uid, setup->postgres.gid, 0600, err)
                       : rv;
     rv = rv == ERR_OK ? file_put(CLI_FILE, credentials_cli_settings(bundle->endpoints), 0, 0, 0600, err) : rv;

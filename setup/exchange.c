@@ -63,7 +63,7 @@ static SSL *shake_hands(int fd, const struct token *token, bool is_server)
         SSL_set_psk_client_callback(ssl, on_client_key);
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL); /* With no CA, so that no certificate can stand in. */
     }
-    bool is_proved = SSL_set_app_data(ssl, text_format(IDENTITY " %s", token_format(token))) == 1 &&
+    bool is_proved = SSL_set_app_data(ssl, text_printf(IDENTITY " %s", token_format(token))) == 1 &&
                      SSL_set_min_proto_version(ssl, TLS1_3_VERSION) == 1 &&
                      SSL_set_num_tickets(ssl, 0) == 1 &&
                      SSL_set_ciphersuites(ssl, "TLS_AES_128_GCM_SHA256") == 1 && SSL_set_fd(ssl, fd) == 1 &&
@@ -104,7 +104,7 @@ int exchange_ask(const struct token *token, const char *name, const char *addres
     }
     SSL *ssl = shake_hands(fd, token, false);
     *ret_answer =
-        ssl != NULL && send_text(ssl, text_format("%s %s\n", name, address)) ? receive_all(ssl) : NULL;
+        ssl != NULL && send_text(ssl, text_printf("%s %s\n", name, address)) ? receive_all(ssl) : NULL;
     int rv = ssl == NULL           ? error_set(err, ERR_REJECTED, "%s does not know this token", issuer)
              : *ret_answer == NULL ? error_set(err, ERR_CLOSED, "%s sent no bundle", issuer)
                                    : ERR_OK;

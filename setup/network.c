@@ -31,7 +31,7 @@ static const char *ip_format(const struct ip *ip)
 {
     char text[INET6_ADDRSTRLEN] = "";
     (void)inet_ntop(ip->family, ip->bytes, text, sizeof text);
-    return text_format("%s", text);
+    return text_printf("%s", text);
 }
 
 static bool ip_of_socket(const struct sockaddr *address, struct ip *ret_ip)
@@ -114,7 +114,7 @@ const char *network_of(const char *address)
                 bits += (size_t)__builtin_popcount(mask.bytes[i]);
             }
             ip_mask(&ip, bits);
-            subnet = text_format("%s/%zu", ip_format(&ip), bits);
+            subnet = text_printf("%s/%zu", ip_format(&ip), bits);
         }
     }
     freeifaddrs(all);

@@ -46,7 +46,7 @@ const char *pooler_console(const struct setup *setup)
         host = text_trim(*text_split(addresses, ','));
     }
     /* The controller's user trusts only pgregent's CA, and the operator's PgBouncer may have another. */
-    return text_format(
+    return text_printf(
         "host=%s port=%d user=" CONTROLLER_ROLE " dbname=pgbouncer passfile=" CONTROLLER_PASSFILE "%s", host,
         pooler_port(), setup->host.pooler == POOLER_OWN ? " sslrootcert=/nonexistent" : "");
 }
@@ -96,7 +96,7 @@ int pooler_survey(struct setup *setup, struct error *err)
     if (setup->wishes.skips_pooler || !setup->host.is_controller || *setup->bundle.client_method == '\0') {
         return ERR_OK;
     }
-    if (program_find("pgbouncer") == NULL || !path_exists(POOLER_INI)) {
+    if (program_find("pgbouncer") == NULL || !path_is_there(POOLER_INI)) {
         return error_set(err, ERR_REFUSED, "PgBouncer is not installed\nHINT: Install it, " SKIP_HINT);
     }
     json_t *entries = ini_section(ini, "databases");
@@ -172,7 +172,7 @@ static const char *list_keys(json_t *object)
     json_t *value;
     json_object_foreach(object, key, value)
     {
-        list = text_format("%s%s%s", list, *list == '\0' ? "" : ", ", key);
+        list = text_printf("%s%s%s", list, *list == '\0' ? "" : ", ", key);
     }
     return list;
 }
@@ -232,7 +232,7 @@ static int write_routes(const struct setup *setup, const char *text, struct erro
 static int wait_for_console(const struct setup *setup, struct error *err)
 {
     const char *conninfo =
-        text_format("%s password=%s passfile=/nonexistent sslrootcert=/nonexistent connect_timeout=5",
+        text_printf("%s password=%s passfile=/nonexistent sslrootcert=/nonexistent connect_timeout=5",
                     pooler_console(setup), quote_setting(setup->bundle.controller_password));
     for (uint64_t start_ms = clock_now_ms();; (void)usleep(POLL_US)) {
         PGconn *conn = PQconnectdb(conninfo);
@@ -268,7 +268,7 @@ static int run_pooler(struct setup *setup, struct error *err)
     }
     rv = write_routes(
         setup,
-        is_new ? text_format("* = %s\n", entry_reroute("", setup->primary_host, setup->primary_port))
+        is_new ? text_printf("* = %s\n", entry_reroute("", setup->primary_host, setup->primary_port))
                : pools_format(moved),
         err);
     rv = rv == ERR_OK ? add_users(setup, setting_of(ini, "auth_file", POOLER_USERS), err) : rv;
@@ -326,7 +326,7 @@ static int run_pools(struct setup *setup, struct error *err)
     int rv = flock(lock, LOCK_EX) == 0 ? find_missing_pools(setup, &routes, &missing, err)
                                        : path_error(err, "lock", path_parent(POOLER_ROUTES));
     rv = rv == ERR_OK
-             ? write_routes(setup, text_format("%s\n%s", text_trim(routes), pools_format(missing)), err)
+             ? write_routes(setup, text_printf("%s\n%s", text_trim(routes), pools_format(missing)), err)
              : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "reload", "pgbouncer") : rv;
     (void)close(lock);

@@ -14,13 +14,13 @@ static const char *read_line(const char *raw, const char **section, const char *
 {
     const char *line = text_trim(raw), *equals = strchr(line, '=');
     if (*line == '[') {
-        *section = text_format("%.*s", (int)strcspn(line + 1, "]"), line + 1);
+        *section = text_printf("%.*s", (int)strcspn(line + 1, "]"), line + 1);
     }
     if (equals == NULL || strchr("[;#%", *line) != NULL) {
         return NULL;
     }
     *ret_value = text_trim(equals + 1);
-    return text_trim(text_format("%.*s", (int)(equals - line), line));
+    return text_trim(text_printf("%.*s", (int)(equals - line), line));
 }
 
 static void put(json_t *object, const char *key, const char *value)
@@ -81,7 +81,7 @@ const char *ini_edit(const char *text, json_t *settings, json_t *moved, const ch
             has_settings = true;
         }
     }
-    text_add(&edited, "%s", block_format("pools", text_format("[databases]\n%%include %s\n", routes_file)));
+    text_add(&edited, "%s", block_format("pools", text_printf("[databases]\n%%include %s\n", routes_file)));
     const char *result = text_end(&edited);
     return has_settings ? result : NULL;
 }
@@ -104,7 +104,7 @@ static bool next_option(const char **rest, const char **ret_name, const char **r
     if (value == NULL) {
         return false;
     }
-    *ret_name = text_format("%.*s", (int)strcspn(name, " \t="), name);
+    *ret_name = text_printf("%.*s", (int)strcspn(name, " \t="), name);
     value += 1 + strspn(value + 1, " \t");
     const char *end = value;
     while (*end == '\'') {
@@ -112,7 +112,7 @@ static bool next_option(const char **rest, const char **ret_name, const char **r
         end += *end == '\'';
     }
     end += end == value ? strcspn(value, " \t") : 0;
-    *ret_value = text_format("%.*s", (int)(end - value), value);
+    *ret_value = text_printf("%.*s", (int)(end - value), value);
     *rest = end;
     return true;
 }
@@ -122,7 +122,7 @@ const char *entry_option(const char *entry, const char *name)
     const char *key, *value, *found = NULL;
     while (next_option(&entry, &key, &value)) {
         if (strcmp(key, name) == 0) {
-            found = *value == '\'' ? text_format("%.*s", (int)strcspn(value + 1, "'"), value + 1) : value;
+            found = *value == '\'' ? text_printf("%.*s", (int)strcspn(value + 1, "'"), value + 1) : value;
         }
     }
     return found;
@@ -170,10 +170,10 @@ json_t *pools_missing(json_t *entries, const char *const *databases, json_t *res
     }
     json_object_foreach(all, name, value)
     {
-        const char *entry = json_string_value(value), *reader = text_format("%s" READ_SUFFIX, name);
+        const char *entry = json_string_value(value), *reader = text_printf("%s" READ_SUFFIX, name);
         if (!is_read_pool(name, entry) && is_free(reader, all, reserved)) {
             put(missing, reader,
-                entry_option(entry, "dbname") != NULL ? entry : text_format("%s dbname=%s", entry, name));
+                entry_option(entry, "dbname") != NULL ? entry : text_printf("%s dbname=%s", entry, name));
         }
     }
     return missing;

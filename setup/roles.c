@@ -64,7 +64,7 @@ static void create_role(struct session *session, const char *name, const char *o
     if (verifier == NULL && session->code == ERR_OK) {
         session->code = error_set(session->err, ERR_IO, "%s", text_trim(PQerrorMessage(session->conn)));
     }
-    bool exists = session_holds(session, text_format("to_regrole('%s') IS NOT NULL", name));
+    bool exists = session_holds(session, text_printf("to_regrole('%s') IS NOT NULL", name));
     (void)session_run(session, "%s ROLE %s LOGIN %s PASSWORD %s", exists ? "ALTER" : "CREATE", name, options,
                       session_literal(session, verifier == NULL ? "" : verifier));
     PQfreemem(verifier);
@@ -124,7 +124,7 @@ static int visit_databases(struct setup *setup, bool creates, const char **ret_n
                       *database);
         }
         if (*is_superusers == '\0' && session.code == ERR_OK) {
-            *ret_names = text_format("%s%s%s", *ret_names, **ret_names == '\0' ? "" : ", ", *database);
+            *ret_names = text_printf("%s%s%s", *ret_names, **ret_names == '\0' ? "" : ", ", *database);
             if (creates) {
                 (void)session_run(&session, "%s", lookup_sql);
             }

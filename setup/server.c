@@ -19,13 +19,13 @@ enum { LOCK_PID, LOCK_PORT = 3, LOCK_SOCKET_DIR };
 
 const char *server_program(const struct setup *setup, const char *name)
 {
-    return text_format("%s/%s", setup->host.bin_dir, name);
+    return text_printf("%s/%s", setup->host.bin_dir, name);
 }
 
 static const char *read_lock(const struct setup *setup, unsigned index)
 {
     const char *text;
-    (void)file_get(text_format("%s/postmaster.pid", setup->host.data_dir), &text, NULL);
+    (void)file_get(text_printf("%s/postmaster.pid", setup->host.data_dir), &text, NULL);
     char **line = text_split(text, '\n');
     for (unsigned i = 0; i < index && *line != NULL; i++) {
         line++;
@@ -35,7 +35,7 @@ static const char *read_lock(const struct setup *setup, unsigned index)
 
 static const char *process_file(const struct setup *setup, const char *name)
 {
-    return text_format("/proc/%ld/%s", strtol(read_lock(setup, LOCK_PID), NULL, 10), name);
+    return text_printf("/proc/%ld/%s", strtol(read_lock(setup, LOCK_PID), NULL, 10), name);
 }
 
 static bool is_same_file(const char *a, const char *b)
@@ -47,7 +47,7 @@ static bool is_same_file(const char *a, const char *b)
 
 bool server_has_data(const struct setup *setup)
 {
-    char **name = directory_list(setup->host.data_dir);
+    char **name = list_directory(setup->host.data_dir);
     return name != NULL && name[0] != NULL && (name[1] != NULL || strcmp(name[0], "lost+found") != 0);
 }
 
@@ -62,14 +62,14 @@ bool server_is_in_service(const struct setup *setup)
     const char *groups;
     (void)file_get(process_file(setup, "cgroup"), &groups, NULL);
     return *setup->host.service != '\0' &&
-           strstr(groups, text_format("/%s.service", setup->host.service)) != NULL;
+           strstr(groups, text_printf("/%s.service", setup->host.service)) != NULL;
 }
 
 /* --- Finding it */
 
 static int ask_setting(const struct setup *setup, const char *name, const char **ret_value, struct error *err)
 {
-    int rv = program_run(
+    int rv = account_run(
         &setup->postgres,
         ARGUMENTS(server_program(setup, "postgres"), "-D", path_parent(setup->host.config_file), "-C", name),
         ret_value, err);
@@ -93,11 +93,11 @@ static int read_configuration(struct setup *setup, struct error *err)
 static bool consider_cluster(struct setup *setup, const char *version, const char *name)
 {
     struct host *host = &setup->host;
-    host->config_file = text_format(DEBIAN_CONFIG "/%s/%s/postgresql.conf", version, name);
-    host->bin_dir = text_format("/usr/lib/postgresql/%s/bin", version);
-    host->service = text_format("postgresql@%s-%s", version, name);
+    host->config_file = text_printf(DEBIAN_CONFIG "/%s/%s/postgresql.conf", version, name);
+    host->bin_dir = text_printf("/usr/lib/postgresql/%s/bin", version);
+    host->service = text_printf("postgresql@%s-%s", version, name);
     const char *wanted = setup->wishes.data_dir;
-    return path_exists(host->config_file) &&
+    return path_is_there(host->config_file) &&
            account_owning(path_parent(host->config_file), &setup->postgres) &&
            ask_setting(setup, "data_directory", &host->data_dir, NULL) == ERR_OK &&
            (wanted == NULL || strcmp(wanted, host->data_dir) == 0 || is_same_file(wanted, host->data_dir));
@@ -107,8 +107,8 @@ static unsigned find_debian_clusters(struct setup *setup, int version)
 {
     struct setup candidate = *setup;
     unsigned n = 0;
-    for (char **major = directory_list(DEBIAN_CONFIG); major != NULL && *major != NULL; major++) {
-        char **name = directory_list(text_format(DEBIAN_CONFIG "/%s", *major));
+    for (char **major = list_directory(DEBIAN_CONFIG); major != NULL && *major != NULL; major++) {
+        char **name = list_directory(text_printf(DEBIAN_CONFIG "/%s", *major));
         for (; name != NULL && *name != NULL; name++) {
             if ((version == 0 || strtol(*major, NULL, 10) == version) &&
                 consider_cluster(&candidate, *major, *name)) {
@@ -126,16 +126,16 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
     struct host *host = &setup->host;
     char program[PATH_MAX] = "";
     host->data_dir = setup->wishes.data_dir;
-    host->config_file = text_format("%s/postgresql.conf", host->data_dir);
-    host->hba_file = text_format("%s/pg_hba.conf", host->data_dir);
-    host->ident_file = text_format("%s/pg_ident.conf", host->data_dir);
+    host->config_file = text_printf("%s/postgresql.conf", host->data_dir);
+    host->hba_file = text_printf("%s/pg_hba.conf", host->data_dir);
+    host->ident_file = text_printf("%s/pg_ident.conf", host->data_dir);
     host->service = "";
     host->port = setup->primary_port != 0 ? setup->primary_port : DEFAULT_PORT;
-    host->bin_dir = text_format("/usr/lib/postgresql/%d/bin", version);
+    host->bin_dir = text_printf("/usr/lib/postgresql/%d/bin", version);
     if (server_is_running(setup) && readlink(process_file(setup, "exe"), program, sizeof program - 1) > 0) {
         host->bin_dir = path_parent(program);
-    } else if (!path_exists(host->bin_dir)) {
-        host->bin_dir = text_format("/usr/pgsql-%d/bin", version);
+    } else if (!path_is_there(host->bin_dir)) {
+        host->bin_dir = text_printf("/usr/pgsql-%d/bin", version);
     }
     bool has_owner = server_has_data(setup) ? account_owning(host->data_dir, &setup->postgres)
                                             : account_find("postgres", &setup->postgres);
@@ -163,7 +163,7 @@ int server_locate(struct setup *setup, int version, struct error *err)
     } else if (setup->wishes.data_dir != NULL) {
         rv = use_plain_directory(setup, version, err);
     } else {
-        const char *major = version == 0 ? "VERSION" : text_format("%d", version);
+        const char *major = version == 0 ? "VERSION" : text_printf("%d", version);
         rv = error_set(err, ERR_REFUSED,
                        "found no PostgreSQL%s%s cluster in " DEBIAN_CONFIG
                        "\nHINT: Install postgresql-%s, run "
@@ -181,7 +181,7 @@ static const char *local_conninfo(const struct setup *setup)
 {
     const char *user = getenv("PGUSER"), *directory = read_lock(setup, LOCK_SOCKET_DIR);
     /* A commit must not wait for a standby that has yet to join, and a failed statement must not log a verifier. */
-    return text_format(
+    return text_printf(
         "host=%s hostaddr='' port=%s user=%s passfile=%s connect_timeout=30 client_encoding=UTF8"
         " application_name=pgregent_setup target_session_attrs=any"
         " options='-c search_path=pg_catalog -c synchronous_commit=local -c statement_timeout=0"
@@ -189,12 +189,12 @@ static const char *local_conninfo(const struct setup *setup)
         " -c log_min_duration_statement=-1 -c log_min_error_statement=panic'",
         quote_setting(*directory == '\0' ? "localhost" : directory),
         quote_setting(read_lock(setup, LOCK_PORT)), quote_setting(user != NULL ? user : setup->postgres.name),
-        quote_setting(text_format("%s/.pgpass", setup->postgres.home)));
+        quote_setting(text_printf("%s/.pgpass", setup->postgres.home)));
 }
 
 struct session session_open(const struct setup *setup, const char *database, struct error *err)
 {
-    const char *conninfo = text_format("%s dbname=%s", local_conninfo(setup), quote_setting(database));
+    const char *conninfo = text_printf("%s dbname=%s", local_conninfo(setup), quote_setting(database));
     act_as(&setup->postgres); /* For peer authentication. */
     struct session session = {.conn = PQconnectdb(conninfo), .err = err};
     act_as(&root_account);
@@ -211,10 +211,10 @@ struct session session_open(const struct setup *setup, const char *database, str
 static const char *find_log(const struct setup *setup)
 {
     const char *service = setup->host.service;
-    return *service == '\0' ? text_format("%s/server.log", setup->host.data_dir)
+    return *service == '\0' ? text_printf("%s/server.log", setup->host.data_dir)
            : text_starts_with(service, "postgresql@")
-               ? text_format("/var/log/postgresql/postgresql-%s.log", strchr(service, '@') + 1)
-               : text_format("\"journalctl -u %s\"", service);
+               ? text_printf("/var/log/postgresql/postgresql-%s.log", strchr(service, '@') + 1)
+               : text_printf("\"journalctl -u %s\"", service);
 }
 
 /* Recovery takes as long as it takes, so this waits while the postmaster lives. */
@@ -223,7 +223,7 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
     for (uint64_t seen_ms = clock_now_ms(); clock_now_ms() - seen_ms < APPEAR_MS; (void)usleep(POLL_US)) {
         if (server_is_running(setup)) {
             seen_ms = clock_now_ms();
-            const char *conninfo = text_format("%s dbname=postgres", local_conninfo(setup));
+            const char *conninfo = text_printf("%s dbname=postgres", local_conninfo(setup));
             act_as(&setup->postgres);
             PGPing answer = PQping(conninfo);
             act_as(&root_account);
@@ -235,7 +235,7 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
     return error_set(err, ERR_IO, "PostgreSQL did not start\nDETAIL: The reason is in %s.", find_log(setup));
 }
 
-int server_start(const struct setup *setup, struct error *err)
+int server_launch(const struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
     int rv = ERR_OK;
@@ -243,7 +243,7 @@ int server_start(const struct setup *setup, struct error *err)
         /* Unlike "start", this also works if systemd has not noticed that the server ended. */
         rv = SYSTEMCTL(err, "restart", host->service);
     } else if (!server_is_running(setup)) {
-        rv = program_run(&setup->postgres,
+        rv = account_run(&setup->postgres,
                          ARGUMENTS(server_program(setup, "pg_ctl"), "start", "--no-wait", "-D",
                                    path_parent(host->config_file), "-l", find_log(setup)),
                          NULL, err);
@@ -255,7 +255,7 @@ int server_stop(const struct setup *setup, struct error *err)
 {
     int rv = *setup->host.service == '\0' ? ERR_OK : SYSTEMCTL(err, "stop", setup->host.service);
     if (rv == ERR_OK && server_is_running(setup)) {
-        rv = program_run(&setup->postgres,
+        rv = account_run(&setup->postgres,
                          ARGUMENTS(server_program(setup, "pg_ctl"), "stop", "--mode=fast", "--timeout=3600",
                                    "-D", setup->host.data_dir),
                          NULL, err);
@@ -269,12 +269,12 @@ int server_restart(const struct setup *setup, struct error *err)
     int rv = server_is_in_service(setup) ? SYSTEMCTL(err, "restart", setup->host.service)
                                          : server_stop(setup, err);
     (void)FAILPOINT("setup.restart.stopped");
-    return rv == ERR_OK ? server_start(setup, err) : rv;
+    return rv == ERR_OK ? server_launch(setup, err) : rv;
 }
 
 const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file)
 {
-    return text_format(
+    return text_printf(
         "host=%s port=%d user=" REPLICATION_ROLE " passfile=" REPLICATION_PASSFILE " sslmode=%s%s",
         quote_setting(host), port, setup->bundle.verifies ? "verify-full sslrootcert=" : "require",
         setup->bundle.verifies ? ca_file : "");
@@ -293,7 +293,7 @@ static bool plan_start(struct setup *setup)
 
 static int run_start(struct setup *setup, struct error *err)
 {
-    return server_start(setup, err);
+    return server_launch(setup, err);
 }
 
 const struct step start_step = {"start", plan_start, run_start, true};

@@ -15,7 +15,7 @@ bool server_is_in_service(const struct setup *setup);
 const char *server_program(const struct setup *setup, const char *name);
 
 /* These return when it accepts connections, or has ended. */
-int server_start(const struct setup *setup, struct error *err);
+int server_launch(const struct setup *setup, struct error *err);
 int server_stop(const struct setup *setup, struct error *err);
 int server_restart(const struct setup *setup, struct error *err);
 

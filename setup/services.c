@@ -10,7 +10,7 @@
 
 const char *node_members(const struct setup *setup)
 {
-    return text_format("host: %s, port: %d%s", quote_yaml(setup->bundle.address), setup->host.port,
+    return text_printf("host: %s, port: %d%s", quote_yaml(setup->bundle.address), setup->host.port,
                        setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never"
                                                                          : "");
 }
@@ -20,14 +20,14 @@ const char *frontend_members(const struct setup *setup)
 {
     return setup->host.pooler != POOLER_NEW
                ? NULL
-               : text_format("dsn: \"host=%s port=%d user=" CONTROLLER_ROLE " dbname=postgres\"",
+               : text_printf("dsn: \"host=%s port=%d user=" CONTROLLER_ROLE " dbname=postgres\"",
                              setup->bundle.address, pooler_port());
 }
 
 const char *first_specification(const struct setup *setup)
 {
     const char *name = setup->bundle.name, *frontend = frontend_members(setup);
-    const char *spec = text_format("cluster: %s\nreplication: {user: " REPLICATION_ROLE
+    const char *spec = text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE
                                    ", passfile: " REPLICATION_PASSFILE "}\n",
                                    quote_yaml(setup->bundle.cluster));
     spec = spec_add(spec, "nodes", name, node_members(setup));
@@ -37,7 +37,7 @@ const char *first_specification(const struct setup *setup)
 /* By its path, which systemd does not search under every prefix. */
 static int enable_unit(const char *unit, struct error *err)
 {
-    return SYSTEMCTL(err, "enable", text_format(PGREGENT_UNITDIR "/%s.service", unit));
+    return SYSTEMCTL(err, "enable", text_printf(PGREGENT_UNITDIR "/%s.service", unit));
 }
 
 /* --- The agent */
@@ -47,7 +47,7 @@ static bool plan_agent(struct setup *setup)
     const char *service = setup->host.service;
     plan_add(setup, "Start pgregent-agent on port %d, with health checks over plain HTTP on port %d.%s",
              AGENT_PORT, HEALTH_PORT,
-             *service == '\0' ? "" : text_format(" A polkit rule lets it start and stop %s.", service));
+             *service == '\0' ? "" : text_printf(" A polkit rule lets it start and stop %s.", service));
     return true;
 }
 
@@ -64,7 +64,7 @@ static const char *agent_configuration(const struct setup *setup)
     text_add(&text, "health: {listen: %s, tls: false}\n", quote_yaml(host_and_port(any, HEALTH_PORT)));
     text_add(&text, "postgres:\n  data_dir: %s\n  bin_dir: %s\n", quote_yaml(host->data_dir),
              quote_yaml(host->bin_dir));
-    if (!text_starts_with(host->config_file, text_format("%s/", host->data_dir))) {
+    if (!text_starts_with(host->config_file, text_printf("%s/", host->data_dir))) {
         text_add(&text, "  config_file: %s\n", quote_yaml(host->config_file));
     }
     if (*host->service != '\0') {
@@ -75,7 +75,7 @@ static const char *agent_configuration(const struct setup *setup)
 
 static const char *polkit_rule(const struct setup *setup)
 {
-    return text_format(
+    return text_printf(
         "// Lets pgregent-agent start and stop its PostgreSQL server.\n"
         "polkit.addRule(function (action, subject) {\n"
         "    if (action.id == \"org.freedesktop.systemd1.manage-units\" && subject.user == \"postgres\" &&\n"
@@ -84,7 +84,7 @@ static const char *polkit_rule(const struct setup *setup)
         "        return polkit.Result.YES;\n"
         "    }\n"
         "});\n",
-        quote_yaml(text_format("%s.service", setup->host.service)));
+        quote_yaml(text_printf("%s.service", setup->host.service)));
 }
 
 static int run_agent(struct setup *setup, struct error *err)
@@ -94,7 +94,7 @@ static int run_agent(struct setup *setup, struct error *err)
         rv = file_put(POLKIT_RULE, polkit_rule(setup), 0, 0, 0644, err);
     }
     rv = rv == ERR_OK
-             ? program_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
+             ? account_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
                            NULL, err)
              : rv;
     rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
@@ -149,7 +149,7 @@ static int bootstrap(const struct account *user, struct error *err)
     const char *output = "";
     int rv = SYSTEMCTL(err, "stop", "pgregentd"); /* An interrupted run may have started it. */
     rv = rv == ERR_OK
-             ? program_run(user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--bootstrap"), &output, err)
+             ? account_run(user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--bootstrap"), &output, err)
              : rv;
     return strstr(output, "is already initialized") != NULL ? ERR_OK : rv;
 }
@@ -162,7 +162,7 @@ static int run_controller_step(struct setup *setup, struct error *err)
     }
     int rv = file_put(CONTROLLER_FILE, controller_configuration(setup), 0, user.gid, 0640, err);
     rv = rv == ERR_OK
-             ? program_run(&user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--check-config"), NULL, err)
+             ? account_run(&user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--check-config"), NULL, err)
              : rv;
     rv = rv == ERR_OK ? enable_unit("pgregentd", err) : rv;
     rv = rv == ERR_OK && setup->host.is_founder ? bootstrap(&user, err) : rv;

@@ -30,7 +30,7 @@ __attribute__((format(printf, 2, 0))) static const char **query(struct session *
     }
     const char **values = keep_memory(calloc((size_t)PQntuples(result) + 1, sizeof *values));
     for (int row = 0; row < PQntuples(result); row++) {
-        values[row] = text_format("%s", PQgetvalue(result, row, 0));
+        values[row] = text_printf("%s", PQgetvalue(result, row, 0));
     }
     PQclear(result);
     return values;
@@ -76,7 +76,7 @@ const char *session_literal(struct session *session, const char *text)
     if (escaped == NULL && session->code == ERR_OK) {
         session->code = error_set(session->err, ERR_INVALID, "%s", text_trim(PQerrorMessage(session->conn)));
     }
-    const char *literal = text_format("%s", escaped == NULL ? "" : escaped);
+    const char *literal = text_printf("%s", escaped == NULL ? "" : escaped);
     PQfreemem(escaped);
     return literal;
 }

@@ -9,7 +9,7 @@
 /* The first item of @list, or the end of @lines if there is no such list. */
 static char **find_items(char **lines, const char *list)
 {
-    const char *heading = text_format("%s:", list);
+    const char *heading = text_printf("%s:", list);
     while (*lines != NULL && strcmp(*lines, heading) != 0) {
         lines++;
     }
@@ -23,8 +23,8 @@ static bool is_item(const char *line)
 
 static char **find_item(char **lines, const char *list, const char *name)
 {
-    const char *plain = text_format(ITEM "{name: %s,", name),
-               *quoted = text_format(ITEM "{name: \"%s\",", name);
+    const char *plain = text_printf(ITEM "{name: %s,", name),
+               *quoted = text_printf(ITEM "{name: \"%s\",", name);
     for (char **line = find_items(lines, list); is_item(*line); line++) {
         if (text_starts_with(*line, plain) || text_starts_with(*line, quoted)) {
             return line;
@@ -57,7 +57,7 @@ const char *spec_add(const char *spec, const char *list, const char *name, const
     for (char **line = lines; line < place; line++) {
         text_add(&text, "%s\n", *line);
     }
-    text_add(&text, "%s" ITEM "{name: %s, %s}\n", n == 0 ? text_format("%s:\n", list) : "", quote_yaml(name),
+    text_add(&text, "%s" ITEM "{name: %s, %s}\n", n == 0 ? text_printf("%s:\n", list) : "", quote_yaml(name),
              members);
     for (char **line = place; *line != NULL; line++) {
         text_add(&text, "%s\n", *line);

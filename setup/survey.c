@@ -24,14 +24,14 @@ int survey_is_bare(struct error *err)
     static const char *const paths[] = {CONTROLLER_FILE, AGENT_FILE, CONTROLLER_PASSFILE, CLI_FILE, TLS_DIR,
                                         CA_DIR,          RAFT_DIR};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (path_exists(paths[i])) {
+        if (path_is_there(paths[i])) {
             return error_set(err, ERR_REFUSED,
                              "%s exists, so this host was set up before\nHINT: To start over, stop pgregentd "
                              "and pgregent-agent, and move " ETC_DIR " and " RAFT_DIR " away.",
                              paths[i]);
         }
     }
-    return path_exists("/run/systemd/system")
+    return path_is_there("/run/systemd/system")
                ? ERR_OK
                : error_set(err, ERR_REFUSED,
                            "this host does not run systemd\nHINT: Set it up by hand, as in docs/manual.md.");
@@ -61,7 +61,7 @@ static int begin(struct setup *setup, int version, struct error *err)
                          setup->host.service);
     }
     struct account owner;
-    if (account_owning(text_format("%s/lost+found", setup->host.data_dir), &owner) && owner.uid == 0) {
+    if (account_owning(text_printf("%s/lost+found", setup->host.data_dir), &owner) && owner.uid == 0) {
         plan_warn(setup, "PostgreSQL cannot read %s/lost+found, so this node cannot be cloned. Remove it.",
                   setup->host.data_dir);
     }
@@ -202,7 +202,7 @@ int survey_founder(struct setup *setup, struct error *err)
                          !server_has_data(setup) ? "Create a cluster there with initdb, and start it."
                          : *setup->host.service == '\0'
                              ? "Start it."
-                             : text_format("Run \"systemctl start %s\".", setup->host.service));
+                             : text_printf("Run \"systemctl start %s\".", setup->host.service));
     }
     struct session session = session_open(setup, "postgres", err);
     describe_cluster(setup, &session);
@@ -222,7 +222,7 @@ int survey_founder(struct setup *setup, struct error *err)
 static int try_primary(const struct setup *setup, const char *ca_file, struct error *err)
 {
     PGconn *conn = PQconnectdb(
-        text_format("%s password=%s replication=true connect_timeout=10",
+        text_printf("%s password=%s replication=true connect_timeout=10",
                     replication_conninfo(setup, setup->primary_host, setup->primary_port, ca_file),
                     quote_setting(setup->bundle.replication_password)));
     int rv = ERR_OK;
@@ -302,9 +302,9 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
         rv = error_set(err, ERR_REFUSED, "another server listens on port %d\nHINT: Stop it.", host->port);
     }
     if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
-        host->aside = text_format("%s.before-pgregent", host->data_dir);
-        for (int n = 2; path_exists(host->aside); n++) {
-            host->aside = text_format("%s.before-pgregent.%d", host->data_dir, n);
+        host->aside = text_printf("%s.before-pgregent", host->data_dir);
+        for (int n = 2; path_is_there(host->aside); n++) {
+            host->aside = text_printf("%s.before-pgregent.%d", host->data_dir, n);
         }
     }
     return rv == ERR_OK ? pooler_survey(setup, err) : rv;
@@ -320,7 +320,7 @@ static void reread_password(const char *path, const char *start, const char *end
     const char *found = strstr(text, start);
     if (found != NULL) {
         found += strlen(start);
-        *password = text_format("%.*s", (int)strcspn(found, end), found);
+        *password = text_printf("%.*s", (int)strcspn(found, end), found);
     }
 }
 
@@ -329,7 +329,7 @@ static int read_rules(const char *path, const char **ret_text, struct error *err
 {
     int rv = file_get(path, ret_text, err);
     if (keep_json(json_string(*ret_text)) == NULL) {
-        char *text = text_format("%s", *ret_text);
+        char *text = text_printf("%s", *ret_text);
         bool is_comment = false;
         for (char *at = text; *at != '\0'; at++) {
             is_comment = *at == '#' || (is_comment && *at != '\n');

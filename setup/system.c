@@ -29,7 +29,7 @@ const struct account root_account = {"root", "/root", 0, 0};
 static bool take_account(const struct passwd *entry, struct account *ret_account)
 {
     if (entry != NULL) {
-        *ret_account = (struct account){text_format("%s", entry->pw_name), text_format("%s", entry->pw_dir),
+        *ret_account = (struct account){text_printf("%s", entry->pw_name), text_printf("%s", entry->pw_dir),
                                         entry->pw_uid, entry->pw_gid};
     }
     return entry != NULL;
@@ -66,10 +66,10 @@ void act_as_owner_of_parent(const char *path)
 
 const char *path_parent(const char *path)
 {
-    return dirname(text_format("%s", path));
+    return dirname(text_printf("%s", path));
 }
 
-bool path_exists(const char *path)
+bool path_is_there(const char *path)
 {
     struct stat status;
     return lstat(path, &status) == 0;
@@ -80,7 +80,7 @@ int path_error(struct error *err, const char *verb, const char *path)
     return error_set(err, ERR_IO, "could not %s %s: %s", verb, path, strerror(errno));
 }
 
-char **directory_list(const char *path)
+char **list_directory(const char *path)
 {
     struct dirent **entries;
     int n = scandir(path, &entries, NULL, alphasort), used = 0;
@@ -90,7 +90,7 @@ char **directory_list(const char *path)
     char **names = keep_memory(calloc((size_t)n + 1, sizeof *names));
     for (int i = 0; i < n; i++) {
         if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0) {
-            names[used++] = text_format("%s", entries[i]->d_name);
+            names[used++] = text_printf("%s", entries[i]->d_name);
         }
         free(entries[i]);
     }
@@ -176,7 +176,7 @@ static bool write_all(int fd, const char *text)
 /* As the current user. */
 static int replace(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err)
 {
-    const char *draft = text_format("%s.pgregent-new", path);
+    const char *draft = text_printf("%s.pgregent-new", path);
     (void)unlink(draft);
     int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -184,7 +184,7 @@ static int replace(const char *path, const char *text, uid_t uid, gid_t gid, mod
     }
     bool is_written = set_access(fd, uid, gid, mode) && write_all(fd, text) && fsync(fd) == 0;
     is_written = close(fd) == 0 && is_written;
-    if (!is_written || FAILPOINT(text_format("setup.file.%s", basename(text_format("%s", path)))) ||
+    if (!is_written || FAILPOINT(text_printf("setup.file.%s", basename(text_printf("%s", path)))) ||
         rename(draft, path) != 0) {
         (void)path_error(err, "write", path);
         (void)unlink(draft);
@@ -203,7 +203,7 @@ int file_put(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mo
 
 int file_edit(const char *path, const char *text, struct error *err)
 {
-    const char *old, *backup = text_format("%s.before-pgregent", path);
+    const char *old, *backup = text_printf("%s.before-pgregent", path);
     struct stat status;
     int rv = file_get(path, &old, err);
     if (rv == ERR_NOT_FOUND) {
@@ -218,7 +218,7 @@ int file_edit(const char *path, const char *text, struct error *err)
         rv = path_error(err, "read", path);
     } else {
         mode_t mode = status.st_mode & 0777;
-        rv = path_exists(backup) ? ERR_OK : replace(backup, old, status.st_uid, status.st_gid, mode, err);
+        rv = path_is_there(backup) ? ERR_OK : replace(backup, old, status.st_uid, status.st_gid, mode, err);
         rv = rv == ERR_OK ? replace(target, text, status.st_uid, status.st_gid, mode, err) : rv;
     }
     free(target);
@@ -229,7 +229,7 @@ int file_edit(const char *path, const char *text, struct error *err)
 const char *file_in_memory(const char *text)
 {
     int fd = memfd_create("pgregent", MFD_CLOEXEC);
-    return fd >= 0 && fchmod(fd, 0600) == 0 && write_all(fd, text) ? text_format("/proc/self/fd/%d", fd)
+    return fd >= 0 && fchmod(fd, 0600) == 0 && write_all(fd, text) ? text_printf("/proc/self/fd/%d", fd)
                                                                    : NULL;
 }
 
@@ -239,7 +239,7 @@ const char *program_find(const char *name)
         return access(name, X_OK) == 0 ? name : NULL;
     }
     for (char **directory = text_split(SEARCH_PATH, ':'); *directory != NULL; directory++) {
-        const char *path = text_format("%s/%s", *directory, name);
+        const char *path = text_printf("%s/%s", *directory, name);
         if (access(path, X_OK) == 0) {
             return path;
         }
@@ -250,8 +250,8 @@ const char *program_find(const char *name)
 static void become_program(const struct account *account, const char *path, const char *const *arguments,
                            int output, pid_t parent)
 {
-    char *environment[] = {text_format("PATH=" SEARCH_PATH), text_format("HOME=%s", account->home),
-                           text_format("LANG=C"), NULL};
+    char *environment[] = {text_printf("PATH=" SEARCH_PATH), text_printf("HOME=%s", account->home),
+                           text_printf("LANG=C"), NULL};
     size_t n = 0;
     while (arguments[n] != NULL) {
         n++;
@@ -294,7 +294,7 @@ int program_show(const struct account *account, const char *const *arguments, st
     return run(account, arguments, STDERR_FILENO, err);
 }
 
-int program_run(const struct account *account, const char *const *arguments, const char **ret_output,
+int account_run(const struct account *account, const char *const *arguments, const char **ret_output,
                 struct error *err)
 {
     int fd = memfd_create("output", MFD_CLOEXEC); /* Unlike a pipe, it does not wait for a daemon's end. */

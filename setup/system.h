@@ -25,9 +25,9 @@ void act_as(const struct account *account);
 void act_as_owner_of_parent(const char *path);
 
 const char *path_parent(const char *path);
-bool path_exists(const char *path);
+bool path_is_there(const char *path);
 /* The names in a directory, ended by NULL; NULL if it cannot be read. */
-char **directory_list(const char *path);
+char **list_directory(const char *path);
 int directory_make(const char *path, uid_t uid, gid_t gid, mode_t mode, struct error *err);
 int directory_sync(const char *path, struct error *err);
 /* ERR_IO with errno's text. */
@@ -47,14 +47,14 @@ const char *file_in_memory(const char *text);
 
 /* Runs a program with a clean environment and waits for it. It dies with this process. Its output goes to
  * @ret_output, which may be NULL, and its end into the error. */
-int program_run(const struct account *account, const char *const *arguments, const char **ret_output,
+int account_run(const struct account *account, const char *const *arguments, const char **ret_output,
                 struct error *err);
 /* The same, with its output on our standard error. */
 int program_show(const struct account *account, const char *const *arguments, struct error *err);
 /* The path of a program in the standard directories; NULL if it is not installed. */
 const char *program_find(const char *name);
 
-#define SYSTEMCTL(err, ...) program_run(&root_account, ARGUMENTS("systemctl", __VA_ARGS__), NULL, (err))
+#define SYSTEMCTL(err, ...) account_run(&root_account, ARGUMENTS("systemctl", __VA_ARGS__), NULL, (err))
 
 /* @n_bytes random bytes as hexadecimal digits. */
 const char *random_hex(size_t n_bytes);

@@ -70,7 +70,7 @@ char *text_end(struct text *text)
     return keep_memory(fclose(text->stream) == 0 ? text->bytes : NULL);
 }
 
-char *text_format(const char *format, ...)
+char *text_printf(const char *format, ...)
 {
     struct text text;
     va_list args;
@@ -149,18 +149,18 @@ const char *quote_setting(const char *value)
 
 const char *host_and_port(const char *host, int port)
 {
-    return text_format(strchr(host, ':') == NULL ? "%s:%d" : "[%s]:%d", host, port);
+    return text_printf(strchr(host, ':') == NULL ? "%s:%d" : "[%s]:%d", host, port);
 }
 
 const char *block_format(const char *label, const char *content)
 {
-    return text_format("# BEGIN pgregent %s\n%s# END pgregent %s\n", label, content, label);
+    return text_printf("# BEGIN pgregent %s\n%s# END pgregent %s\n", label, content, label);
 }
 
 const char *block_remove(const char *text, const char *label)
 {
-    const char *begin = text_format("# BEGIN pgregent %s", label),
-               *end = text_format("# END pgregent %s", label);
+    const char *begin = text_printf("# BEGIN pgregent %s", label),
+               *end = text_printf("# END pgregent %s", label);
     char **lines = text_split(text, '\n'), **first = NULL, **last = NULL;
     /* Without both of its lines it is no block: what follows a lone BEGIN may be the operator's. */
     for (char **line = lines; *line != NULL && last == NULL; line++) {

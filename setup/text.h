@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-char *text_format(const char *format, ...) __attribute__((format(printf, 1, 2)));
+char *text_printf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Takes over what malloc() returned; NULL ends the process. */
 void *keep_memory(void *memory);
 json_t *keep_json(json_t *json);

@@ -29,6 +29,6 @@ bool token_parse(const char *text, struct token *ret_token)
 
 const char *token_format(const struct token *token)
 {
-    return text_format("%s/%lld/%s", host_and_port(token->address, token->port), (long long)token->expires_s,
+    return text_printf("%s/%lld/%s", host_and_port(token->address, token->port), (long long)token->expires_s,
                        token->secret);
 }

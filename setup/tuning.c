@@ -35,7 +35,7 @@ static json_t *read_pairs(const char **pairs)
     json_t *settings = keep_json(json_object());
     for (; *pairs != NULL; pairs++) {
         size_t length = strcspn(*pairs, "=");
-        (void)json_object_set_new(settings, text_format("%.*s", (int)length, *pairs),
+        (void)json_object_set_new(settings, text_printf("%.*s", (int)length, *pairs),
                                   json_string(*pairs + length + ((*pairs)[length] == '=')));
     }
     return settings;
@@ -69,7 +69,7 @@ static void set(struct setup *setup, const char *name, const char *value)
 static void add_restart_reason(struct setup *setup, const char *reason)
 {
     const char *others = setup->host.restart;
-    setup->host.restart = text_format("%s%s%s", others, *others == '\0' ? "" : ", ", reason);
+    setup->host.restart = text_printf("%s%s%s", others, *others == '\0' ? "" : ", ", reason);
 }
 
 static void set_with_restart(struct setup *setup, const char *name, const char *value)
@@ -100,7 +100,7 @@ static void tune_listening(struct setup *setup, struct session *session)
         set_with_restart(setup, "listen_addresses",
                          *now == '\0' || strcmp(now, "localhost") == 0
                              ? "*"
-                             : text_format("%s,%s", now, setup->bundle.address));
+                             : text_printf("%s,%s", now, setup->bundle.address));
     }
 }
 
@@ -112,9 +112,9 @@ static void tune_wal_senders(struct setup *setup, struct session *session)
         setup->host.is_founder && !session_holds(session, "EXISTS (SELECT FROM pg_stat_replication)");
     if (is_alone &&
         (senders < WAL_SENDERS_LEAST || (senders < WAL_SENDERS && *setup->host.restart != '\0'))) {
-        set_with_restart(setup, "max_wal_senders", text_format("%d", WAL_SENDERS));
+        set_with_restart(setup, "max_wal_senders", text_printf("%d", WAL_SENDERS));
         if (session_number(session, "max_replication_slots") < REPLICATION_SLOTS) {
-            set(setup, "max_replication_slots", text_format("%d", REPLICATION_SLOTS));
+            set(setup, "max_replication_slots", text_printf("%d", REPLICATION_SLOTS));
         }
     } else if (senders < WAL_SENDERS_LEAST && session->code == ERR_OK) {
         session->code = error_set(session->err, ERR_REFUSED,
@@ -138,7 +138,7 @@ static void tune_for_restart(struct setup *setup, struct session *session)
         set_with_restart(setup, "wal_log_hints", "on");
     }
     if (is_outside) {
-        add_restart_reason(setup, text_format("a start by %s", setup->host.service));
+        add_restart_reason(setup, text_printf("a start by %s", setup->host.service));
     }
     tune_wal_senders(setup, session);
     if (!is(session, "cluster_name", setup->bundle.name) && *setup->host.restart != '\0') {
@@ -203,7 +203,7 @@ void tune_running_server(struct setup *setup, struct session *session)
 void tune_clone(struct setup *setup, struct session *session)
 {
     struct host *host = &setup->host;
-    bool has_own_files = !text_starts_with(host->config_file, text_format("%s/", host->data_dir));
+    bool has_own_files = !text_starts_with(host->config_file, text_printf("%s/", host->data_dir));
     json_t *own = session != NULL && has_own_files ? portable_settings(session) : NULL, *value;
     const char *name;
     json_object_foreach(setup->bundle.settings, name, value)
@@ -217,7 +217,7 @@ void tune_clone(struct setup *setup, struct session *session)
     set(setup, "pgregent.stamp", "none");
     set_certificate(setup);
     if (!has_own_files) { /* The primary's postgresql.conf arrives with the data. */
-        set(setup, "port", text_format("%d", host->port));
+        set(setup, "port", text_printf("%d", host->port));
         set(setup, "hba_file", host->hba_file);
         set(setup, "ident_file", host->ident_file);
     }

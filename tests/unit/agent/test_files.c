@@ -100,7 +100,7 @@ static void test_an_edit_keeps_all_other_settings(void **state)
     assert_true(settings_edit(path, path, edits));
     assert_true(starts_with(file_head(path, text, sizeof text),
                             "# gone = 1\ndelay=1h\ngone_not = 2\nprimary_conninfo"));
-    assert_string_equal(settings_read(path, "primary_conninfo", text), hard);
+    assert_string_equal(settings_find(path, "primary_conninfo", text), hard);
 }
 
 static void test_acks_are_read_in_each_syntax(void **state)

@@ -27,10 +27,10 @@ static void test_token_survives_pasting_but_not_cutting(void **state)
     const char *text = "[fd00::11]:7434/1798532000/" SECRET;
     struct token token;
     (void)state;
-    assert_true(token_parse(text_format("  %s\r\n", text), &token));
+    assert_true(token_parse(text_printf("  %s\r\n", text), &token));
     assert_string_equal(token_format(&token), text);
     for (int length = 0; text[length] != '\0'; length++) {
-        assert_false(token_parse(text_format("%.*s", length, text), &token));
+        assert_false(token_parse(text_printf("%.*s", length, text), &token));
     }
     assert_false(token_parse("db1:7434/1/" SECRET, &token));
 }
@@ -56,7 +56,7 @@ static void test_bundle_with_a_bad_member_is_refused(void **state)
     (void)state;
     assert_int_equal(file_get(sample_path, &sample, NULL), ERR_OK);
     assert_int_equal(bundle_parse(sample, &bundle, NULL), ERR_OK);
-    assert_int_equal(bundle_parse(text_format("%.200s", sample), &bundle, NULL), ERR_INVALID);
+    assert_int_equal(bundle_parse(text_printf("%.200s", sample), &bundle, NULL), ERR_INVALID);
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
         json_t *json = keep_json(json_loads(sample, 0, NULL));
         assert_int_equal(json_object_update(json, keep_json(json_loads(changes[i], 0, NULL))), 0);
@@ -67,7 +67,7 @@ static void test_bundle_with_a_bad_member_is_refused(void **state)
 static const char *greet(void *data, const char *name, const char *address)
 {
     (void)data;
-    return text_format("for %s at %s", name, address);
+    return text_printf("for %s at %s", name, address);
 }
 
 static pid_t start_issuer(struct token *token)

@@ -20,10 +20,10 @@
 static void test_block_is_removed_only_with_both_of_its_lines(void **state)
 {
     (void)state;
-    assert_string_equal(block_remove(text_format("a\n%s\nb", block_format("x", "ours\n")), "x"), "a\n\nb\n");
+    assert_string_equal(block_remove(text_printf("a\n%s\nb", block_format("x", "ours\n")), "x"), "a\n\nb\n");
     assert_string_equal(block_remove("# BEGIN pgregent x\ntheirs\n", "x"), "# BEGIN pgregent x\ntheirs\n");
     assert_string_equal(
-        block_remove(text_format("# BEGIN pgregent x\ntheirs\n%s", block_format("x", "")), "x"),
+        block_remove(text_printf("# BEGIN pgregent x\ntheirs\n%s", block_format("x", "")), "x"),
         "# BEGIN pgregent x\ntheirs\n");
     assert_string_equal(block_remove(block_format("y", ""), "x"), block_format("y", ""));
 }
@@ -58,8 +58,8 @@ static void test_edit_keeps_mode_link_and_first_version(void **state)
     struct stat status;
     (void)state;
     assert_non_null(mkdtemp(directory));
-    const char *target = text_format("%s/target", directory), *link = text_format("%s/link", directory);
-    const char *backup = text_format("%s.before-pgregent", link);
+    const char *target = text_printf("%s/target", directory), *link = text_printf("%s/link", directory);
+    const char *backup = text_printf("%s.before-pgregent", link);
     assert_int_equal(file_put(target, "# caf\xe9\n", getuid(), getgid(), 0640, NULL), ERR_OK);
     assert_int_equal(symlink(target, link), 0);
     assert_int_equal(file_edit(link, "second", NULL), ERR_OK);
