@@ -33,13 +33,13 @@ int run_node_add(struct cli *cli)
     const struct spec_change change = {.cluster = cli->arguments[0],
                                        .node = cli->arguments[1],
                                        .members =
-                                           text_format("host: %s, port: %ld", quote_yaml(address), port),
+                                           text_printf("host: %s, port: %ld", quote_yaml(address), port),
                                        .is_forced = true, /* One more node is never worse. */
                                        .is_trial = cli->options[OPTION_DRY_RUN] != NULL};
     struct error err = {0};
     json_t *answer, *cluster;
     if (api_change_spec(cli, &change, &answer, &err) != ERR_OK ||
-        api_read(cli, text_format("/v1/clusters/%s", change.cluster), &cluster, &err) != ERR_OK) {
+        api_read(cli, text_printf("/v1/clusters/%s", change.cluster), &cluster, &err) != ERR_OK) {
         return setup_complain(&err);
     }
     const json_t *node = find_named(cluster, "nodes", change.node);
@@ -55,7 +55,7 @@ int run_node_add(struct cli *cli)
         return complain(EXIT_REFUSED, "%s does not pass the checks", change.node);
     }
     return report(cli, &change, answer != NULL,
-                  text_format("%s %s %s", change.node,
+                  text_printf("%s %s %s", change.node,
                               answer == NULL    ? "is already a node of"
                               : change.is_trial ? "would be added to"
                                                 : "was added to",
@@ -71,7 +71,7 @@ int run_node_remove(struct cli *cli)
                                        .is_trial = cli->options[OPTION_DRY_RUN] != NULL};
     struct error err = {0};
     json_t *cluster, *answer;
-    if (api_read(cli, text_format("/v1/clusters/%s", change.cluster), &cluster, &err) != ERR_OK) {
+    if (api_read(cli, text_printf("/v1/clusters/%s", change.cluster), &cluster, &err) != ERR_OK) {
         return setup_complain(&err);
     }
     bool has_node = find_named(cluster, "nodes", change.node) != NULL;
@@ -88,7 +88,7 @@ int run_node_remove(struct cli *cli)
         return complain(EXIT_REFUSED, "%s is a controller, but no node of %s\nHINT: Pass --yes to remove it.",
                         change.node, change.cluster);
     }
-    const char *what = text_format("%s %s",
+    const char *what = text_printf("%s %s",
                                    !has_controller ? "node"
                                    : has_node      ? "node and controller"
                                                    : "controller",
@@ -101,14 +101,14 @@ int run_node_remove(struct cli *cli)
         return setup_complain(&err);
     }
     if (has_controller && !change.is_trial &&
-        api_ask(cli, text_format("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
+        api_ask(cli, text_printf("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
         return complain(EXIT_FAILED, "the node is removed, but its controller is not: %s", err.message);
     }
     return report(
         cli, &change, true,
         change.is_trial
-            ? text_format("would remove the %s", what)
-            : text_format(
+            ? text_printf("would remove the %s", what)
+            : text_printf(
                   "removed the %s\n  HINT: If its host is up, stop PostgreSQL and pgregent-agent there%s.",
                   what,
                   has_controller ? ", and pgregentd and PgBouncer, which follows no failover any more" : ""));
