@@ -88,7 +88,7 @@ bool http_query_get(const char *query, const char *name, char *ret_value, size_t
 {
     char found[64];
     while ((query = http_query_next(query, found, sizeof found, ret_value, size)) != NULL) {
-        if (strcmp(found, name) == 0 && *ret_value != '\0') {
+        if (strcmp(found, name) == 0) {
             return true;
         }
     }

@@ -29,7 +29,7 @@ size_t http_format_response(int status, const char *body, char *ret_text, size_t
 const char *http_query_next(const char *query, char *ret_name, size_t name_size, char *ret_value,
                             size_t value_size);
 
-/* The first value of @name that is not empty. */
+/* The first value of @name. */
 bool http_query_get(const char *query, const char *name, char *ret_value, size_t size);
 
 #endif

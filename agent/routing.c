@@ -62,7 +62,7 @@ static void set_primary(struct routing *routing, const char *name, uint32_t epoc
     if (strcmp(routing->primary, name) != 0 || routing->primary_epoch != epoch) {
         (void)text_format(routing->primary, sizeof routing->primary, "%s", fits(name, NAME_SIZE) ? name : "");
         routing->primary_epoch = epoch;
-        routing->is_settled = routing->is_attached = false;
+        routing->is_settled = routing->is_attached = routing->is_in_history = false;
         routing->primary_heard_ms = routing->primary_lsn = 0;
     }
     routing->is_settled |= is_settled;
@@ -102,7 +102,8 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
     set_primary(routing, json_text_at(view, "primary"), (uint32_t)json_count_at(view, "epoch"), true);
     routing->is_asynchronous = is_true(view, "asynchronous");
     routing->has_no_reads = is_true(view, "no_reads");
-    routing->is_attached |= is_true(view, "streaming");
+    routing->is_in_history = is_true(view, "streaming");
+    routing->is_attached |= routing->is_in_history;
     if (!is_fresh(routing->primary_heard_ms, now_ms)) { /* The primary's agent knows better. */
         uint64_t lsn = json_count_at(view, "primary_lsn");
         routing->primary_lsn = lsn != 0 ? lsn : routing->primary_lsn;
@@ -216,13 +217,36 @@ static uint64_t most(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+/* A standby that is cut off together with an old primary reaches the same LSNs in another history. Only the leader
+ * can rule that out. */
+static bool has_min_lsn(const struct routing *routing, const char *query, uint64_t now_ms)
+{
+    char text[64];
+    uint64_t lsn;
+    return !http_query_get(query, "min_lsn", text, sizeof text) ||
+           (lsn_parse(text, &lsn) && routing->local.is_streaming && routing->local.lsn >= lsn &&
+            routing->is_in_history && is_fresh(routing->controller_ms, now_ms));
+}
+
+/* Patroni ignores a limit that it cannot read. A duration is meant for the controllers' check, and must not pass. */
+static bool is_within_lag(const struct routing *routing, const char *query)
+{
+    const struct sample *local = &routing->local;
+    uint64_t end =
+        most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
+    uint64_t limit;
+    char text[64];
+    if (!http_query_get(query, "lag", text, sizeof text)) {
+        return true;
+    }
+    return size_parse(text, &limit) ? end - local->lsn <= limit : !duration_parse(text, &limit);
+}
+
 /* Like Patroni, this serves a standby whose primary is down. It does not serve one that missed a failover. */
-static bool is_replica(const struct routing *routing, const char *query)
+static bool is_replica(const struct routing *routing, const char *query, uint64_t now_ms)
 {
     const struct sample *local = &routing->local;
     const char *tag = agent_config_tag(routing->config, "noloadbalance");
-    char text[64];
-    uint64_t limit;
     bool is_excluded = false;
     if (tag != NULL) {
         (void)value_parse(&(struct value_type){.kind = VALUE_BOOL}, tag, &is_excluded);
@@ -232,15 +256,7 @@ static bool is_replica(const struct routing *routing, const char *query)
         routing->has_no_reads || is_left_behind) {
         return false;
     }
-    if (http_query_get(query, "min_lsn", text, sizeof text) &&
-        (!lsn_parse(text, &limit) || !local->is_streaming || local->lsn < limit)) {
-        return false;
-    }
-    /* Patroni ignores a limit that it cannot read. */
-    uint64_t end =
-        most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
-    return !http_query_get(query, "lag", text, sizeof text) || !size_parse(text, &limit) ||
-           end - local->lsn <= limit;
+    return has_min_lsn(routing, query, now_ms) && is_within_lag(routing, query);
 }
 
 static bool has_tags(const struct routing *routing, const char *query)
@@ -304,7 +320,7 @@ int routing_answer(const struct routing *routing, const char *target, uint64_t n
     query += *query == '?';
     unsigned is = ALWAYS | (routing->local.is_running ? RUNNING : 0) |
                   (routing_is_primary(routing, now_ms) ? PRIMARY : 0) |
-                  (is_replica(routing, query) ? ANY_REPLICA | by_sync[routing->sync] : 0);
+                  (is_replica(routing, query, now_ms) ? ANY_REPLICA | by_sync[routing->sync] : 0);
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
         if (starts_with(path, checks[i].path) && strlen(checks[i].path) == strcspn(path, "/?")) {
             bool passes = (checks[i].accepts & is) != 0 &&

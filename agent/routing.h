@@ -70,7 +70,8 @@ struct routing {
         controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */
     uint64_t primary_heard_ms, primary_lsn;
     enum sync_state sync; /* This node's, on the primary. */
-    bool is_attached;     /* The primary or the leader sees it streaming. */
+    bool is_attached;     /* The primary or the leader has seen it streaming. */
+    bool is_in_history;   /* The leader last saw it streaming. */
 };
 
 /* The arguments of a controller's `status` request. */

@@ -154,6 +154,11 @@ static void test_a_standby_is_judged_by_what_its_primary_last_said(void **state)
     EXPECT("/replica?x&lag=1%20kB", 503);
     EXPECT("/read-only?lag=2047", 503);
     EXPECT("/replica?lag=nonsense", 200);
+    EXPECT("/replica?lag=", 200);
+    EXPECT("/replica?lag=10s", 503);
+    EXPECT("/replica?min_lsn=0/1", 503); /* No leader vouches for its history. */
+    controller_says("{'settled': true, 'primary': 'pg2', 'epoch': 6, 'streaming': true}");
+    EXPECT("/replica?min_lsn=", 503);
     EXPECT("/replica?min_lsn=0%2F3E8", 200);
     EXPECT("/replica?min_lsn=0/3E9", 503);
     peer_says(
