@@ -374,7 +374,9 @@ static void start_engine(struct raftlog *r, const struct raftlog_options *option
     if (engine.trailing_entries > engine.snapshot_entries) {
         engine.trailing_entries = engine.snapshot_entries;
     }
-    (void)getrandom(&engine.seed, sizeof engine.seed, 0);
+    if (getrandom(&engine.seed, sizeof engine.seed, 0) < 0) {
+        engine.seed = r->self.id; /* It only has to differ between the members. */
+    }
     enter(r);
     consensus_new(&engine, &host, vote, history, &r->consensus);
     struct consensus_state now;
