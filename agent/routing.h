@@ -64,7 +64,7 @@ struct routing {
     uint32_t primary_epoch;
     bool is_settled;      /* A controller has named it. */
     bool is_asynchronous; /* acks is 0: a primary without standbys can be replaced automatically. */
-    bool has_no_reads;    /* In the specification. */
+    bool has_no_reads;    /* By the specification, a drain or a restart. */
 
     uint64_t
         controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */

@@ -144,13 +144,15 @@ static json_t *compose_view(const struct core *core, uint32_t node, json_t *peer
     }
     core_node_status(core, node, &own);
     core_node_status(core, record->primary, &primary);
+    bool has_no_reads =
+        record->nodes[node].spec.no_reads || record->nodes[node].drained || node == record_restarting(record);
     bool has_lsn = primary.latest != NULL && primary.latest->observation.answered;
     return json_pack("{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers", peers,
                      "primary", record->nodes[record->primary].spec.name, "epoch", (json_int_t)record->epoch,
                      "primary_lsn", (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0),
                      "asynchronous", record->settings.acks == 0, "quorum",
                      record->settings.method == METHOD_ANY, "synchronous", own.synchronous, "streaming",
-                     own.streaming, "no_reads", record->nodes[node].spec.no_reads);
+                     own.streaming, "no_reads", has_no_reads);
 }
 
 static void ask(struct watch *watch, const struct core *core, uint32_t node)
