@@ -26,6 +26,8 @@ find_read_targets() {
     for replica in ${PGREGENT_REPLICAS:-}; do
         if target=$(resolve "${replica#*=}"); then # A standby without an address must not hold up the writers.
             readable+=("$target") resolved[$replica]=$target
+        else
+            has_unresolved=true
         fi
     done
     choose_replicas "${HAPROXY_SITE:-}"

@@ -140,6 +140,7 @@ route_readers() {
     local -A leaving=()
     read -ra read_proxies <<<"$HAPROXY_READONLY"
     read_seconds HAPROXY_DRAIN_SECONDS 60
+    ! $has_unresolved || seconds=0 # Any session may belong to the standby whose address is unknown.
     plan_readers
     [[ ${#leaving[@]} == 0 && ! -e $sessions_file ]] || record_sessions
     if [[ -n $commands ]]; then

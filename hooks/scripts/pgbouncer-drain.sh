@@ -15,12 +15,13 @@ list_stale_readers() {
 }
 
 # Prints "ADDRESS PORT" for each server whose readers may stay: also a readable standby that the pools do not use now.
+# Fails if a name does not resolve, because any connection may then belong to that server.
 list_readable_servers() {
     local replica host
     for replica in ${PGREGENT_REPLICAS:-=$PGREGENT_PRIMARY_HOST:$PGREGENT_PRIMARY_PORT}; do
         host=${replica#*=}
         host=${host%:*}
-        addresses_of "${host//[][]/}" | sed "s/\$/ ${replica##*:}/" || :
+        addresses_of "${host//[][]/}" | sed "s/\$/ ${replica##*:}/" || return 1
     done
 }
 
@@ -34,9 +35,9 @@ plan_drain() {
     local seconds address port deadline readable lines=''
     local -A deadlines=() planned=()
     read_seconds PGBOUNCER_DRAIN_SECONDS 60
-    if [[ -s $state.leaving.next ]] && ((seconds > 0)); then
+    if [[ -s $state.leaving.next ]] && ((seconds > 0)) && readable=$(list_readable_servers); then
         read_clock
-        readable=$'\n'$(list_readable_servers)$'\n'
+        readable=$'\n'$readable$'\n'
         [[ ! -r $state.leaving ]] || while read -r address port deadline; do
             # The clock begins anew when the host starts.
             ((deadline > now_ms + seconds * 1000)) || deadlines[$address $port]=$deadline

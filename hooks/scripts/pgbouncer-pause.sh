@@ -182,6 +182,9 @@ hold() {
     if [[ -z ${PGREGENT_FAILOVER:-}${PGREGENT_REFUSING:-} ]]; then
         probe_primary || status=$?
         ((status == 1 || status == 2)) || try_later "$PGREGENT_PRIMARY_NAME does not refuse connections from $HOSTNAME."
+        # pg_isready says the same when only the name server has failed.
+        addresses_of "$PGREGENT_PRIMARY_HOST" >/dev/null ||
+            try_later "cannot resolve the host name $PGREGENT_PRIMARY_HOST on $HOSTNAME."
     fi
     serve_epoch "$state.epoch" later
     [[ -z ${PGREGENT_FAILOVER:-} ]] || refuse_late_pause

@@ -149,6 +149,8 @@ def test_session_on_a_standby_that_left_has_a_grace_period(trio, front, lines):
     staying = balancer.client(5001)
     hook("replicas", 1, pg1, pg2)  # pg3 leaves, and is back in time.
     leaving = balancer.client(5001)
+    hook("replicas", 1, pg1, PGREGENT_REPLICAS=f"pg2=no..name:5432 pg3={pg3.address}:5432")
+    assert {line.split()[-1] for line in next(front.directory.glob("*.sessions")).read_text().splitlines()} == {"0"}
     hook("replicas", 1, pg1, pg3)
     assert (who(staying), who(leaving), who(balancer.client(5001))) == ("pg3", "pg2", "pg3")
     wait_for(lambda: is_cut(leaving), "the grace period ends", every=0.1)

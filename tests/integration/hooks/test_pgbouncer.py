@@ -275,13 +275,15 @@ def test_read_pools_are_found_by_suffix_and_prefer_their_site(trio, front):
 def test_reader_on_a_standby_that_left_has_a_grace_period(trio, front):
     pg1, pg2, pg3 = trio
     pooler, hook = start(front, trio, READ_POOL + WILDCARD)
-    hook.env.update(PGBOUNCER_DRAIN_SECONDS=2,
+    hook.env.update(PGBOUNCER_DRAIN_SECONDS=3,
                     PGBOUNCER_SERVER_LOGIN=f"user=pgregent dbname=postgres password={postgres.password('pgregent')}")
     brief, endless, staying = (client(pooler, "app_ro", autocommit=False) for _ in range(3))
     hook("replicas", 1, pg1, pg3)
     assert who(staying) == "pg3"
     hook("replicas", 1, pg1, pg2)  # pg3 leaves, and is back in time.
     assert (who(brief), who(endless)) == ("pg2", "pg2")
+    hook("replicas", 1, pg1, PGREGENT_REPLICAS=f"pg2=no..name:5432 pg3={pg3.address}:5432")
+    assert not list(pooler.databases.parent.glob("*.leaving"))  # Nobody can tell who has left.
     hook("replicas", 1, pg1, pg3)
     assert who(brief) == "pg2"
     brief.commit()

@@ -94,6 +94,7 @@ def test_hold_lasts_until_a_restart_a_switch_or_its_limit(trio, front, entries):
     pooler.console("RELOAD")
     client = connect(front, pooler.dsn())
     assert "does not refuse connections" in hook("hold", 1, primary, expect=1)
+    assert "cannot resolve" in hook("hold", 1, primary, expect=1, PGREGENT_PRIMARY_HOST="no..name")
     primary.stop()
     assert hook("hold", 1, primary, PGBOUNCER_HOLD_SECONDS="off") == ""
     assert not leases(pooler)
