@@ -52,7 +52,7 @@ bool pace_choose_list(const struct slots_world *world, nodeset *ret_nodes)
         nodes |= slot_view_listed(primary, record) & members;
     }
     if (nodeset_count(nodes & members) < rule->acks) {
-        nodes |= members;
+        nodes |= slot_list_for_rule(record, rule);
     }
     *ret_nodes = nodes;
     return true;

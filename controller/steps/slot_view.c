@@ -253,6 +253,16 @@ nodeset slot_view_listed(const struct slot_view *view, const struct record *reco
     return listed;
 }
 
+nodeset slot_list_for_rule(const struct record *record, const struct rule *rule)
+{
+    nodeset nodes = rule_members(rule);
+    for (uint32_t i = 0; rule->n_names < rule->acks && i < NODES_MAX; i++) {
+        const struct node_spec *spec = &record->nodes[i].spec;
+        nodes |= spec->name[0] != '\0' && spec->sync && i != rule->primary ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
 char *slot_list_format(const struct record *record, nodeset nodes, char *ret_text, size_t size)
 {
     ret_text[0] = '\0';

@@ -88,6 +88,9 @@ bool slot_view_has_spare(const struct slot_view *view, unsigned n_promised);
 
 /* The nodes whose slots its synchronized_standby_slots names. */
 nodeset slot_view_listed(const struct slot_view *view, const struct record *record);
+/* A list that lets no WAL pass before @rule acknowledges it: its standbys. A rule with too few names acknowledges
+ * nothing, so the list then has every node that may become synchronous. */
+nodeset slot_list_for_rule(const struct record *record, const struct rule *rule);
 /* "pgregent_pg2,pgregent_pg3" */
 char *slot_list_format(const struct record *record, nodeset nodes, char *ret_text, size_t size);
 

@@ -176,8 +176,8 @@ static void hold_consumers(struct action *action, int next)
     nodeset listed = slot_view_listed(&view, &action->record);
     bool is_enough = !view.in_recovery && action->record.recovery.step != STEP_CHOSEN &&
                      nodeset_count(listed & rule_members(rule)) >= rule->acks;
-    (void)slot_list_format(&action->record, is_enough ? listed : rule_members(rule), action->notes->slot_list,
-                           sizeof action->notes->slot_list);
+    (void)slot_list_format(&action->record, is_enough ? listed : slot_list_for_rule(&action->record, rule),
+                           action->notes->slot_list, sizeof action->notes->slot_list);
     if (slot_view_holds_consumers(&view, &action->record.settings)) {
         /* Some minor releases refuse a list that names a missing slot. */
         action_ask(action, action->server->session, next,

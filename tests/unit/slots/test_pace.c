@@ -66,6 +66,19 @@ static void test_a_dead_standby_is_not_waited_for_while_another_will_do(void **s
     assert_int_equal(chosen(site), NODE_BIT(PG2));
 }
 
+static void test_consumers_wait_while_the_rule_has_too_few_names(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    site->views[PG1].list[0] = '\0';
+    site->world.streaming = 0;
+    site->record.rules[0].n_names = 0;
+    assert_int_equal(chosen(site), BOTH);
+    site->record.rules[0].n_names = 1;
+    site->record.rules[0].acks = 2;
+    assert_int_equal(chosen(site), BOTH);
+}
+
 static void test_the_list_is_emptied_only_when_commits_wait_for_nobody(void **state)
 {
     struct site *site = *state;
@@ -87,6 +100,7 @@ int main(void)
         TEST(test_a_silent_standby_leaves_after_three_seconds_and_returns_once_it_has_caught_up),
         TEST(test_the_list_never_has_fewer_members_of_the_rule_than_acks),
         TEST(test_a_dead_standby_is_not_waited_for_while_another_will_do),
+        TEST(test_consumers_wait_while_the_rule_has_too_few_names),
         TEST(test_the_list_is_emptied_only_when_commits_wait_for_nobody),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
