@@ -1,6 +1,7 @@
 /* invite: tokens and bundles, from the host that has the CA. */
 #include <errno.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -189,6 +190,16 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
     if (!text_is_name(name) || address == NULL) {
         return error_set(err, ERR_INVALID,
                          "--bundle needs a node name for --name, and an IP address for --address");
+    }
+    const char *caller = getenv("SUDO_USER");
+    struct account owner;
+    if (account_owning(path_parent(path), &owner) && owner.uid != 0 &&
+        (caller == NULL || strcmp(caller, owner.name) != 0)) {
+        return error_set(
+            err, ERR_REFUSED,
+            "the directory of %s belongs to %s, who would get the bundle's keys\nHINT: Write it to a "
+            "directory of your own.",
+            path, owner.name);
     }
     if (path_is_there(path)) {
         return error_set(err, ERR_REFUSED, "%s exists\nHINT: Remove it, or name another file.", path);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -105,6 +106,14 @@ int pooler_survey(struct setup *setup, struct error *err)
         return error_set(err, ERR_REFUSED,
                          POOLER_INI
                          " does not itself set auth_file to an absolute path\nHINT: Set it, " SKIP_HINT);
+    }
+    const char *users = setting_of(ini, "auth_file", "");
+    struct stat status;
+    if (stat(users, &status) == 0 && (status.st_mode & S_IRWXO) != 0) {
+        return error_set(err, ERR_REFUSED,
+                         "%s is open to every user, and pgregent would add a password to it\nHINT: Make it "
+                         "readable only by PgBouncer's user, " SKIP_HINT,
+                         users);
     }
     if (setup->host.pooler == POOLER_OWN && json_object_size(find_moved(setup, ini)) == 0) {
         return error_set(err, ERR_REFUSED,

@@ -4,6 +4,8 @@ import os
 import re
 import signal
 
+import pytest
+
 from lab import postgres
 from lab.hosts import process_state, wait_for
 from lab.writer import Writer, check
@@ -105,6 +107,9 @@ def prepare(db1, db2, db3):
 def found(db1, db2):
     """Returns the token."""
     assert "this server is a standby" in db2.run("pgregent init --yes", expect=3)
+    db1.path("/etc/pgbouncer/userlist.txt").chmod(0o644)
+    assert "open to every user" in db1.run("pgregent init --yes", expect=3)
+    db1.path("/etc/pgbouncer/userlist.txt").chmod(0o640)
     before = fingerprint(db1)
     plan = db1.run("pgregent init --dry-run")
     assert "RESTART the primary" in plan or int(postgres.version()) >= 18, plan  # 18 has data checksums.
@@ -150,6 +155,8 @@ def join_standby(db1, db2, token):
 
 def join_by_bundle(db1, db3, token):
     assert "could not connect" in db3.run("pgregent join --yes", typed=token, expect=3)
+    assert "belongs to postgres" in db1.run(
+        "pgregent invite --bundle /var/lib/postgresql/db3.json --name db3 --address 10.0.0.13", expect=3)
     db1.run("pgregent invite --bundle db3.json --name db3 --address 10.0.0.13")
     bundle = db1.path("/root/db3.json").read_text()
     assert db1.path("/root/db3.json").stat().st_mode & 0o777 == 0o600
@@ -192,6 +199,7 @@ def remove_during_an_apply(machine):
     assert "cooldown: 7s" in specification and "db4" not in specification
 
 
+@pytest.mark.timeout(600)
 def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
     machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3, 4)]
     db1, db2, db3, db4 = machines
