@@ -199,6 +199,25 @@ static void compare_as_primary(struct action *action, uint32_t node)
     }
 }
 
+/* Only an agent can have the new primary archive what the old one had not. */
+static void judge_archive_gap(struct action *action)
+{
+    const struct executor_options *options = &action->executor->options;
+    uint32_t primary = action->record.primary;
+    bool has_agents = false;
+    for (unsigned i = 0; i < options->n_hooks; i++) {
+        has_agents |= options->hooks[i].is_agent &&
+                      hook_serves(&options->hooks[i], action->record.settings.cluster, HOOK_REJOIN);
+    }
+    if (!has_agents && archives(action, primary) &&
+        strcmp(value_of(action, primary, COMPARED_ARCHIVE_MODE)->running, "on") == 0) {
+        finding_set_fix(finding_add(action, FINDING_WARNING, 0, NO_NODE,
+                                    "archive_mode is on and the nodes have no agents, so a failover can leave"
+                                    " a gap in the WAL archive"),
+                        "Set up pgregent-agent, or use archive_mode = always. See docs/archiving.md.");
+    }
+}
+
 static void count_synchronous_standbys(struct action *action)
 {
     const struct record *record = &action->record;
@@ -253,4 +272,5 @@ void compare_nodes(struct action *action)
         }
     }
     count_synchronous_standbys(action);
+    judge_archive_gap(action);
 }

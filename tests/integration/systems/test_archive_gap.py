@@ -32,6 +32,8 @@ def test_a_gap_is_refused_then_reported_until_it_is_acknowledged(lab, servers):
     group = Controllers(lab, hooks=node_hooks(lab))
     group.start()
     group.apply(*servers, **SETTINGS)
+    said = group.run("check", "main").stdout.splitlines()
+    assert sum(line.startswith("warning") and "archive_mode is on" in line for line in said) == 1, said
 
     def archived():
         state = group.status()["archive"]
