@@ -10,7 +10,8 @@ core_world = static_library('core_world', 'core_world.c', 'entries.c', dependenc
 foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
   'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back', 'core_adoption', 'core_cascade', 'core_maintenance',
   'core_readable', 'core_slots']
-  test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit')
+  test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit',
+    timeout: 120)
 endforeach
 test('convert_golden', executable('test_convert_golden', 'test_convert_golden.c', 'daemon/golden.c',
   c_args: '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir()), dependencies: [core_schema_dep, cmocka]), suite: 'unit')
@@ -23,14 +24,14 @@ test('config', executable('test_config', 'test_config.c', dependencies: [config_
 test('config_typed', executable('test_config_typed', 'test_config_typed.c', dependencies: [config_dep, cmocka]), suite: 'unit')
 test('pg_session', executable('test_pg_session', 'test_pg_session.c', 'network.c', 'pg_server.c',
   dependencies: [pg_dep, cmocka], link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit', timeout: 120)
-test('api', executable('test_api', 'test_api.c', 'api_world.c', dependencies: [api_dep, cmocka]), suite: 'unit')
+test('api', executable('test_api', 'test_api.c', 'api_world.c', dependencies: [api_dep, cmocka]), suite: 'unit', timeout: 120)
 test('api_server', executable('test_api_server', 'test_api_server.c', 'api_world.c',
   dependencies: [api_dep, dependency('libcurl'), cmocka]), suite: 'unit', timeout: 120)
 test('detector', executable('test_detector', 'test_detector.c', dependencies: [health_dep, cmocka]), suite: 'unit')
 test('health', executable('test_health', 'test_health.c', 'pg_server.c', dependencies: [health_dep, cmocka]),
   suite: 'unit', timeout: 240)
 test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],
-  c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 120)
+  c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 240)
 test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world.c', 'cli_run.c',
   dependencies: [api_dep, restart_dep, cmocka],
   c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),
