@@ -25,6 +25,7 @@ from lab.controllers import API_PORT, CLUSTER, Controllers, node_hooks  # noqa: 
 from lab.hosts import Lab, wait_for  # noqa: E402
 
 TARGET_MS = 100
+ATTEMPTS = 5
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
@@ -45,8 +46,16 @@ async def subscribe(address: str, context: ssl.SSLContext) -> Connection:
 
 
 def switch_over(group: Controllers) -> None:
-    wait_for(group.is_whole, "a whole cluster", timeout=180, every=0.2)
-    group.cli("switchover", CLUSTER)
+    """Returns after one recovery. One that rolls back announces a primary too."""
+    epoch = group.status()["epoch"]
+    for _ in range(ATTEMPTS):
+        wait_for(group.is_whole, "a whole cluster", timeout=180, every=0.2)
+        done = group.run("switchover", CLUSTER)
+        if done.returncode != 0:
+            print(done.stderr, end="", file=sys.stderr)
+        if group.status()["epoch"] != epoch:
+            return
+    raise RuntimeError(f"the switchover was refused {ATTEMPTS} times")
 
 
 async def measure(group: Controllers, subscribers: int, runs: int) -> list[list[float]]:
@@ -57,9 +66,9 @@ async def measure(group: Controllers, subscribers: int, runs: int) -> list[list[
         connections = [await subscribe(group.hosts[i % len(group.hosts)].address, context) for i in range(subscribers)]
     results = []
     for _ in range(runs):
-        hearing = asyncio.gather(*(delay_ms(reader, "primary") for reader, _ in connections))
+        hearing = [asyncio.create_task(delay_ms(reader, "primary")) for reader, _ in connections]
         await asyncio.to_thread(switch_over, group)
-        results.append(list(await asyncio.wait_for(hearing, 60)))
+        results.append(list(await asyncio.wait_for(asyncio.gather(*hearing), 60)))
     for _, writer in connections:
         writer.close()
     return results
