@@ -81,11 +81,12 @@ static int check_agent_subject(const struct certificate_use *use, X509 *certific
     if (!identity.is_agent || *identity.group == '\0' ||
         X509_check_host(certificate, tls_agent_name(use->agent_of, use->name, name), 0,
                         X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS, NULL) != 1) {
-        return error_set(err, ERR_INVALID,
-                         "%s: is not for the agent of %s/%s, which needs the group's O, OU=agent and DNS:%s; create "
-                         "one with `pgregent tls init DIR --agents %s/%s`",
-                         use->certificate, use->agent_of, use->name,
-                         tls_agent_name(use->agent_of, use->name, name), use->agent_of, use->name);
+        return error_set(
+            err, ERR_INVALID,
+            "%s: is not for the agent of %s/%s, which needs the group's O, OU=agent and DNS:%s; create "
+            "one with `pgregent tls init DIR --agents %s/%s`",
+            use->certificate, use->agent_of, use->name, tls_agent_name(use->agent_of, use->name, name),
+            use->agent_of, use->name);
     }
     return ERR_OK;
 }

@@ -175,7 +175,8 @@ static void format_lag(const json_t *node, char *ret_text, size_t size)
     /* The last answer of a node that is down says nothing about its lag. */
     if (json_is_integer(lag) && strcmp(text_of(node, "role"), "primary") != 0 && is_set(node, "reachable")) {
         double seconds = json_number_value(json_object_get(node, "lag_seconds"));
-        (void)snprintf(ret_text, size, seconds >= 1 ? "%llu%s, %.0fs" : "%llu%s", amount, units[unit], seconds);
+        (void)snprintf(ret_text, size, seconds >= 1 ? "%llu%s, %.0fs" : "%llu%s", amount, units[unit],
+                       seconds);
     }
 }
 
@@ -230,7 +231,8 @@ void show_progress(FILE *out, const json_t *node)
         say_in(out, COLOR_NONE, "/s");
     }
     if (left_s > 0) {
-        say_in(out, COLOR_NONE, ", %lld %s left", left_s < 120 ? left_s : left_s / 60, left_s < 120 ? "s" : "min");
+        say_in(out, COLOR_NONE, ", %lld %s left", left_s < 120 ? left_s : left_s / 60,
+               left_s < 120 ? "s" : "min");
     }
     say_in(out, COLOR_NONE, "\n");
 }

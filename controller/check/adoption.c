@@ -31,11 +31,12 @@ void adoption_refuse_old_stamps(struct action *action)
     nodeset outdated = adoption_judge_stamps(action, &survey);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if ((outdated & NODE_BIT(i)) != 0) {
-            finding_set_fix(finding_add(action, FINDING_ERROR, 0, i,
-                                        "its pgregent.stamp is older than the primary's, so it may be a restored"
-                                        " backup of an abandoned timeline"),
-                            "Re-clone it with pg_basebackup. If it has only ever followed this primary, run"
-                            " ALTER SYSTEM RESET pgregent.stamp on it and reload.");
+            finding_set_fix(
+                finding_add(action, FINDING_ERROR, 0, i,
+                            "its pgregent.stamp is older than the primary's, so it may be a restored"
+                            " backup of an abandoned timeline"),
+                "Re-clone it with pg_basebackup. If it has only ever followed this primary, run"
+                " ALTER SYSTEM RESET pgregent.stamp on it and reload.");
         }
     }
 }

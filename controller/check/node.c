@@ -241,7 +241,21 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, READ, SLOTS, ACCESS, DONE, FAILED };
+    enum {
+        START,
+        ASK,
+        SEEN,
+        REPLICATOR,
+        RIGHTS,
+        SETTINGS,
+        ASK_FILES,
+        FILES,
+        READ,
+        SLOTS,
+        ACCESS,
+        DONE,
+        FAILED
+    };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {

@@ -4,8 +4,8 @@
     site.adopt()
     site.power_off(site.servers[0])
 
-Each host runs PostgreSQL, PgBouncer with a write pool and a read pool, a controller as an unprivileged user, and either an
-agent or sshd for the hook ssh-node.
+Each host runs PostgreSQL, PgBouncer with a write pool and a read pool, a controller as an unprivileged user, and
+either an agent or sshd for the hook ssh-node.
 PostgreSQL accepts only TLS with SCRAM, archives its WAL, keeps its key read-only and logs into its data directory.
 The standbys come from `pg_basebackup -R`, so their password stands in primary_conninfo.
 """
@@ -56,7 +56,7 @@ def make_certificate(key, certificate, name, *options):
 
 class Production:
     """pg1 is the primary, and each commit waits for one standby. @settings: more lines for postgresql.conf.
-    @ssh_node: in place of agents. By default it is used on one of the versions that CI runs, so that both are tested."""
+    @ssh_node: in place of agents. By default one of the versions that CI runs uses it, so both are tested."""
 
     def __init__(self, lab, settings="", ssh_node=None):
         self.lab = lab

@@ -196,8 +196,8 @@ static void test_planned_work(void **state)
         (void)snprintf(world->core.seen[node].observation.pending_restart, TEXT_SIZE, "max_connections%s",
                        node == PG1 ? "" : ",shared_buffers");
     }
-    world->core.record.schedule =
-        (struct scheduled_switchover){.at_ms = NOW_MS + 90 * (int64_t)MINUTE_MS, .node = "pg2", .operator_name = "alice"};
+    world->core.record.schedule = (struct scheduled_switchover){
+        .at_ms = NOW_MS + 90 * (int64_t)MINUTE_MS, .node = "pg2", .operator_name = "alice"};
     expect_golden(world, "planned-work", EXIT_DONE);
 }
 
@@ -237,9 +237,9 @@ static void report_clone(struct reconciler_report *ret_report)
 {
     report_node_member(ret_report, "pg2", "lag_seconds", json_real(12.4));
     report_node_member(ret_report, "pg3", "progress",
-                       json_pack("{s:s, s:s, s:I, s:I, s:i, s:i}", "operation", "clone", "phase", "copying", "bytes",
-                                 (json_int_t)1200 << 20, "total_bytes", (json_int_t)4000 << 20, "bytes_per_second",
-                                 50 << 20, "remaining_seconds", 56));
+                       json_pack("{s:s, s:s, s:I, s:I, s:i, s:i}", "operation", "clone", "phase", "copying",
+                                 "bytes", (json_int_t)1200 << 20, "total_bytes", (json_int_t)4000 << 20,
+                                 "bytes_per_second", 50 << 20, "remaining_seconds", 56));
 }
 
 static void test_clone_progress(void **state)
@@ -257,10 +257,10 @@ static void test_clone_progress(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_healthy),   TEST(test_one_standby_down), TEST(test_commits_waiting),
-        TEST(test_degraded),  TEST(test_failover_blocked), TEST(test_one_controller_down),
-        TEST(test_no_quorum), TEST(test_paused),           TEST(test_recloning),
-        TEST(test_planned_work), TEST(test_restarting), TEST(test_restart_failed),
+        TEST(test_healthy),        TEST(test_one_standby_down), TEST(test_commits_waiting),
+        TEST(test_degraded),       TEST(test_failover_blocked), TEST(test_one_controller_down),
+        TEST(test_no_quorum),      TEST(test_paused),           TEST(test_recloning),
+        TEST(test_planned_work),   TEST(test_restarting),       TEST(test_restart_failed),
         TEST(test_clone_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
