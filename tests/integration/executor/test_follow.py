@@ -76,7 +76,8 @@ def test_r9_standby_that_catches_up_may_end_within_a_record_that_its_primary_has
         leader.do("follow", PG3, upstream=PG1)
     wait_for(lambda: pg3.value("SELECT to_regclass('last') IS NOT NULL"), "it follows")
     boundary = f"0/{int(segment[-8:], 16) + 1:X}000000"
-    assert f"pg3_e1 LOG:  received replication command: START_REPLICATION {boundary} " in (pg1.host.directory / "postgres.log").read_text()
+    request = f'pg3_e1 LOG:  received replication command: START_REPLICATION SLOT "pgregent_pg3" {boundary} '
+    assert request in (pg1.host.directory / "postgres.log").read_text()
 
 
 @pytest.fixture(name="archive")
