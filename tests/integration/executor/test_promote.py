@@ -1,5 +1,6 @@
 """A candidate fetches what it lacks, and is promoted (R5, R7, R9)."""
 import os
+import pathlib
 import signal
 
 import pytest
@@ -47,6 +48,10 @@ def test_r9_superuser_holds_up_a_promotion_only_under_a_listed_name(servers):
         leader.do("promote", PG2)
 
 
+def run_time_ns(pid):
+    return int(pathlib.Path(f"/proc/{pid}/schedstat").read_text().split()[0])
+
+
 def test_r7_who_has_a_part_of_the_last_candidates_segment_is_not_promoted(servers):
     """At the end of a promotion PostgreSQL would look in there for its last record, panic, and never start again."""
     pg1, pg2, pg3 = servers
@@ -65,7 +70,9 @@ def test_r7_who_has_a_part_of_the_last_candidates_segment_is_not_promoted(server
                      " WHERE name ~ '^00000002[0-9A-F]{16}$'"
         os.kill(sender, signal.SIGSTOP)
         while not pg3.value(is_partial):  # In slices, for the whole takes some milliseconds.
+            enough = run_time_ns(sender) + 500_000  # With empty slices the receiver would time out.
             os.kill(sender, signal.SIGCONT)
+            wait_for(lambda end=enough: run_time_ns(sender) >= end, "the sender runs", every=0)
             os.kill(sender, signal.SIGSTOP)
         pg2.crash()
         assert leader.result(follow)["code"] in ("OK", "TIMEOUT")
