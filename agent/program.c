@@ -42,7 +42,9 @@ static _Noreturn void execute(const struct job *job, const struct program *progr
     if (program->password != NULL) {
         (void)setenv("PGPASSWORD", program->password, 1);
     }
-    (void)execvp(program->arguments[0], (char *const *)(uintptr_t)program->arguments);
+    char *const *arguments; /* execvp() changes none of them, but its type does not say so. */
+    (void)memcpy(&arguments, &program->arguments, sizeof arguments);
+    (void)execvp(program->arguments[0], arguments);
     (void)dprintf(STDERR_FILENO, "could not execute %s: %s\n", program->arguments[0], strerror(errno));
     _exit(127);
 }
