@@ -168,8 +168,9 @@ static void test_settings_that_wait_for_a_restart_are_named(void **state)
 {
     (void)state;
     assert_string_equal(last[STANDBY].pending_restart, "");
-    pg_server_run(&servers[STANDBY], "psql -c \"ALTER SYSTEM SET max_connections = 99\" "
-                                     "-c \"ALTER SYSTEM SET cluster_name = other\" -c \"SELECT pg_reload_conf()\"");
+    pg_server_run(&servers[STANDBY],
+                  "psql -c \"ALTER SYSTEM SET max_connections = 99\" "
+                  "-c \"ALTER SYSTEM SET cluster_name = other\" -c \"SELECT pg_reload_conf()\"");
     AWAIT(strcmp(last[STANDBY].pending_restart, "cluster_name,max_connections") == 0);
     pg_server_run(&servers[STANDBY], "psql -c \"ALTER SYSTEM RESET max_connections\" "
                                      "-c \"ALTER SYSTEM RESET cluster_name\" -c \"SELECT pg_reload_conf()\"");
