@@ -26,6 +26,7 @@ from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer, check
 
+OUTCOME_UNKNOWN = 4  # An exit code of pgregent.
 STEPS = {
     "begun": "a majority of the controllers finds it down, no standby hears from it",
     "revoked": "the standbys are detached: the old primary can acknowledge nothing any more",
@@ -91,7 +92,8 @@ def play(lab, uses_ssh):
     pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0])
     balancer = HAProxy(lab.host("balancer", "10.0.2.2"), *servers)
     hooks = [pooler.hook(local=True), balancer.hook(), *(node_hooks(lab) if uses_ssh else ())]
-    group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=not uses_ssh, log={"level": "info"})
+    group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=not uses_ssh, log={"level": "info"},
+                        raft={"election_timeout": "2s"})  # All hosts share this machine, which may be busy.
     group.start()
     group.apply(*servers, switchover=SETTINGS["switchover"], failover=SETTINGS["failover"])
     by_name = {server.name: server for server in servers}
@@ -122,7 +124,11 @@ def play(lab, uses_ssh):
     since = time.monotonic()
     done = group.run("switchover", CLUSTER, "--to", old)
     say("".join(f"  {line}\n" for line in done.stdout.splitlines()), end="")
-    if done.returncode != 0:
+    if done.returncode == OUTCOME_UNKNOWN:
+        say("  the leading controller changed; looking at the status, and asking again if needed")
+        wait_for(lambda: group.status()["primary"] == old or group.run("switchover", CLUSTER, "--to", old).returncode == 0,
+                 f"{old} is the primary", every=0.2)
+    elif done.returncode != 0:
         raise RuntimeError(done.stderr)
     for writer in writers.values():
         writer.wait_write(by_name[old].address)
