@@ -115,6 +115,7 @@ class Site:
         for port in ("peer", "api"):
             config[port]["listen"] = config["controllers"][self.number - 1][port]
         config["raft"] = {"election_timeout": "3s"}  # Three hosts on one machine.
+        config["hooks"][0]["timeout"] = "15s"  # No more: a repair waits twice as long for a lost controller's run.
         config["log"] = {"level": "debug"}  # The lab reads it.
         config["tls"] = {"ca": f"{tls}/ca.crt", "cert": f"{tls}/{name}.crt", "key": f"{tls}/{name}.key"}
         for hook in config["hooks"]:
@@ -132,6 +133,7 @@ def specification(sites, ssh):
     for node, site in zip(spec["nodes"], sites if ssh else []):
         target = yaml.safe_load(blocks(SSH)[1].replace("10.0.0.11", site.host.address))["host_ops"]["ssh"]
         node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs()), "ssh": target}
+    spec["switchover"] = {"deadline": "60s", "pause_deadline": "30s"}  # Three hosts on one machine.
     spec["replication"] = {"passfile": str(sites[0].host.directory / ".pgpass")}
     return yaml.safe_dump(spec)
 
@@ -168,7 +170,14 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab, way):
         open_for_repairs(site)
     controllers = [site.start_controller(ssh, tls) for site in sites]
     wait_for(lambda: " leader " in pgregent("controller", "list"), "a leader")
-    assert not re.search("^(error|warning)", pgregent("check", "-f", "main.yaml"), re.MULTILINE)
+
+    def passes_check():
+        """A host that answers slowly gets a warning."""
+        output = pgregent("check", "-f", "main.yaml")
+        assert not re.search("^(error|warning)", output, re.MULTILINE), output
+        return True
+
+    wait_for(passes_check, "a check that finds nothing", timeout=120, every=1)
     pgregent("apply", "-f", "main.yaml")
     wait_for(lambda: "can fail over now: yes" in pgregent("status"), "protected")
     pgregent("hooks", "main", "run", "pgbouncer@c4", "switch", expect=3)  # There is no such controller.
@@ -187,7 +196,8 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab, way):
     open_for_repairs(db1)
     controllers[0].start()
     db1.start_pooler()
-    wait_for(lambda: db1.server.value("SELECT status = 'streaming' FROM pg_stat_wal_receiver"), "the old primary rejoins", every=0.1)
+    wait_for(lambda: db1.server.value("SELECT status = 'streaming' FROM pg_stat_wal_receiver"), "the old primary rejoins",
+             timeout=120, every=0.1)
     verdict = check(writer.stop(), next(site.server for site in sites[1:] if not site.server.value("SELECT pg_is_in_recovery()")))
     assert verdict.sound, verdict
     for controller in controllers:

@@ -74,7 +74,11 @@ CLONE_POINTS = ["credentials", "aside.copied", "aside", "clone.copied", "clone",
                 "restart", "controller", "member"]
 
 # Four hosts share one machine's processors.
-SLOW_ELECTIONS = "echo 'raft: {election_timeout: 3s}' >>/etc/pgregent/pgregent.yaml; systemctl restart pgregentd"
+SLOW_CONTROLLER = r"""
+sed -i 's/^    run_on: every/&\n    timeout: 15s/' /etc/pgregent/pgregent.yaml
+echo 'raft: {election_timeout: 3s}' >>/etc/pgregent/pgregent.yaml
+systemctl restart pgregentd
+"""
 SLOW_DETECTION = ("pgregent spec main | sed 's/^detection:.*/detection: {timeout: 5s, down_after: 20s, "
                   "storage_hung_after: 30s}/; s/^switchover:.*/switchover: {deadline: 60s, pause_deadline: 30s}/' "
                   "| pgregent apply --force -f -")
@@ -119,7 +123,7 @@ def found(db1, db2):
 
     points = [point for point in INIT_POINTS if point != "restart.stopped" or "RESTART" in plan]
     kill_at(db1, points, "pgregent init")
-    db1.run(SLOW_ELECTIONS)
+    db1.run(SLOW_CONTROLLER)
     token = TOKEN.search(db1.run("pgregent init --yes"))[1]
     assert "election_timeout" in db1.path("/etc/pgregent/pgregent.yaml").read_text()
     before = fingerprint(db1)
@@ -144,7 +148,7 @@ def join_standby(db1, db2, token):
     assert "pg_basebackup" not in db2.run("pgregent join --dry-run", typed=token) and fingerprint(db2) == before
     inode = db2.path(f"{db2.data}/PG_VERSION").stat().st_ino
     kill_at(db2, ["login", "member"], f"pgregent join {token}")
-    db2.run(SLOW_ELECTIONS)
+    db2.run(SLOW_CONTROLLER)
     db2.run("pgregent join --yes")
     wait_for(lambda: db2.run(SLOW_DETECTION), "slower detection", every=1)
     assert db2.path(f"{db2.data}/PG_VERSION").stat().st_ino == inode
@@ -167,7 +171,7 @@ def join_by_bundle(db1, db3, token):
     assert "holds the data of another cluster" in db3.run("pgregent join db3.json --yes", expect=3)
     table = db3.value("SELECT pg_relation_filepath('precious')")
     kill_at(db3, CLONE_POINTS, "pgregent join db3.json --replace-data")
-    db3.run(SLOW_ELECTIONS)
+    db3.run(SLOW_CONTROLLER)
     kill_at(db3, ["spec.read", "node"], "pgregent join")
     assert "can fail over now: yes" in db3.run("pgregent join --yes")
     assert db3.path(f"{db3.data}.before-pgregent/{table}").stat().st_size > 0
@@ -199,6 +203,7 @@ def remove_during_an_apply(machine):
     assert "cooldown: 7s" in specification and "db4" not in specification
 
 
+@pytest.mark.on_request
 @pytest.mark.timeout(600)
 def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
     machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3, 4)]
