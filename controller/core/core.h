@@ -266,9 +266,9 @@ struct core {
     bool shortage_is_final;               /* The missing standbys were dead when the primary was promoted. */
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
-    nodeset attached;                  /* Who streamed from the acting primary when it last answered, */
-    nodeset cascaded;                  /* and which of those through another standby. */
-    nodeset streaming;                 /* Who does, as far as that is known at this moment. */
+    nodeset attached;           /* Who streamed from the acting primary when it last answered, */
+    nodeset cascaded;           /* and which of those through another standby. */
+    nodeset streaming;          /* Who does, as far as that is known at this moment. */
     nodeset serving;            /* Those, and the ones that keep their readers between two upstreams. */
     uint64_t primary_missed_ms; /* When there last was no settled primary that answered. */
     uint32_t address_changes;   /* Specifications that gave a node another host, port or site. */
@@ -330,8 +330,8 @@ struct node_status {
     bool streaming;    /* From the acting primary, or from its replicate_from, under its present name. */
     uint32_t upstream; /* Which of the two; NO_NODE: it does not stream. */
     bool late;         /* Over a limit in `reads`, after the hysteresis. */
-    bool readable;             /* So near that clients may read from it. */
-    bool synchronous;          /* In the newest rule. */
+    bool readable;     /* So near that clients may read from it. */
+    bool synchronous;  /* In the newest rule. */
 };
 void core_node_status(const struct core *core, uint32_t node, struct node_status *ret_status);
 

@@ -68,8 +68,7 @@ struct options {
     uint32_t never;     /* promote: never; one bit for each server. */
     uint32_t prefer;    /* promote: prefer, and a priority. */
     uint32_t aside;     /* sync: false */
-    uint32_t
-        cascade; /* replicate_from the server before it, while it is both of these; else it is delayed. */
+    uint32_t cascade;   /* With both of these: replicate_from the server before it. */
     uint32_t moved;     /* Under another address. */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
     uint32_t fence;     /* No failover without the `fence` hook. */
