@@ -14,6 +14,8 @@ enum {
     /* A pooler that reaches a primary which the controllers do not reach is not asked for ever. */
     ATTEMPTS_MAX = 20,
     EXIT_TRY_LATER = 1,
+    /* After its start or a stall, a follower replays the log, and passes through failovers that are over. */
+    CATCH_UP_MS = 3000,
 };
 
 /* One hook during one outage of one cluster. */
@@ -40,7 +42,8 @@ struct holds {
 enum outage hold_find_outage(const struct core *core)
 {
     const struct record *record = &core->record;
-    if (!record->adopted || record->primary >= NODES_MAX) {
+    bool may_be_behind = !core->leads && core->now_ms - core->awake_since_ms < CATCH_UP_MS;
+    if (!record->adopted || record->primary >= NODES_MAX || may_be_behind) {
         return OUTAGE_NONE;
     }
     if (record_is_unsettled(record)) { /* A switchover has paused the clients itself. */

@@ -99,6 +99,11 @@ static void test_clients_are_held_only_when_nobody_reaches_the_primary(void **st
     assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
     core->record.recovery.kind = RECOVERY_FAILOVER;
     assert_int_equal(hold_find_outage(core), OUTAGE_FAILOVER);
+    core->leads = false;
+    core->awake_since_ms = core->now_ms; /* It may only be replaying its log. */
+    assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
+    core->awake_since_ms -= 3000;
+    assert_int_equal(hold_find_outage(core), OUTAGE_FAILOVER);
 }
 
 static void test_only_the_shipped_pgbouncer_hook_is_asked_to_hold(void **state)
