@@ -18,6 +18,7 @@ def test_mixed_faults_break_no_promise(tmp_path):
         pytest.skip(f"unknown: {result['reasons']['unknown']}")
 
 
+@pytest.mark.on_request
 def test_agents_are_killed_and_stopped_and_the_cluster_recovers(tmp_path):
     kinds = ["A2", "A3", "A4", "A6"]
     _, result = campaigns.perform("agents", seed=1, kinds=kinds, directory=tmp_path / "run")

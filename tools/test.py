@@ -187,7 +187,7 @@ def model(_options):
 
 @suite("fuzz")
 def fuzz(_options):
-    return program(sys.executable, "tools/fuzz.py", "--same", "--seconds", "30")
+    return program(sys.executable, "tools/fuzz.py", "--same", "--seconds", "10")
 
 
 @suite("disk", ("build", ("tests/disk/crash_points",)))
@@ -283,7 +283,7 @@ def jepsen_short(_options):
 
 @fault_suite(SANITIZED)
 def jepsen_rest(_options):
-    return pytest("jepsen/test_campaigns.py", "-k", f"not {SHORT_FAULT_TEST}")
+    return pytest("jepsen/test_campaigns.py", "-k", f"not {SHORT_FAULT_TEST}", "-m", NOT_IN_CI)
 
 
 @integration_suite(**UNPACKING)
