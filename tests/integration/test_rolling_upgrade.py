@@ -38,9 +38,14 @@ def restart(member, program):
 
 
 def hand_over(group, member):
-    wait_for(lambda: group.leader() is member or group.run("controller", "transfer", member.name).returncode == 0,
-             f"{member.name} takes over", every=0.1)
-    wait_for(lambda: group.leader() is member, f"{member.name} leads", every=0.1)
+    """A transfer that was accepted can still lose its election, so ask until it leads."""
+    def leads():
+        if group.leader() is member:
+            return True
+        group.run("controller", "transfer", member.name)
+        return group.leader() is member
+
+    wait_for(leads, f"{member.name} leads", every=0.1)
 
 
 def fail_over(group, servers, writer):
