@@ -18,6 +18,7 @@ struct server {
     struct pg_session *session; /* On the way there until @is_claimed. */
     bool is_claimed;
     uint64_t attended_ms; /* uv_now() of the last executor_attend() that did something there. */
+    uint64_t kept_ms;     /* uv_now() when a rollout last gave it a new primary_conninfo; 0: never. */
     /* Where nodes.replication_host leads, as far as this controller can tell. */
     struct addresses replicates_from;
     struct resolve resolve;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "base/pg_conninfo.h"
 #include "controller/steps/claim.h"
 #include "controller/steps/commands.h"
 #include "controller/steps/configure.h"
@@ -161,6 +162,19 @@ static void run_open_archive(struct action *action, int step)
     }
 }
 
+/* A rollout makes a standby reconnect, and the core may answer that with a FOLLOW from before the new specification. It
+ * would put the old login back. If more is wrong with the standby, the core repeats the command. */
+static bool was_just_rolled_out(const struct action *action, const char *name)
+{
+    enum { ROLLOUT_END_MS = 10000 };
+    char own[64];
+    uint64_t kept_ms = action->server->kept_ms;
+    (void)pg_conninfo_application_name(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, own,
+                                       sizeof own);
+    return kept_ms != 0 && uv_now(action->executor->options.loop) - kept_ms < ROLLOUT_END_MS &&
+           strcmp(own, name) == 0;
+}
+
 void run_follow(struct action *action, int step)
 {
     enum {
@@ -223,6 +237,8 @@ void run_follow(struct action *action, int step)
             action_call(action, run_follow_delayed, DONE);
         } else if (is_set_up && action_true(action, 0, 1)) {
             action_reach(action, command->upstream, ASK);
+        } else if (action_true(action, 0, 1) && was_just_rolled_out(action, name)) {
+            action_return(action);
         } else if (is_set_up && action->notes->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
             action_reach(action, command->upstream, ASK_FOR_GAP);
         } else {

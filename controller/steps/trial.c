@@ -353,6 +353,7 @@ void run_keep(struct action *action, int step)
     case RELOAD: action_call(action, run_reconnect, SEEN); return;
     case SEEN:
         if (it->has_connected) {
+            action->server->kept_ms = now_ms(action);
             action_return(action);
         } else {
             action->count = 0;
