@@ -319,6 +319,21 @@ static void plan_primary(struct planner *it)
     }
 }
 
+/* The only change during a pause. A primary that an operator restores from a backup has no slots, and its standbys
+ * could not connect. Where R9 needs the slots, only FOLLOW gives them out. */
+static void plan_paused_primary(struct planner *it)
+{
+    for (uint32_t i = 0; i < NODES_MAX && !record_needs_slots(it->record); i++) {
+        char name[SLOT_NAME_SIZE];
+        const struct slot_view *standby = i != it->node ? it->world->views[i] : NULL;
+        if (standby != NULL &&
+            strcmp(standby->primary_slot_name, slot_format(it->record, i, name, sizeof name)) == 0 &&
+            slot_view_find(&it->view, name) == NULL) {
+            create(it, name, false);
+        }
+    }
+}
+
 /* --- A standby */
 
 /* FOLLOW gives a standby its slot. This is for one that streams already, as after an upgrade of pgregent or a change of
@@ -367,6 +382,12 @@ void slots_plan_make(const struct slots_world *world, uint32_t node, struct slot
     struct planner it = {
         .world = world, .record = world->record, .node = node, .view = *world->views[node], .plan = ret_plan};
     ret_plan->n = 0;
+    if (world->record->paused) {
+        if (node == world->record->primary) {
+            plan_paused_primary(&it);
+        }
+        return;
+    }
     drop_leftovers(&it);
     if (node == world->record->primary) {
         plan_primary(&it);

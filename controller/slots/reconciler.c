@@ -13,7 +13,7 @@
 #include "controller/slots/status.h"
 
 /* The leader gives each node its own rounds, so one that is slow or silent holds up no other. A round plans with the
- * latest views of the other nodes. Nothing runs during a recovery, and nothing is changed while the cluster is paused. */
+ * latest views of the other nodes. Nothing runs during a recovery, and little while the cluster is paused (plan.c). */
 
 #define MEMO "slots"
 
@@ -48,6 +48,7 @@ struct cluster {
     uint32_t epoch;
     int64_t wall_ms;
     bool may_change;
+    bool is_paused;
     nodeset streaming;
     uint32_t upstreams[NODES_MAX];
 
@@ -214,7 +215,7 @@ static void on_view(struct action *action, struct slot_view *view, struct slots_
     struct slots_world world;
     build_world(cluster, record, &carried, &world);
     if (ret_plan != NULL && cluster->may_change && record->rule_number == cluster->rule_number &&
-        world.views[node] != NULL) {
+        record->paused == cluster->is_paused && world.views[node] != NULL) {
         slots_plan_make(&world, node, ret_plan);
         space_attachments(cluster, watch, ret_plan);
     }
@@ -307,7 +308,7 @@ static void update_memo(struct cluster *cluster, const struct record *record)
     struct slots_world world;
     build_world(cluster, record, &before, &world);
     cluster->has_news = false;
-    if (world.views[record->primary] == NULL || !cluster->may_change) {
+    if (world.views[record->primary] == NULL || !cluster->may_change || record->paused) {
         return;
     }
     carried_update(&world, cluster->n_releases > 0, &after);
@@ -346,7 +347,8 @@ static void note_record(struct cluster *cluster, const struct core *core)
     cluster->rule_number = record->rule_number;
     cluster->version = record->version;
     cluster->wall_ms = core->wall_ms;
-    cluster->may_change = !record_is_unsettled(record) && !record->paused && !record->released &&
+    cluster->is_paused = record->paused;
+    cluster->may_change = !record_is_unsettled(record) && !record->released &&
                           (core->waiting.id == 0 || core->waiting.kind != REQUEST_FORGET);
 }
 

@@ -178,6 +178,18 @@ static void test_slot_synchronization_is_helped_along(void **state)
     assert_plan(PG1, "snapshot ");
 }
 
+static void test_a_pause_allows_only_the_slots_that_standbys_wait_for(void **state)
+{
+    struct site *site = *state;
+    site->record.paused = true;
+    (void)site_slot(site, PG2, "pgregent_removed");
+    site_drop(site, PG1, "pgregent_pg3");
+    assert_plan(PG1, "create pgregent_pg3");
+    assert_plan(PG2, "");
+    site->record.settings.acks = 2;
+    assert_plan(PG1, "");
+}
+
 static void test_mode_off_takes_everything_back(void **state)
 {
     struct site *site = *state;
@@ -205,6 +217,7 @@ int main(void)
         TEST(test_leftovers_are_dropped_in_time),
         TEST(test_the_primary_follows_a_cascading_standby),
         TEST(test_slot_synchronization_is_helped_along),
+        TEST(test_a_pause_allows_only_the_slots_that_standbys_wait_for),
         TEST(test_mode_off_takes_everything_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
