@@ -176,6 +176,16 @@ static bool shortage_has_lasted(struct core *core, const struct seen *primary)
            asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
 }
 
+/* Only INSTALL stamps a primary. If the empty rule of the adoption is already the wanted one, it is recorded again for that (R15). */
+static bool awaits_first_stamp(const struct core *core)
+{
+    const struct record *record = &core->record;
+    const struct observation *seen = view_after(core, record->primary, core->rules_since_ms + TICK_MS);
+    struct stamp stamp;
+    return record->recovery.id == 0 && record->n_rules == 1 && seen != NULL &&
+           stamp_parse(seen->stamp, &stamp) && stamp.epoch < record->epoch && record->rules[0].acks == 0;
+}
+
 static bool change_rule(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -232,7 +242,7 @@ static bool change_rule(struct core *core, struct commands *out)
     bool is_changing =
         record->n_rules > 1 && view_asked_ms(primary) < core->rules_since_ms + CHANGE_PATIENCE_MS;
     /* A rule that waits for nobody and was not installed is the mark of a drift: replaced at once. */
-    if (rule_equals(&wanted, newest) || (is_changing && newest->acks > 0)) {
+    if ((rule_equals(&wanted, newest) && !awaits_first_stamp(core)) || (is_changing && newest->acks > 0)) {
         return false;
     }
     struct command *command;
