@@ -20,12 +20,12 @@ def fixture_ledger(tmp_path, monkeypatch):
 
 def test_run_that_breaks_off_is_in_the_ledger_with_its_reason(ledger, tmp_path, monkeypatch):
     def fail(*_, **__):
-        raise RuntimeError("initdb: no space left")
+        raise RuntimeError("mkfs: no space left")
 
-    monkeypatch.setattr(run, "World", fail)
+    monkeypatch.setattr(run, "Lab", fail)
     campaigns.perform("mixed", seed=1, directory=tmp_path / "run", counts=True)
     line, = map(json.loads, ledger.read_text().splitlines())
-    assert line["verdict"] == "unknown" and "RuntimeError: initdb: no space left" in line["reasons"]
+    assert line["verdict"] == "unknown" and "RuntimeError: mkfs: no space left" in line["reasons"]
 
 
 def fail(error):
