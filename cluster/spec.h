@@ -21,6 +21,7 @@ enum method { METHOD_ANY, METHOD_FIRST };
 enum on_shortage { ON_SHORTAGE_DEGRADE, ON_SHORTAGE_BLOCK };
 enum failover_mode { FAILOVER_AUTOMATIC, FAILOVER_MANUAL };
 enum slots_mode { SLOTS_AUTO, SLOTS_OFF };
+enum write_probe { WRITE_PROBE_ALWAYS, WRITE_PROBE_ON_DEMAND };
 
 /* Their words, in both YAML files and JSON; terminated by NULL. */
 extern const char *const promote_names[];
@@ -28,6 +29,7 @@ extern const char *const method_names[];
 extern const char *const on_shortage_names[];
 extern const char *const failover_mode_names[];
 extern const char *const slots_mode_names[];
+extern const char *const write_probe_names[];
 
 struct node_spec {
     char name[NAME_SIZE];
@@ -103,6 +105,7 @@ struct settings {
     uint64_t slots_idle_timeout_ms;
     unsigned n_ignored_slots;
     char ignored_slots[IGNORED_SLOTS_MAX][64]; /* Patterns; `*` matches any characters. */
+    enum write_probe write_probe;
 };
 
 static inline uint64_t settings_reads_max_lag_bytes(const struct settings *settings)

@@ -33,6 +33,8 @@ enum {
     /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
     PRIMARY_LOGIN_EVERY_MS = 4000,
     WRITE_EVERY_MS = 2000,
+    /* With write_probe: on_demand. The WAL writer flushes asynchronous commits within 600 ms by default. */
+    UNFLUSHED_PATIENCE_MS = 1000,
 };
 
 /* The prefix keeps it apart from markers (R7). The write is to test this disk, not the standbys, nor locks on the catalog,
@@ -59,6 +61,7 @@ struct watched {
     struct link *kept, *fresh, *writer;
     struct detector detector;
     uint64_t login_ms, write_ms; /* When it was last tried. */
+    uint64_t flushing_ms;        /* When it last had flushed all its WAL, or more than before. */
     bool worried;
     uint64_t told_ms;
     uint64_t answered_clock_ms;
@@ -247,6 +250,10 @@ static void on_read(struct pg_query *query, const struct error *err)
     }
     detector_answered(&node->detector, QUESTION_READ, err, true, loop_ms(node));
     if (err == NULL) {
+        if (link->memory.flush_lsn != node->detector.flush_lsn ||
+            !probe_has_unflushed(&link->memory, &node->observation)) {
+            node->flushing_ms = loop_ms(node);
+        }
         detector_storage(&node->detector, node->observation.in_recovery, link->memory.flush_lsn,
                          link->memory.is_loaded, loop_ms(node));
         node->answered_clock_ms = clock_now_ms();
@@ -374,6 +381,14 @@ static void on_writer_open(struct pg_session *session, void *data, const struct 
     ask_write(node);
 }
 
+/* Any write makes archive_timeout switch the segment. On demand, the probe only joins a flush that is overdue. */
+static bool is_write_wanted(const struct watched *node, uint64_t now)
+{
+    const struct settings *settings = &node->cluster->settings;
+    return settings->write_probe == WRITE_PROBE_ALWAYS ||
+           now - node->flushing_ms >= settings->probe_interval_ms + UNFLUSHED_PATIENCE_MS;
+}
+
 static void look_after_writer(struct watched *node, uint64_t now)
 {
     if (!node->observation.answered || node->observation.in_recovery) {
@@ -383,7 +398,7 @@ static void look_after_writer(struct watched *node, uint64_t now)
         if (node->observation.in_recovery) { /* It was asked before we knew. */
             detector_withdraw(&node->detector, QUESTION_WRITE);
         }
-    } else if (now - node->write_ms >= WRITE_EVERY_MS) {
+    } else if (now - node->write_ms >= WRITE_EVERY_MS && is_write_wanted(node, now)) {
         node->write_ms = now;
         if (node->writer == NULL) {
             open_link(node, &node->writer, on_writer_open);

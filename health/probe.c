@@ -210,3 +210,11 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     }
     return 0;
 }
+
+bool probe_has_unflushed(const struct probe_memory *memory, const struct observation *observation)
+{
+    /* At the start of a page, the insert position already lies behind its header. */
+    enum { WAL_PAGE_SIZE = 8192, LONG_HEADER_SIZE = 40 };
+    uint64_t header = memory->flush_lsn % WAL_PAGE_SIZE == 0 ? LONG_HEADER_SIZE : 0;
+    return observation->position.lsn > memory->flush_lsn + header;
+}

@@ -32,4 +32,7 @@ void probe_format(const struct probe_memory *memory, uint64_t timeout_ms, char *
  * to the question: whoever listens there is no PostgreSQL we know. */
 int probe_read(struct probe_memory *memory, const PGresult *result, struct observation *ret_observation);
 
+/* Whether a primary had WAL in its buffers that was not on disk, by the answer that probe_read() has just read. */
+bool probe_has_unflushed(const struct probe_memory *memory, const struct observation *observation);
+
 #endif

@@ -256,6 +256,7 @@ static const struct key detection_keys[] = {
         .most = HOUR_MS),
     KEY("postmaster_hung_after", struct spec, settings.postmaster_hung_after_ms, DURATION, "10s",
         .least = SECOND_MS, .most = HOUR_MS),
+    KEY("write_probe", struct spec, settings.write_probe, WORD, "", .words = write_probe_names),
     KEYS_END,
 };
 static const struct key failover_keys[] = {

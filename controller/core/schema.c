@@ -81,6 +81,7 @@ static const struct field settings_fields[] = {
     FIELD_U64(struct settings, slots_max_wal_bytes, .since = 2),
     FIELD_U64(struct settings, slots_idle_timeout_ms, .since = 2),
     FIELD_ARRAY(struct settings, ignored_slots, n_ignored_slots, TEXT, .since = 2),
+    FIELD_ENUM(struct settings, write_probe, write_probe_names, .since = 2),
     FIELD_END,
 };
 const struct schema settings_schema = SCHEMA("settings", struct settings, settings_fields);
