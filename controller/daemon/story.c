@@ -476,12 +476,12 @@ static void watch_standbys(struct story *story, const struct core *core)
         struct node_status status;
         core_node_status(core, i, &status);
         bool was_down = (story->down & NODE_BIT(i)) != 0;
-        if (was_down && status.streaming && status.verdict == VERDICT_UP) {
+        if (node->duty != DUTY_NONE) {
+            story->down |= NODE_BIT(i); /* Its failover or repair has been logged. */
+        } else if (was_down && status.streaming && status.verdict == VERDICT_UP) {
             story->down &= ~NODE_BIT(i);
             tell(core, LOG_LEVEL_INFO, "standby.streaming", i, "standby %s is streaming from %s",
                  node->spec.name, name_of(core, record_acting_primary(record)));
-        } else if (node->duty != DUTY_NONE) {
-            story->down |= NODE_BIT(i); /* Its failover or repair has been logged. */
         } else if (!was_down && is_down(core, i)) {
             story->down |= NODE_BIT(i);
             tell(core, LOG_LEVEL_WARNING, "standby.down", i, "standby %s is %s; check PostgreSQL on %s",

@@ -252,7 +252,8 @@ def test_copy_made_by_hand(group, servers):
     """What "A node that needs repair" says, where no hook does it."""
     pg1, _, pg3 = servers
     group.ask("node", "reclone", CLUSTER, "pg3")
-    wait_for(lambda: "by hand, or configure the hook" in group.ask("explain", CLUSTER)["reason"], "it says so")
+    wait_for(lambda: "Run pg_basebackup on pg3 by hand" in group.ask("explain", CLUSTER)["reason"], "it says so")
+    assert " standby.streaming " not in group.leader().log.rpartition(" clone.needed ")[2]
     pg3.stop()
     shutil.rmtree(pg3.data)
     copied = pg3.host.run([postgres.program("pg_basebackup"), "--host", pg1.address, "--username", "replicator",
@@ -288,6 +289,17 @@ def test_all_disks_and_certificates_lost(group, servers):
     group.cli(*apply, "--take-over", lost)
     wait_protected(group)
     assert lost not in servers[0].value("SHOW pgregent.stamp")
+
+
+def test_asynchronous_cluster_is_adopted_again(lab):
+    servers = postgres.cluster(lab, 2, synchronous=False)
+    group = Controllers(lab)
+    group.start()
+    for epoch in 1, 2:
+        group.apply(*servers, durability={"acks": 0})
+        wait_for(lambda e=epoch: all(f"/e{e}/" in server.value("SHOW pgregent.stamp") for server in servers), "stamps")
+        wait_for(lambda: group.cli("forget", CLUSTER), "it is forgotten", every=0.2)
+    group.stop()
 
 
 def test_let_go_and_taken_back(group, servers):
