@@ -1,0 +1,69 @@
+"""Three servers with pgbench's tables and a client host, in one of the benchmark's profiles."""
+import contextlib
+import itertools
+from typing import Any, Iterator
+
+from lab import disks, postgres
+from lab.hosts import Lab, wait_for
+from lab.production import Production
+from lab.wires import Bridge, Switch
+
+ROUND_TRIP_MS = 20
+DISK_BYTES_PER_SECOND = 125_000_000
+PROFILES = {
+    "local": "one site, without TLS or a WAL archive",
+    "production": "TLS, a WAL archive, and a PgBouncer on each host",
+    "distant": f"three sites, {ROUND_TRIP_MS} ms apart",
+    "dirty": "700 MB of dirty buffers, on disks that write 125 MB/s",
+}
+# No checkpoint may clean the buffers before the switchover does.
+DIRTY_SETTINGS = {"shared_buffers": "2GB", "max_wal_size": "3GB", "checkpoint_timeout": "1h",
+                  "bgwriter_lru_maxpages": 0, "max_slot_wal_keep_size": -1, "wal_keep_size": "1GB"}
+
+
+class Site:
+    def __init__(self, profile: str) -> None:
+        self.profile = profile
+        disks.SIZE = 8 << 30
+        self.lab = Lab(wires=Switch if profile == "distant" else Bridge, disks=profile == "dirty")
+        self.production = Production(self.lab) if profile == "production" else None
+        self.servers: list[Any] = self.production.servers if self.production else postgres.cluster(self.lab)
+        self.client = self.lab.host("client", "10.0.3.1")
+        for server in self.servers if profile == "dirty" else ():
+            server.configure(**DIRTY_SETTINGS)
+            server.stop()
+            server.start()
+        done = self.client.run([postgres.program("pgbench"), "--initialize", "--quiet",
+                                f"--scale={55 if profile == 'dirty' else 10}", self.servers[0].dsn()], timeout=600)
+        assert done.returncode == 0, done.stderr
+
+    def spread(self, *companions: list[Any]) -> None:
+        """Each server gets a site, with the host of the same index in each of @companions. Clients have no delay."""
+        if self.profile == "distant":
+            sites = zip((server.host for server in self.servers), *companions)
+            for here, there in itertools.permutations(sites, 2):
+                self.lab.wires.spoil([(a.name, b.name) for a in here for b in there], delay_ms=ROUND_TRIP_MS / 2)
+
+    def find_primary(self) -> Any:
+        primary, = (server for server in self.servers if not server.value("SELECT pg_is_in_recovery()"))
+        return primary
+
+    def level(self, primary: Any) -> None:
+        """Give every run the same start: a new WAL segment, no replay lag, and nothing left for the kernel to write."""
+        primary.sql("CHECKPOINT")
+        if self.profile == "dirty":  # One row of each page.
+            primary.sql("UPDATE pgbench_accounts SET abalance = abalance + 1"
+                        " WHERE (ctid::text::point)[1] = 2 + txid_current() % 50", dbname="app")
+        primary.sql("SELECT pg_switch_wal()")
+        written = primary.value("SELECT pg_current_wal_flush_lsn()")
+        standbys = [server for server in self.servers if server is not primary]
+        wait_for(lambda: all(server.value("SELECT pg_last_wal_replay_lsn() >= %s", [written]) for server in standbys),
+                 "the standbys have caught up", timeout=300, every=0.1)
+        self.client.run(["sync"], timeout=300)
+
+    @contextlib.contextmanager
+    def throttled(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for server in self.servers if self.profile == "dirty" else ():
+                stack.enter_context(server.host.disk.slow(DISK_BYTES_PER_SECOND))
+            yield
