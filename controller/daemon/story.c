@@ -276,7 +276,8 @@ static void tell_duty(struct story *story, const struct core *core, const struct
     if (entry->duty != DUTY_NONE) {
         bool is_clone = entry->duty == DUTY_RECLONE;
         tell(core, LOG_LEVEL_WARNING, is_clone ? "clone.needed" : "rewind.needed", node, "%s must be %s: %s",
-             name_of(core, node), is_clone ? "re-cloned" : "rewound", entry->text);
+             name_of(core, node), is_clone ? "re-cloned" : "rewound",
+             entry->text[0] != '\0' ? entry->text : "an operator asked for it");
     } else if (repair == HOOK_NONE || story->tasks[COMMAND_REJOIN][node].has_failed) {
         tell(core, LOG_LEVEL_INFO, "standby.rejoined", node, "%s has rejoined as a standby",
              name_of(core, node));

@@ -9,6 +9,7 @@ import pytest
 from lab import guard, postgres
 from lab.controllers import Controllers
 from lab.hosts import Lab, wait_for
+from lab.writer import Writer
 
 
 @pytest.mark.versions
@@ -38,4 +39,25 @@ def test_primary_whose_disk_is_saturated_by_a_checkpoint_is_not_replaced():
             checkpoint.result()
         wait_for(group.is_whole, "the cluster is healthy", every=0.1)
         assert group.ask("history", "main") == []
+        group.stop()
+
+
+def test_write_probe_on_demand_leaves_an_idle_primary_alone_and_finds_hung_storage():
+    with Lab(disks=True) as lab:
+        servers = postgres.cluster(lab)
+        primary = servers[0]
+        group = Controllers(lab, keeps_journal=False)
+        group.start()
+        group.apply(*servers, detection={"write_probe": "on_demand", "storage_hung_after": "2s"})
+        primary.sql("SELECT pg_switch_wal()")
+        next_xid = "SELECT pg_snapshot_xmax(pg_current_snapshot())"
+        before = primary.value(next_xid)
+        primary.sql("SELECT pg_sleep(5)")  # Two of the default probe's intervals.
+        assert primary.value(next_xid) == before
+
+        writer = Writer(lab.host("client", "10.0.3.1"), primary.dsn("writer"), interval=0.1, patience=60)
+        writer.wait_write()
+        with primary.host.disk.hung():
+            wait_for(lambda: group.status()["primary"] != primary.name, "a failover", every=0.2)
+        assert "storage hangs" in group.ask("history", "main")[0]["cause"]
         group.stop()

@@ -45,11 +45,15 @@ def test_a_dropped_table_comes_back(lab):
     follow(forget, group.operator)
     follow(stop, *servers)
     follow(restore, primary)
+    wait_for(lambda: primary.value("SELECT pg_get_wal_replay_pause_state()") == "paused", "recovery is at its target")
     assert rows() == [1, 2]
     with pytest.raises(psycopg2.errors.ReadOnlySqlTransaction):
         primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")
     follow(resume, primary)
+    wait_for(lambda: not primary.value("SELECT pg_is_in_recovery()"), "recovery has ended")
     follow(copy, *standbys)
+    wait_for(lambda: primary.value("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == 2,
+             "both clones stream")
     follow(apply, group.operator)
     wait_for(group.is_whole, "two standbys stream, and may acknowledge", every=0.1)
     primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")
