@@ -33,6 +33,8 @@ enum {
     /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
     PRIMARY_LOGIN_EVERY_MS = 4000,
     WRITE_EVERY_MS = 2000,
+    /* Each login to a server that is starting or stopping forks a process, which delays it. */
+    REFUSED_LOGIN_EVERY_MS = 200,
     /* With write_probe: on_demand. The WAL writer flushes asynchronous commits within 600 ms by default. */
     UNFLUSHED_PATIENCE_MS = 1000,
 };
@@ -244,12 +246,16 @@ static void on_read(struct pg_query *query, const struct error *err)
     if (node == NULL) {
         return;
     }
+    bool was_standby = node->observation.in_recovery;
     if (err == NULL && probe_read(&link->memory, query->result, &node->observation) != 0) {
         (void)error_set(&unknown, ERR_REJECTED, "an answer that PostgreSQL would not give");
         err = &unknown;
     }
     detector_answered(&node->detector, QUESTION_READ, err, true, loop_ms(node));
     if (err == NULL) {
+        if (was_standby && !node->observation.in_recovery) { /* Standbys and clients log in first. */
+            node->login_ms = node->write_ms = loop_ms(node);
+        }
         if (link->memory.flush_lsn != node->detector.flush_lsn ||
             !probe_has_unflushed(&link->memory, &node->observation)) {
             node->flushing_ms = loop_ms(node);
@@ -452,6 +458,10 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
     uint64_t login_pace = worried                       ? pace
                           : rejected || is_misled(node) ? cluster->settings.probe_interval_ms
                                                         : calm_pace;
+    if (strcmp(node->detector.complaints[QUESTION_LOGIN].sqlstate, "57P03") == 0 &&
+        login_pace < REFUSED_LOGIN_EVERY_MS) {
+        login_pace = REFUSED_LOGIN_EVERY_MS;
+    }
     if (node->fresh == NULL && now - node->login_ms >= login_pace) {
         log_in(node);
     }

@@ -52,7 +52,8 @@ class Contender:
         self.prepare(old)
         self.site.level(old)
         with self.site.throttled():
-            writers = [Writer(self.site.client, dsn) for dsn in self.routes(old)]
+            patience_s = 60 if case == "switchover" else 1  # Then a client gives up its connection.
+            writers = [Writer(self.site.client, dsn, patience=patience_s) for dsn in self.routes(old)]
             instance = writers[0].wait_write(old.address).started
             load = self.start_load(old) if case == "switchover" else None
             time.sleep(WARM_UP_S)

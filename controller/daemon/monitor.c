@@ -17,6 +17,7 @@ enum {
     RETRY_MS = 3000,    /* While something is wrong, so that a fix is noticed soon. */
     LEAST_GAP_MS = 500, /* Between checks that a change of the cluster causes. */
     STALE_MS = 60000,
+    CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
 };
 
 /* One of the two periodic checks of a cluster. */
@@ -306,7 +307,8 @@ void monitor_tick(struct monitor *monitor)
     drop_forgotten(monitor);
     for (unsigned i = 0; i < options->clusters->n_cores && !options->membership->is_stopping; i++) {
         const struct core *core = options->clusters->cores[i];
-        if (!is_steady(core)) {
+        bool is_new = core->record.recovery.id != 0 && clock_now_ms() < core->step_since_ms + CLIENTS_FIRST_MS;
+        if (!is_steady(core) || is_new) {
             continue;
         }
         struct watch *watch = find_watch(monitor, core->cluster);

@@ -11,6 +11,7 @@
 
 enum {
     RETRY_MS = 500,
+    QUICK_FAILOVER_MS = 1000,
     /* A pooler that reaches a primary which the controllers do not reach is not asked for ever. */
     ATTEMPTS_MAX = 20,
     EXIT_TRY_LATER = 1,
@@ -144,7 +145,7 @@ static void look_after(struct holds *holds, const struct hook_config *hook, cons
     /* In a quick failover a second run would only compete with `switch` for the processor. */
     const struct hold *first = find(holds, core->cluster, hook->name, OUTAGE_SUSPECTED);
     if (outage == OUTAGE_FAILOVER && first != NULL && (first->has_held || first->is_running) &&
-        core->now_ms - first->started_ms < RETRY_MS) {
+        core->now_ms - first->started_ms < QUICK_FAILOVER_MS) {
         return;
     }
     struct hold *hold = find(holds, core->cluster, hook->name, outage);

@@ -34,6 +34,7 @@ enum {
     SAMPLES_APART_MS = 10,
     /* Startup that works through much WAL reads its settings with each segment, about 100 ms apart. */
     PATIENCE_MS = 200,
+    MOST_PATIENCE_MS = 3200,
     /* Replay whose way is free takes its next step within this time, or shows who else is in its way. */
     CHANCE_MS = 20,
 };
@@ -194,6 +195,23 @@ static bool wake_receiver(struct action *action, const char *receiver, bool is_i
     return true;
 }
 
+/* At the end of its WAL, replay rereads an incomplete record after every reload, and sleeps only if that took less than
+ * wal_retrieve_retry_interval. A large record needs a longer interval, and time between the reloads. */
+static void want_hurry(struct action *action, bool is_replaying)
+{
+    uint64_t *patience_ms = &action->notes->patience_ms;
+    want(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
+    want(action, SETTING_WAL_RECEIVER_TIMEOUT, "1ms");
+    want(action, SETTING_RECOVERY_MIN_APPLY_DELAY, "0");
+    want(action, SETTING_MAX_STANDBY_STREAMING_DELAY, "0");
+    if (is_replaying && *patience_ms > PATIENCE_MS) {
+        want(action, SETTING_WAL_RETRIEVE_RETRY_INTERVAL, "5s");
+    }
+    if (is_replaying && *patience_ms < MOST_PATIENCE_MS) {
+        *patience_ms *= 2;
+    }
+}
+
 void run_freeze(struct action *action, int step)
 {
     enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
@@ -220,6 +238,7 @@ void run_freeze(struct action *action, int step)
     case IDENTIFY: action_call(action, run_identify, DETACH); return;
     case DETACH:
         action->since = now;
+        action->notes->patience_ms = PATIENCE_MS;
         if (action->record.nodes[action->command.node].frozen_epoch == action->command.epoch &&
             conninfo_is_parked(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, PARK_DETACHED)) {
             action->count = 1; /* Proven before, and not touched since: one look will do. */
@@ -257,11 +276,8 @@ void run_freeze(struct action *action, int step)
             } else {
                 action_ask(action, session, IDENTIFIED, "IDENTIFY_SYSTEM");
             }
-        } else if (is_parked || now - action->since >= PATIENCE_MS) {
-            want(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
-            want(action, SETTING_WAL_RECEIVER_TIMEOUT, "1ms");
-            want(action, SETTING_RECOVERY_MIN_APPLY_DELAY, "0");
-            want(action, SETTING_MAX_STANDBY_STREAMING_DELAY, "0");
+        } else if (is_parked || now - action->since >= action->notes->patience_ms) {
+            want_hurry(action, !is_parked && !is_attached);
             action->since = now;
             action->count = 0;
             action_call(action, run_configure, SET_FREE);

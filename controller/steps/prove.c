@@ -109,15 +109,3 @@ void run_prove(struct action *action, int step)
     default: return;
     }
 }
-
-/* May take minutes, so not in the way of the node's other commands. */
-void run_checkpoint(struct action *action, int step)
-{
-    enum { START, OPEN, DONE };
-    switch (step) {
-    case START: action_open(action, action->spec, OPEN); return;
-    case OPEN: action_ask(action, action->look, DONE, "CHECKPOINT"); return;
-    case DONE: action_return(action); return;
-    default: return;
-    }
-}

@@ -102,7 +102,7 @@ serve_epoch() { # FILE [later]: as for replace_file
 # Standard input becomes the content of FILE in one step; owner and mode stay. It is on disk when this returns, unless
 # the caller sees to that `later`.
 replace_file() { # FILE [later]
-    local file=$1
+    local file=$1 text
     [[ ! -L $file ]] || file=$(readlink -f "$file")
     if [[ -e $file ]]; then
         cp -pf "$file" "$file.new"
@@ -112,7 +112,8 @@ replace_file() { # FILE [later]
             return 0
         fi
     fi
-    cat >"$file.new"
+    IFS= read -rd '' text || : # Clients may be waiting, so no process is started for this.
+    printf %s "$text" >"$file.new"
     [[ ${2:-} == later ]] || sync "$file.new"
     mv "$file.new" "$file"
     [[ ${2:-} == later ]] || sync "${file%/*}"

@@ -66,7 +66,7 @@ PASSWORD_SUFFIX = secrets.token_hex(8) if loopback.IS_USED else ""  # Every user
 GRANTS = """
 GRANT pg_monitor, pg_signal_backend, pg_checkpoint TO pgregent;
 GRANT EXECUTE ON FUNCTION pg_promote(boolean, integer), pg_reload_conf(), pg_wal_replay_pause(), pg_wal_replay_resume(),
-    pg_show_all_file_settings() TO pgregent;
+    pg_show_all_file_settings(), pg_switch_wal() TO pgregent;
 GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO pgregent;
 GRANT EXECUTE ON FUNCTION pg_hba_file_rules() TO pgregent;
 GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_name, synchronous_standby_names,
