@@ -13,6 +13,7 @@
 #include "setup/network.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
+#include "setup/verifier.h"
 
 #define SKIP_HINT "or pass --no-pgbouncer."
 
@@ -220,7 +221,7 @@ static int add_users(const struct setup *setup, const char *path, struct error *
             text_add(&text, "%s\n", *line);
         }
     }
-    text_add(&text, "\"" CONTROLLER_ROLE "\" \"%s\"\n", setup->bundle.controller_password);
+    text_add(&text, "\"" CONTROLLER_ROLE "\" \"%s\"\n", verifier_format(setup->bundle.controller_password));
     if (setup->host.pooler == POOLER_NEW) {
         text_add(&text, "\"" POOLER_ROLE "\" \"%s\"\n", setup->bundle.pooler_password);
     }

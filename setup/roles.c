@@ -3,6 +3,7 @@
 
 #include "setup/pooler.h"
 #include "setup/server.h"
+#include "setup/verifier.h"
 
 /* The same as in docs/manual.md, with its optional grants. */
 static const char controller_grants[] =
@@ -58,16 +59,9 @@ static bool plan_roles(struct setup *setup)
 /* The server gets only the verifier. */
 static void create_role(struct session *session, const char *name, const char *options, const char *password)
 {
-    char *verifier = session->code == ERR_OK
-                         ? PQencryptPasswordConn(session->conn, password, name, "scram-sha-256")
-                         : NULL;
-    if (verifier == NULL && session->code == ERR_OK) {
-        session->code = error_set(session->err, ERR_IO, "%s", text_trim(PQerrorMessage(session->conn)));
-    }
     bool exists = session_holds(session, text_printf("to_regrole('%s') IS NOT NULL", name));
     (void)session_run(session, "%s ROLE %s LOGIN %s PASSWORD %s", exists ? "ALTER" : "CREATE", name, options,
-                      session_literal(session, verifier == NULL ? "" : verifier));
-    PQfreemem(verifier);
+                      session_literal(session, verifier_format(password)));
 }
 
 static int run_roles(struct setup *setup, struct error *err)

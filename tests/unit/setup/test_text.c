@@ -16,6 +16,7 @@
 #include "setup/spec_edit.h"
 #include "setup/system.h"
 #include "setup/text.h"
+#include "setup/verifier.h"
 
 static void test_block_is_removed_only_with_both_of_its_lines(void **state)
 {
@@ -137,12 +138,22 @@ static void test_spec_edits_fit_what_the_controllers_print(void **state)
     assert_string_equal(spec_remove(spec_remove(two, "nodes", "_db"), "frontends", "db1"), one);
 }
 
+/* Computed with Python's hashlib. */
+static void test_verifier_depends_only_on_the_password(void **state)
+{
+    (void)state;
+    assert_string_equal(verifier_format("0123456789abcdef"), "SCRAM-SHA-256$1:MVKw9561AcsnuqsnCqNVWg=="
+                                                             "$VF7gmi13baDqKfsa7RV9tHnrJ/6wS6+IMwnPZLX+E1w="
+                                                             ":MJlkPNZVU6wRvooxpC9ru2nFstJSem84TN05nmmXLAQ=");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_block_is_removed_only_with_both_of_its_lines),
         cmocka_unit_test(test_values_stay_on_their_line),
         cmocka_unit_test(test_subnets),
+        cmocka_unit_test(test_verifier_depends_only_on_the_password),
         cmocka_unit_test(test_edit_keeps_mode_link_and_first_version),
         cmocka_unit_test(test_ini_edit_comments_out_what_it_replaces),
         cmocka_unit_test(test_rerouting_keeps_other_options),

@@ -1,0 +1,44 @@
+#include "setup/verifier.h"
+
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/sha.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "setup/text.h"
+
+enum { KEY_SIZE = SHA256_DIGEST_LENGTH, SALT_SIZE = 16 };
+
+static void sign(const void *key, size_t key_size, const char *label, unsigned char ret_mac[KEY_SIZE])
+{
+    const unsigned char *bytes = (const unsigned char *)label;
+    if (HMAC(EVP_sha256(), key, (int)key_size, bytes, strlen(label), ret_mac, NULL) == NULL) {
+        abort();
+    }
+}
+
+static const char *base64(const unsigned char *bytes, int size)
+{
+    unsigned char text[2 * KEY_SIZE];
+    (void)EVP_EncodeBlock(text, bytes, size);
+    return text_printf("%s", (const char *)text);
+}
+
+/* RFC 5802, section 3. */
+const char *verifier_format(const char *random_password)
+{
+    unsigned char salt[KEY_SIZE], salted[KEY_SIZE], client_key[KEY_SIZE], stored_key[KEY_SIZE],
+        server_key[KEY_SIZE];
+    size_t length = strlen(random_password);
+    sign(random_password, length, "pgregent salt", salt);
+    if (PKCS5_PBKDF2_HMAC(random_password, (int)length, salt, SALT_SIZE, 1, EVP_sha256(), KEY_SIZE, salted) !=
+        1) {
+        abort();
+    }
+    sign(salted, KEY_SIZE, "Client Key", client_key);
+    sign(salted, KEY_SIZE, "Server Key", server_key);
+    (void)SHA256(client_key, KEY_SIZE, stored_key);
+    return text_printf("SCRAM-SHA-256$1:%s$%s:%s", base64(salt, SALT_SIZE), base64(stored_key, KEY_SIZE),
+                       base64(server_key, KEY_SIZE));
+}
