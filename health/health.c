@@ -28,6 +28,8 @@ enum {
     CALM_TICK_MS = 100,
     ALERT_TICK_MS = 50,
     FIRST_TICK_MS = 10, /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
+    /* So many clusters get the full pace. More share it, or an overload would cause alerts that add to it. */
+    FULL_ALERTS = 3,
     ALERT_MS = 5000,    /* After each change of a verdict in the cluster. */
     LOGIN_EVERY_MS = 30000,
     /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
@@ -88,6 +90,7 @@ struct health {
     char passfile[PATH_SIZE_MAX];
     char sslmode[16];
     uint64_t login_every_ms;
+    unsigned n_alerts; /* Clusters that had one at the last tick. */
     void (*observed)(void *data, const struct observation *observation);
     void (*closed)(void *data);
     void *data;
@@ -108,9 +111,12 @@ static uint64_t pace_ms(const struct cluster *cluster)
 {
     uint64_t now = uv_now(cluster->health->loop);
     uint64_t left_ms = cluster->alert_until_ms > now ? cluster->alert_until_ms - now : 0;
-    return left_ms == 0                         ? cluster->settings.probe_interval_ms
-           : left_ms > ALERT_MS - ALERT_TICK_MS ? FIRST_TICK_MS
-                                                : ALERT_TICK_MS;
+    uint64_t calm_ms = cluster->settings.probe_interval_ms, n_alerts = cluster->health->n_alerts;
+    if (left_ms > 0 && n_alerts > FULL_ALERTS) {
+        uint64_t shared_ms = ALERT_TICK_MS * n_alerts / FULL_ALERTS;
+        return shared_ms < calm_ms ? shared_ms : calm_ms;
+    }
+    return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - ALERT_TICK_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
 }
 
 static void raise_alert(struct cluster *cluster)
@@ -507,6 +513,10 @@ static void on_tick(uv_timer_t *timer)
     uint64_t late_ms = clock_ms > health->due_clock_ms ? clock_ms - health->due_clock_ms : 0;
     uint64_t tick_ms = CALM_TICK_MS;
     free_clusters(health, false);
+    health->n_alerts = 0;
+    for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
+        health->n_alerts += cluster->alert_until_ms > now;
+    }
     for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
         tick_ms = pace_ms(cluster) < tick_ms ? pace_ms(cluster) : tick_ms;
     }

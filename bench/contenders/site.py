@@ -11,8 +11,8 @@ from lab.wires import Bridge, Switch
 ROUND_TRIP_MS = 20
 DISK_BYTES_PER_SECOND = 125_000_000
 PROFILES = {
-    "local": "one site, without TLS or a WAL archive",
-    "production": "TLS, a WAL archive, and a PgBouncer on each host",
+    "local": "one site, roles as `pgregent init` creates them, no TLS or WAL archive",
+    "production": "TLS, 4096 SCRAM iterations, a WAL archive, and a PgBouncer on each host",
     "distant": f"three sites, {ROUND_TRIP_MS} ms apart",
     "dirty": "700 MB of dirty buffers, on disks that write 125 MB/s",
 }
@@ -28,6 +28,8 @@ class Site:
         self.lab = Lab(wires=Switch if profile == "distant" else Bridge, disks=profile == "dirty")
         self.production = Production(self.lab) if profile == "production" else None
         self.servers: list[Any] = self.production.servers if self.production else postgres.cluster(self.lab)
+        if not self.production:
+            postgres.use_quick_logins(self.servers[0])
         self.client = self.lab.host("client", "10.0.3.1")
         for server in self.servers if profile == "dirty" else ():
             server.configure(**DIRTY_SETTINGS)

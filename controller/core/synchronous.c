@@ -182,8 +182,8 @@ static bool awaits_first_stamp(const struct core *core)
     const struct record *record = &core->record;
     const struct observation *seen = view_after(core, record->primary, core->rules_since_ms + TICK_MS);
     struct stamp stamp;
-    return record->recovery.id == 0 && record->n_rules == 1 && seen != NULL &&
-           stamp_parse(seen->stamp, &stamp) && stamp.epoch < record->epoch && record->rules[0].acks == 0;
+    return record->recovery.id == 0 && record->n_rules == 1 && record->rules[0].acks == 0 && seen != NULL &&
+           stamp_parse(seen->stamp, &stamp) && stamp.epoch < record->epoch;
 }
 
 static bool change_rule(struct core *core, struct commands *out)

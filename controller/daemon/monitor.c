@@ -13,6 +13,7 @@
 
 enum {
     NODES_EVERY_MS = 10000,
+    NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
     HOOKS_EVERY_MS = 15000,
     RETRY_MS = 3000,    /* While something is wrong, so that a fix is noticed soon. */
     LEAST_GAP_MS = 500, /* Between checks that a change of the cluster causes. */
@@ -272,8 +273,9 @@ static void attend(struct watch *watch, const struct core *core)
     bool has_changed =
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
     bool is_old = watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
-    if ((is_primary_up || (is_old && nodes != 0)) &&
-        start_job(&watch->nodes, core, has_changed, NODES_EVERY_MS)) {
+    uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
+    every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
+    if ((is_primary_up || (is_old && nodes != 0)) && start_job(&watch->nodes, core, has_changed, every_ms)) {
         watch->version = core->record.version;
         watch->checked = nodes;
         watch->streaming = streaming;

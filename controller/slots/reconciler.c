@@ -329,7 +329,8 @@ static void update_memo(struct cluster *cluster, const struct record *record)
 static void note_record(struct cluster *cluster, const struct core *core)
 {
     const struct record *record = &core->record;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
+    bool has_changed = cluster->term != core->term || cluster->version != record->version;
+    for (uint32_t i = 0; has_changed && i < NODES_MAX; i++) {
         struct watch *watch = &cluster->watches[i];
         if (cluster->term != core->term || record->nodes[i].spec.name[0] == '\0') {
             slot_view_release(&watch->view); /* Its slots may have been in use meanwhile. */

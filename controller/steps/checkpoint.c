@@ -28,7 +28,8 @@ void run_checkpoint(struct action *action, int step)
         if (is_worth_another(action)) {
             action_go(action, CHECKPOINT);
         } else {
-            action_ask(action, action->look, ASKED, "SELECT has_function_privilege('pg_switch_wal()', 'EXECUTE')");
+            action_ask(action, action->look, ASKED,
+                       "SELECT has_function_privilege('pg_switch_wal()', 'EXECUTE')");
         }
         return;
     case ASKED:

@@ -116,15 +116,21 @@ def password(role):
     return f"the-{role}-password{PASSWORD_SUFFIX}"
 
 
-def verifier(role):
+def verifier(role, iterations=None):
     """What PostgreSQL stores of the password. Under AddressSanitizer, libpq's usual 4096 SCRAM iterations allocate so much
     that logins are most of a controller's work, so that build gets fewer."""
-    iterations = 16 if "asan" in os.environ.get("PGREGENT_BUILD", "build/asan") else 4096
+    iterations = iterations or (16 if "asan" in os.environ.get("PGREGENT_BUILD", "build/asan") else 4096)
     salt = os.urandom(16)
     salted = hashlib.pbkdf2_hmac("sha256", password(role).encode(), salt, iterations)
     stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
     parts = (base64.b64encode(part).decode() for part in (salt, stored, hmac.digest(salted, b"Server Key", "sha256")))
     return "SCRAM-SHA-256${}:{}${}:{}".format(iterations, *parts)
+
+
+def use_quick_logins(primary):
+    """Give the roles that `pgregent init` creates its kind of verifier."""
+    for role in ("pgregent", "replicator"):
+        primary.sql(f"ALTER ROLE {role} PASSWORD '{verifier(role, iterations=1)}'")
 
 
 class Postgres:
@@ -308,9 +314,9 @@ def passfile(lab):
     return path
 
 
-def cluster(lab, count=3, synchronous=True):
+def cluster(lab, count=3, synchronous=True, prefix="pg", network="10.0.1"):
     """pg1 and its standbys, all streaming; with @synchronous, each commit waits for one of them."""
-    servers = [Postgres(lab.host(f"pg{number}", f"10.0.1.{number}"), template().data) for number in range(1, count + 1)]
+    servers = [Postgres(lab.host(f"{prefix}{number}", f"{network}.{number}"), template().data) for number in range(1, count + 1)]
     primary, standbys = servers[0], servers[1:]
     names = ", ".join(standby.name for standby in standbys)
     for server in servers:

@@ -1,0 +1,76 @@
+"""What idle clusters cost: ./dev bench idle [--clusters N] [--minutes N] [--write-probe always|on_demand]
+
+Prints each controller's memory and share of a core, and how many WAL segments the first cluster finishes with
+archive_timeout = 60, beside a server that pgregent does not manage.
+"""
+import argparse
+import os
+import pathlib
+import sys
+import time
+from typing import Any
+
+import yaml
+
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT / "tests"))
+os.environ.setdefault("PGREGENT_BUILD", str(ROOT / "build"))
+
+from lab import postgres  # noqa: E402
+from lab.controllers import Controllers  # noqa: E402
+from lab.hosts import Lab, wait_for  # noqa: E402
+from soak import cpu_seconds, memory_mb  # noqa: E402
+
+SEGMENT_NUMBER = "SELECT (pg_current_wal_insert_lsn() - '0/0')::int8 / (16 << 20)"
+SETTLE_S = 10  # The controllers watch a new cluster more closely.
+
+
+def start_servers(lab: Lab, number: int) -> list[Any]:
+    servers: list[Any] = postgres.cluster(lab, prefix=f"pg{number}n", network=f"10.1.{number}")
+    postgres.use_quick_logins(servers[0])
+    return servers
+
+
+def adopt(group: Controllers, name: str, servers: list[Any], write_probe: str) -> None:
+    path = group.operator.directory / f"{name}.yaml"
+    path.write_text(yaml.safe_dump(group.specification(*servers, cluster=name, detection={"write_probe": write_probe})))
+    wait_for(lambda: group.cli("apply", "-f", path) or True, f"{name} is applied", every=0.5)
+    wait_for(lambda: group.cli("status", name)["failover_ready"]["ready"], f"{name} is ready", every=0.5)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev bench idle", description=__doc__.split("\n", maxsplit=1)[0])
+    parser.add_argument("--clusters", type=int, default=30)
+    parser.add_argument("--minutes", type=float, default=5)
+    parser.add_argument("--write-probe", choices=("always", "on_demand"), default="always")
+    options = parser.parse_args()
+    with Lab() as lab:
+        clusters = {f"cluster{number}": start_servers(lab, number) for number in range(1, options.clusters + 1)}
+        compared = {"managed": clusters["cluster1"][0], "unmanaged": start_servers(lab, 0)[0]}
+        group = Controllers(lab, keeps_journal=False, log={"level": "info"})
+        group.start()
+        for name, servers in clusters.items():
+            adopt(group, name, servers, options.write_probe)
+        for server in compared.values():
+            server.configure(archive_timeout=60)
+            server.sql("CHECKPOINT")
+            server.sql("SELECT pg_switch_wal()")
+        time.sleep(SETTLE_S)
+
+        segments = {name: server.value(SEGMENT_NUMBER) for name, server in compared.items()}
+        seconds, began = {member: cpu_seconds(member.process) for member in group}, time.monotonic()
+        time.sleep(60 * options.minutes)
+        shares = {member: (cpu_seconds(member.process) - seconds[member]) / (time.monotonic() - began)
+                  for member in group}
+        print(f"PostgreSQL {postgres.version()}, {options.clusters} clusters of three, {options.minutes:g} minutes")
+        leader = group.leader()
+        for member, share in shares.items():
+            role = "leader" if member is leader else "follower"
+            print(f"{member.name} ({role}): {share:.1%} of a core, {memory_mb(member.process):.0f} MB")
+        for name, server in compared.items():
+            print(f"WAL segments, {name}: {server.value(SEGMENT_NUMBER) - segments[name]}")
+        return int(any(group.cli("history", name) for name in clusters))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
