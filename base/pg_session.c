@@ -394,8 +394,12 @@ static void keep_result(struct pg_session *session, PGresult *result)
     if (is_error(result)) {
         on_notice(session, result);
     }
-    if (is_error(query->result)) {
+    bool is_other = query->result != NULL && query->n_others > 0;
+    if (is_error(query->result) || (is_other && is_error(result))) {
         PQclear(result);
+    } else if (is_other) {
+        *query->others++ = result;
+        query->n_others--;
     } else {
         PQclear(query->result);
         query->result = result;
@@ -543,6 +547,12 @@ int pg_session_query(struct pg_session *session, struct pg_query *query, const c
         (void)uv_timer_start(&session->timer, on_timer, 0, 0);
     }
     return 0;
+}
+
+void pg_query_keep_others(struct pg_query *query, PGresult **ret_results, unsigned n)
+{
+    query->others = ret_results;
+    query->n_others = n;
 }
 
 void pg_session_close(struct pg_session *session)

@@ -51,6 +51,8 @@ struct pg_query {
     struct pg_query *next;
     char *sql;
     uint64_t deadline_ms;
+    PGresult **others;
+    unsigned n_others; /* Still to come. */
     void (*cb)(struct pg_query *query, const struct error *err);
 };
 typedef void (*pg_query_cb)(struct pg_query *query, const struct error *err);
@@ -65,6 +67,10 @@ typedef void (*pg_query_cb)(struct pg_query *query, const struct error *err);
  *   ERR_CANCELED       the session ended before this was sent, or its owner closed it */
 int pg_session_query(struct pg_session *session, struct pg_query *query, const char *sql,
                      uint64_t deadline_ms, pg_query_cb cb);
+
+/* For a query of 1 + @n statements that was just queued: only the first one's result or error goes to the callback.
+ * The results of the others go to @ret_results, for the caller to free; an error leaves the rest untouched. */
+void pg_query_keep_others(struct pg_query *query, PGresult **ret_results, unsigned n);
 
 /* What is pending is called back with ERR_CANCELED, later; @on_end is not called any more. Never waits, and
  * cancels nothing at the server. The session is gone for the caller and frees itself. */

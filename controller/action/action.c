@@ -29,6 +29,7 @@ static struct frame *top(struct action *action)
 static void free_action(struct action *action)
 {
     action->executor->policy->release(action);
+    ahead_release(&action->ahead);
     free(action->notes);
     free(action->description);
     free(action);
@@ -48,12 +49,18 @@ static void drive(struct action *action)
     }
 }
 
-void action_expect(struct action *action, int next)
+static void await(struct action *action, int next)
 {
     top(action)->step = next;
     action->pending++;
     action->is_ready = false;
     action->answer = NULL; /* Gone when the present callback returns. */
+}
+
+void action_expect(struct action *action, int next)
+{
+    ahead_outdate(&action->ahead);
+    await(action, next);
 }
 
 static void close_look(struct action *action)
@@ -244,15 +251,33 @@ void action_ask(struct action *action, struct pg_session *session, int next, con
     if (server != NULL && session != server->session && !server->is_claimed) {
         session = NULL; /* Who was deposed learns it here, not at his deadline. */
     }
+    const PGresult *answer = ahead_take(&action->ahead, session, sql);
+    if (answer != NULL) {
+        action->answer = answer;
+        action_go(action, next);
+        return;
+    }
+    action->answer = NULL; /* It may be one that came ahead, which is freed now. */
     remaining_ms = remaining_ms < LEAST_PATIENCE_MS ? LEAST_PATIENCE_MS : remaining_ms;
     int code = session == NULL ? ERR_CLOSED
-                               : pg_session_query(session, &action->query, sql, remaining_ms, on_answer);
+                               : ahead_send(&action->ahead, session, &action->query, sql, remaining_ms, on_answer);
     if (code != ERR_OK) {
         action_fail(action, code, "%s", error_text(code));
         return;
     }
     action->asked = session;
-    action_expect(action, next);
+    await(action, next);
+}
+
+void action_ask_ahead(struct action *action, const char *format, ...)
+{
+    char sql[SQL_SIZE];
+    va_list args;
+    va_start(args, format);
+    int length = vsnprintf(sql, sizeof sql, format, args);
+    va_end(args);
+    assert(length > 0 && (size_t)length < sizeof sql);
+    ahead_announce(&action->ahead, sql);
 }
 
 const char *action_text(const struct action *action, int row, int column)

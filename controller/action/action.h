@@ -18,6 +18,7 @@
 #define ACTION_ACTION_H
 
 #include "base/pg_session.h"
+#include "controller/action/ahead.h"
 #include "controller/action/engine.h"
 #include "controller/action/server.h"
 
@@ -62,6 +63,7 @@ struct action {
     struct pg_session *look;  /* A session of its own, which claims nothing. */
     struct pg_session *asked; /* Where the query is; NULL: nowhere. */
     struct pg_query query;
+    struct ahead ahead;
     const PGresult *answer; /* Valid in the step after action_ask(). */
     struct error error;     /* The last failure. */
     uint32_t source;        /* Slot of the node that is read from; see action_reach(). */
@@ -88,6 +90,9 @@ void action_cancel(struct action *action, int code, const char *why);
 
 void action_ask(struct action *action, struct pg_session *session, int next, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Announce a SELECT without side effects that will probably be asked right after the next statement, in the same
+ * session and with the same text: see ahead.h. */
+void action_ask_ahead(struct action *action, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A session to @node that claims nothing: what a new connection sees, or what may take long. */
 void action_open(struct action *action, const struct node_spec *node, int next);
 /* To read from a node, over action_source(): the claimed session, where there is one, or else a new one. */

@@ -217,6 +217,7 @@ void run_follow(struct action *action, int step)
         return;
     case VET: action_call(action, run_examine_login, LOOK); return;
     case LOOK:
+        freeze_ask_ahead(action);
         action_ask(action, action->server->session, SEEN,
                    "SELECT pg_is_in_recovery(), %s, CASE WHEN pg_is_in_recovery() THEN %s = 0 END,"
                    " pg_last_wal_replay_lsn(), current_setting('recovery_min_apply_delay') <> '0',"
@@ -295,7 +296,10 @@ void run_follow(struct action *action, int step)
         want_following(action, command->upstream, name, action->notes->slot);
         action_call(action, run_write, POINTED);
         return;
-    case POINTED: action_call(action, run_open_archive, WAIT); return;
+    case POINTED:
+        action->notes->has_pointed = true;
+        action_call(action, run_open_archive, WAIT);
+        return;
     case WAIT: action_ask(action, action->server->session, WAITED, "SELECT %s", is_streaming); return;
     case WAITED:
         if (!action_true(action, 0, 0)) {

@@ -115,6 +115,19 @@ void run_identify(struct action *action, int step)
     }
 }
 
+static const char *position_kind(void)
+{
+    return MUTANT("r4-received-counts") ? "receive" : "replay";
+}
+
+void freeze_ask_ahead(struct action *action)
+{
+    action_ask_ahead(action, "%s", identify_sql);
+    if (action->record.nodes[action->command.node].frozen_epoch == action->command.epoch) {
+        action_ask_ahead(action, look_sql, position_kind());
+    }
+}
+
 void want_unfrozen(struct action *action)
 {
     want_back(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
@@ -219,7 +232,10 @@ void run_freeze(struct action *action, int step)
     enum { IN_RECOVERY, REPLAY_LSN, STARTUP, RECEIVER, IS_PARKED }; /* Columns of look_sql. */
     uint64_t now = uv_now(action->executor->options.loop);
     switch (step) {
-    case START: action_call(action, run_claim, CLAIMED); return;
+    case START:
+        freeze_ask_ahead(action);
+        action_call(action, run_claim, CLAIMED);
+        return;
     case CLAIMED:
         if (action->command.kind == COMMAND_FREEZE &&
             record_is_bystander(&action->record, action->command.node)) {
@@ -256,9 +272,7 @@ void run_freeze(struct action *action, int step)
         }
         action_call(action, run_configure, LOOK);
         return;
-    case LOOK:
-        action_ask(action, session, SEEN, look_sql, MUTANT("r4-received-counts") ? "receive" : "replay");
-        return;
+    case LOOK: action_ask(action, session, SEEN, look_sql, position_kind()); return;
     case SEEN: {
         const char *receiver = action_text(action, 0, RECEIVER);
         bool is_attached = strcmp(receiver, "attached") == 0;

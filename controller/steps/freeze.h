@@ -18,4 +18,7 @@ void want_unfrozen(struct action *action);
 /* The rest of it: restore_command, which the role may lack the right to. */
 void run_unfreeze_archive(struct action *action, int step);
 
+/* Announce the reads with which run_freeze() begins on a claimed node: see action_ask_ahead(). */
+void freeze_ask_ahead(struct action *action);
+
 #endif

@@ -76,6 +76,25 @@ static nodeset slot_owners(const struct action *action)
     return owners;
 }
 
+enum { EXAMINE_SQL_SIZE = 1024 };
+
+static char *examine_format(const struct action *action, char *ret_sql, size_t size)
+{
+    const struct position held = action->record.nodes[action->command.node].frozen;
+    char end[LSN_TEXT_SIZE];
+    (void)snprintf(
+        ret_sql, size,
+        "SELECT pg_is_in_recovery(),"
+        " pg_is_in_recovery() AND pg_last_wal_receive_lsn() < '%1$s' AND EXISTS (SELECT FROM pg_ls_waldir(),"
+        " pg_size_bytes(current_setting('wal_segment_size')) AS bytes,"
+        " div(('%1$s'::pg_lsn - '0/1')::numeric, bytes) AS number WHERE name ~ '^[0-9A-F]{24}$'"
+        " AND ('x' || left(name, 8))::bit(32)::int > %2$" PRIu32
+        " AND ('x' || substr(name, 9, 8))::bit(32)::int8 * (4294967296 / bytes)"
+        " + ('x' || substr(name, 17))::bit(32)::int8 = number)",
+        lsn_format(held.lsn, end, sizeof end), held.timeline);
+    return ret_sql;
+}
+
 /* A leader may have had it fetch WAL from another standby, and given that up. Then it holds more than it was chosen for,
  * or is about to. It holds less where a deposed leader's clone has taken the place of its files, which no freeze prevents (R11).
  * Who accepts a loss has not accepted that one (R14).
@@ -87,20 +106,10 @@ static nodeset slot_owners(const struct action *action)
 static void run_examine_candidate(struct action *action, int step)
 {
     enum { START, SEEN, FROZEN };
-    const struct position held = action->record.nodes[action->command.node].frozen;
-    char end[LSN_TEXT_SIZE];
+    char sql[EXAMINE_SQL_SIZE];
     switch (step) {
     case START:
-        action_ask(
-            action, action->server->session, SEEN,
-            "SELECT pg_is_in_recovery(),"
-            " pg_is_in_recovery() AND pg_last_wal_receive_lsn() < '%1$s' AND EXISTS (SELECT FROM pg_ls_waldir(),"
-            " pg_size_bytes(current_setting('wal_segment_size')) AS bytes,"
-            " div(('%1$s'::pg_lsn - '0/1')::numeric, bytes) AS number WHERE name ~ '^[0-9A-F]{24}$'"
-            " AND ('x' || left(name, 8))::bit(32)::int > %2$" PRIu32
-            " AND ('x' || substr(name, 9, 8))::bit(32)::int8 * (4294967296 / bytes)"
-            " + ('x' || substr(name, 17))::bit(32)::int8 = number)",
-            lsn_format(held.lsn, end, sizeof end), held.timeline);
+        action_ask(action, action->server->session, SEEN, "%s", examine_format(action, sql, sizeof sql));
         return;
     case SEEN:
         if (action_true(action, 0, 1)) {
@@ -135,7 +144,14 @@ void run_install(struct action *action, int step)
         strcmp(action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value, RULE_FENCED) == 0;
     char list[LIST_SIZE], drop[SQL_SIZE / 2];
     switch (step) {
-    case START: action_call(action, run_claim, CLAIMED); return;
+    case START:
+        if (is_candidate) {
+            char sql[EXAMINE_SQL_SIZE];
+            action_ask_ahead(action, "%s", examine_format(action, sql, sizeof sql));
+            freeze_ask_ahead(action);
+        }
+        action_call(action, run_claim, CLAIMED);
+        return;
     case CLAIMED:
         if (is_candidate) {
             action_call(action, run_examine_candidate, HOLD);

@@ -31,6 +31,7 @@ struct notes {
     char reloaded[32];    /* The node's clock when it was last told to reload, in seconds. */
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
     uint64_t marker;
+    bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */
     uint32_t timeline;        /* The source's; its ancestors are in record.timelines then. */
     uint64_t end;             /* Of what the source had on disk when it was asked for its timelines. */
     bool has_superuser_login; /* See run_examine_login(). */

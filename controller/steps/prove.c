@@ -59,6 +59,24 @@ static const char *count_holders(struct action *action)
     return NULL;
 }
 
+/* FOLLOW reads from the primary in the same session, and would wait behind each look. Until it has pointed a standby
+ * there, a look finds nothing new, unless an earlier leader did that. */
+static bool gives_way(const struct action *action)
+{
+    enum { LOOK_AT_LEAST_EVERY_MS = 400 };
+    bool is_any_preparing = false, is_any_pointed = action->notes->has_pointed;
+    for (const struct action *other = action->executor->actions; other != NULL; other = other->next) {
+        if (other->command.kind == COMMAND_FOLLOW &&
+            strcmp(other->record.settings.cluster, action->record.settings.cluster) == 0) {
+            is_any_preparing = true;
+            is_any_pointed |= other->notes->has_pointed;
+        }
+    }
+    action->notes->has_pointed = is_any_pointed;
+    return is_any_preparing && !is_any_pointed && action->record.recovery.step == STEP_PROMOTED &&
+           uv_now(action->executor->options.loop) - action->since < LOOK_AT_LEAST_EVERY_MS;
+}
+
 void run_prove(struct action *action, int step)
 {
     enum { START, MARK, MARKED, IDENTIFIED, LOOK, SEEN };
@@ -86,6 +104,11 @@ void run_prove(struct action *action, int step)
         action_go(action, LOOK);
         return;
     case LOOK:
+        if (gives_way(action)) {
+            action_wait(action, POLL_MS, LOOK, "no standby follows it yet");
+            return;
+        }
+        action->since = uv_now(action->executor->options.loop);
         /* The limit is read after the walsenders, whose positions it is compared with. */
         action_ask(action, action_source(action), SEEN,
                    "SELECT application_name, flush_lsn, pg_current_wal_flush_lsn(), slot_name"

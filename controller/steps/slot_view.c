@@ -41,7 +41,7 @@ enum column {
     LIST,
 };
 
-void slot_view_ask(struct action *action, struct pg_session *session, int next)
+static char *format_question(const struct pg_session *session, char ret_sql[SQL_SIZE])
 {
     static const char since_17[] =
         ", failover, synced, current_setting('sync_replication_slots')::bool,"
@@ -51,8 +51,8 @@ void slot_view_ask(struct action *action, struct pg_session *session, int next)
         " has_parameter_privilege('synchronized_standby_slots', 'ALTER SYSTEM'),"
         " has_function_privilege('pg_log_standby_snapshot()', 'EXECUTE'),"
         " current_setting('synchronized_standby_slots')";
-    action_ask(
-        action, session, next,
+    (void)snprintf(
+        ret_sql, SQL_SIZE,
         "SELECT pg_is_in_recovery(), current_setting('server_version_num'),"
         " pg_size_bytes(current_setting('wal_segment_size')), current_setting('max_replication_slots'),"
         " current_setting('max_slot_wal_keep_size') <> '-1',"
@@ -63,6 +63,19 @@ void slot_view_ask(struct action *action, struct pg_session *session, int next)
         " wal_status = 'lost', coalesce(xmin, catalog_xmin) IS NOT NULL, restart_lsn%s"
         " FROM pg_control_checkpoint() LEFT JOIN pg_get_replication_slots() ON true ORDER BY slot_name",
         session != NULL && pg_session_server_version(session) >= 170000 ? since_17 : "");
+    return ret_sql;
+}
+
+void slot_view_ask(struct action *action, struct pg_session *session, int next)
+{
+    char sql[SQL_SIZE];
+    action_ask(action, session, next, "%s", format_question(session, sql));
+}
+
+void slot_view_ask_ahead(struct action *action, const struct pg_session *session)
+{
+    char sql[SQL_SIZE];
+    action_ask_ahead(action, "%s", format_question(session, sql));
 }
 
 static uint64_t number(const struct action *action, enum column column)

@@ -56,6 +56,7 @@ struct slot_view {
 
 /* Ask the server behind @session. Step @next passes action->answer to slot_view_read(). */
 void slot_view_ask(struct action *action, struct pg_session *session, int next);
+void slot_view_ask_ahead(struct action *action, const struct pg_session *session);
 void slot_view_read(const struct action *action, struct slot_view *ret_view);
 void slot_view_release(struct slot_view *view);
 

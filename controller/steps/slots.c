@@ -117,6 +117,7 @@ static void run_provide(struct action *action, int step)
     char slot[SLOT_NAME_SIZE], name[64];
     switch (step) {
     case START:
+        slot_view_ask_ahead(action, action_source(action));
         action_ask(action, action_source(action), ENDED,
                    "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_replication"
                    " LEFT JOIN pg_replication_slots ON active_pid = pid"

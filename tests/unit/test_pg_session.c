@@ -128,6 +128,30 @@ static void test_statements_are_answered_in_order(void **state)
     assert_int_equal(seen.ended, 0);
 }
 
+static void test_other_results_are_kept_up_to_an_error(void **state)
+{
+    (void)state;
+    struct seen seen;
+    struct pg_target where = target();
+    struct question questions[2];
+    PGresult *others[3] = {NULL}, *none = NULL;
+    open_session(&seen, &where, 0);
+    ask(&seen, &questions[0], "SELECT 1; SELECT 2; SELECT 1/0; SELECT 4", 0);
+    pg_query_keep_others(&questions[0].query, others, 3);
+    ask(&seen, &questions[1], "SELECT 1/0; SELECT 2", 0);
+    pg_query_keep_others(&questions[1].query, &none, 1);
+    run_until(&seen.answered, 2);
+    assert_int_equal(questions[0].err.code, 0);
+    assert_string_equal(questions[0].value, "1");
+    assert_string_equal(PQgetvalue(others[0], 0, 0), "2");
+    assert_null(others[1]);
+    assert_null(others[2]);
+    assert_string_equal(questions[1].err.sqlstate, "22012");
+    assert_null(none);
+    PQclear(others[0]);
+    close_session(&seen);
+}
+
 static void test_replication_session_takes_sql(void **state)
 {
     (void)state;
@@ -575,6 +599,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_loop, close_loop)
     const struct CMUnitTest tests[] = {
         TEST(test_statements_are_answered_in_order),
+        TEST(test_other_results_are_kept_up_to_an_error),
         TEST(test_replication_session_takes_sql),
         TEST(test_copy_ends_the_session),
         TEST(test_failed_logins_say_why),
