@@ -9,6 +9,7 @@ from jepsen import ROOT, campaigns, capabilities, checker, totals
 from jepsen.checker import append, history
 
 CODES = {"valid": 0, "invalid": 1, "unknown": 3}
+PRODUCTION_HELP = "servers with TLS, a WAL archive and PostgreSQL's default timeouts"
 
 
 def check(options):
@@ -29,7 +30,7 @@ def run(options):
     seed = random.randrange(10 ** 6) if options.seed is None else options.seed
     directory, result = campaigns.perform(options.campaign, seed, options.seconds, options.faults,
                                           counts=options.seed is None and options.faults is None and not options.ssh_node,
-                                          ssh_node=options.ssh_node)
+                                          ssh_node=options.ssh_node, production=options.production)
     print(f"{options.campaign}, seed {seed}: {result['verdict']}: {directory}/report.html", flush=True)
     for reason in result["reasons"]["invalid"] + result["reasons"]["unknown"]:
         print(f"  {reason}")
@@ -40,10 +41,10 @@ def repeat(options):
     """Run after run, each in a process of its own: they may need different builds, and none takes the others along."""
     end = time.monotonic() + 60 * options.minutes
     codes = set()
-    transport = ["--ssh-node"] if getattr(options, "ssh_node", False) else []
+    flags = ["--ssh-node"] * getattr(options, "ssh_node", False) + ["--production"] * options.production
     while not codes or time.monotonic() < end:
         name = options.campaign or campaigns.least_tried()
-        codes.add(subprocess.run([ROOT / "dev", "jepsen", name, *transport], check=False).returncode)
+        codes.add(subprocess.run([ROOT / "dev", "jepsen", name, *flags], check=False).returncode)
     return CODES["invalid"] if CODES["invalid"] in codes else max(codes)
 
 
@@ -62,6 +63,7 @@ def main():
     command.set_defaults(run=lambda _: print(totals.write(campaigns.read_ledger())))
     command = commands.add_parser("nightly", help="all campaigns, each as long as the others")
     command.add_argument("--minutes", type=float, default=60, help="begin runs for so long; default: %(default)s")
+    command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)
     command.set_defaults(campaign=None)
     for name, plan in campaigns.CAMPAIGNS.items():
         command = commands.add_parser(name, help=f"runs of {plan.seconds} seconds" if plan.seconds else "faults in turn")
@@ -71,6 +73,7 @@ def main():
         command.add_argument("--faults", type=lambda words: words.split(","), metavar="NAME,…",
                              help="these, instead of the campaign's; such a run does not count either")
         command.add_argument("--ssh-node", action="store_true", help="that hook instead of agents; it does not count either")
+        command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)
         command.set_defaults(run=run, campaign=name)
     options = parser.parse_args()
     return repeat(options) if getattr(options, "minutes", 0) else options.run(options)

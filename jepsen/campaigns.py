@@ -61,10 +61,11 @@ def least_covered(plan):
     return sorted(plan.kinds, key=count.__getitem__)[:plan.part]
 
 
-def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False, ssh_node=False):
+def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False, ssh_node=False, production=False):
     """One run of a campaign, with its report; @kinds: of faults, instead of its own. If it @counts it is in the ledger, whatever
-    became of it. With @ssh_node, that hook takes the place of the agents."""
+    became of it. With @ssh_node, that hook takes the place of the agents. @production: on the servers of that profile."""
     plan = CAMPAIGNS[name]
+    plan = dataclasses.replace(plan, cluster={**plan.cluster, "production": production})
     if ssh_node:
         plan = dataclasses.replace(plan, kinds=[kind for kind in plan.kinds if not re.match(r"A\d", kind)],
                                    cluster={**plan.cluster, "ssh_node": True})
@@ -74,7 +75,8 @@ def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False, 
     directory = directory or RUNS / f"{time.strftime('%Y%m%d-%H%M%S')}-{name}-{seed}"
     result = run(directory, seed, plan)
     result["campaign"] = name
-    result["command"] = command(name, seed, seconds, kinds) + (" --ssh-node" if ssh_node else "")
+    result["production"] = production
+    result["command"] = command(name, seed, seconds, kinds) + " --ssh-node" * ssh_node + " --production" * production
     if counts:
         enter(result, directory.name)
     (directory / "report.html").write_text(report.render(result, directory))
@@ -96,7 +98,8 @@ def enter(result, directory):
     def longest(spans):
         return round(max((end - begin for begin, end in spans), default=0), 1)
 
-    line = {**{key: result[key] for key in ("campaign", "verdict", "seed", "began", "seconds", "commit", "postgres", "operations")},
+    line = {**{key: result[key] for key in ("campaign", "verdict", "seed", "began", "seconds", "commit", "postgres", "production",
+                                          "operations")},
             "recoveries": collections.Counter(recovery["kind"] for recovery in result["recoveries"]),
             "faults": collections.Counter(fault["fault"] for fault in result["faults"] if "proof" in fault),
             "worst": {"silence_s": longest(result["silences"]), "healing_s": longest(result["healings"])},

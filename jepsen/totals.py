@@ -65,7 +65,7 @@ def paragraph(text):
 def campaign_table(lines):
     groups = collections.defaultdict(list)
     for line in lines:
-        groups[line["campaign"], line["postgres"]].append(line)
+        groups[line["campaign"], line["postgres"] + (", production" if line.get("production") else "")].append(line)
     rows = [(f"{campaign}, PostgreSQL {postgres}", add_up(runs)) for (campaign, postgres), runs in sorted(groups.items())]
     rows.append(("**total**", add_up(lines)))
     return table(["campaign", "runs", "valid", "invalid", "unknown", "minutes", "acknowledged", "failovers", "switchovers",

@@ -16,28 +16,36 @@ from lab import postgres
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.frontends import PgBouncer
 from lab.hosts import Lab, wait_for
+from lab.production import ProductionServers
 from lab.writer import Writer, check
 
 # A scenario should not wait for what is long by default, nor end because this machine is slow. The cool-down would end
 # all that follow the first failover.
 SETTINGS = {"failover": {"cooldown": "0s"}, "durability": {"degrade_after": "4s"},
             "switchover": {"deadline": "60s", "pause_deadline": "30s"}}
+SMALL_DISKS = "wal_keep_size = 256MB\nmax_slot_wal_keep_size = 512MB\n"  # Those of the lab have 2 GB.
 POLL = 0.1  # Seconds between two questions to the controllers: each is a process with a TLS handshake.
 
 
 class Cluster:
     """`servers` never change their places, whoever is the primary. @interval: seconds from write to write. Agents
-    stop, start and repair the servers; with @ssh_node, that hook does.
+    stop, start and repair the servers; with @ssh_node, that hook does. With @production, there are three servers of that
+    profile, and everybody verifies their certificates.
     """
 
-    def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, **settings):
+    def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, production=False, **settings):
         self.is_sound = False
         self.lab = lab or Lab()
-        self.servers = postgres.cluster(self.lab, count)
+        site = ProductionServers(self.lab, SMALL_DISKS) if production else None
+        self.servers = site.servers if site else postgres.cluster(self.lab, count)
+        self.server_ca = site.ca if site else None
         self.frontends = self.make_frontends()
         self.client = self.lab.host("client", "10.0.3.1")
         hooks = [*(frontend.hook() for frontend in self.frontends), *(node_hooks(self.lab) if ssh_node else ())]
         self.group = Controllers(self.lab, hooks=hooks, agents=not ssh_node)
+        for member in self.group if site else ():
+            member.config["postgres"]["sslmode"] = "verify-full"
+            member.environment["PGSSLROOTCERT"] = str(site.ca)
         self.group.start()
         self.writers = []
         for server in self.servers:
@@ -47,7 +55,7 @@ class Cluster:
 
     def make_frontends(self):
         """Whom pgregent has to lead to the primary."""
-        self.pooler = PgBouncer(self.lab.host("pooler", "10.0.2.1"), self.servers[0])
+        self.pooler = PgBouncer(self.lab.host("pooler", "10.0.2.1"), self.servers[0], server_ca=self.server_ca)
         return [self.pooler]
 
     def close(self):

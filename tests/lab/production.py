@@ -54,28 +54,20 @@ def make_certificate(key, certificate, name, *options):
                    check=True, capture_output=True)
 
 
-class Production:
-    """pg1 is the primary, and each commit waits for one standby. @settings: more lines for postgresql.conf.
-    @ssh_node: in place of agents. By default one of the versions that CI runs uses it, so both are tested."""
+class ProductionServers:
+    """Only PostgreSQL and its archive. pg1 is the primary, and each commit waits for one standby.
+    @settings: more lines for postgresql.conf."""
 
-    def __init__(self, lab, settings="", ssh_node=None):
-        self.lab = lab
-        self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
+    def __init__(self, lab, settings=""):
         self.archive = lab.directory / "archive"
         self.archive.mkdir()
         postgres.give(self.archive)
         self.ca = lab.directory / "postgres-ca.crt"
         make_certificate(self.ca.with_suffix(".key"), self.ca, "PostgreSQL CA")
-        self.ssh = sshd.Access(lab, USER)
         hosts = [lab.host(f"pg{number}", f"10.0.1.{number}") for number in (1, 2, 3)]
         primary = self._make_primary(hosts[0], settings)
         self.servers = [primary, *(self._make_standby(host, primary) for host in hosts[1:])]
         primary.configure(synchronous_standby_names="ANY 1 (pg2, pg3)")
-        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca, tcp_keepidle=1, tcp_keepintvl=1)
-                        for host in hosts]
-        for host in hosts if self.uses_ssh else ():
-            self.ssh.serve(host)
-        self.group = self._make_controllers(hosts)
 
     def _make_primary(self, host, settings):
         server = postgres.Postgres(host, postgres.template().data)
@@ -103,13 +95,29 @@ class Production:
         """Give it the files that differ from node to node."""
         key, certificate, own = (server.data / name for name in ("server.key", "server.crt", "conf.d/node.conf"))
         make_certificate(key, certificate, server.name, "-CA", self.ca, "-CAkey", self.ca.with_suffix(".key"),
-                         "-addext", f"subjectAltName=IP:{server.address},DNS:{server.address}",
+                         "-addext", f"subjectAltName=IP:{server.address},DNS:{server.address},DNS:{server.name}",
                          "-addext", "basicConstraints=CA:false")
         key.chmod(0o400)
         own.parent.mkdir(exist_ok=True)
         own.write_text(f"cluster_name = '{server.name}'\n")
         postgres.give(key, certificate, own.parent, own)
         server.start()
+
+
+class Production(ProductionServers):
+    """@ssh_node: in place of agents. By default one of the versions that CI runs uses it, so both are tested."""
+
+    def __init__(self, lab, settings="", ssh_node=None):
+        super().__init__(lab, settings)
+        self.lab = lab
+        self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
+        self.ssh = sshd.Access(lab, USER)
+        hosts = [server.host for server in self.servers]
+        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca, tcp_keepidle=1, tcp_keepintvl=1)
+                        for host in hosts]
+        for host in hosts if self.uses_ssh else ():
+            self.ssh.serve(host)
+        self.group = self._make_controllers(hosts)
 
     def _make_controllers(self, hosts):
         # Copies, because an unprivileged user may not be able to enter the checkout.
