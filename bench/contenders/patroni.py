@@ -26,7 +26,8 @@ class Patroni(Contender):
             server.configure(synchronous_standby_names=None, primary_conninfo=None, cluster_name=None)
             path = server.host.directory / "patroni.yml"
             path.write_text(yaml.safe_dump(self.configuration(server)))
-            postgres.give(server.host.directory)
+            server.stop()  # Patroni would wait for ever for a postmaster that the lab has not reaped.
+            postgres.give(server.host.directory, *server.data.iterdir())
             server.host.start(["patroni", path], log="patroni", user=postgres.USER)
             wait_for(lambda: "leader" in self.roles(), "Patroni has a leader", every=0.5)
         site.spread(self.stores)
@@ -41,7 +42,6 @@ class Patroni(Contender):
                        log="etcd", env={"no_proxy": "*", "NO_PROXY": "*"})
 
     def configuration(self, server: Any) -> dict[str, Any]:
-        """Patroni takes over the running server."""
         logins = {kind: {"username": role, "password": postgres.password(role)}
                   for kind, role in (("replication", "replicator"), ("rewind", "rewinder"))}
         kept = {name: int(server.value(f"SHOW {name}")) for name in ("max_connections", "max_prepared_transactions")}
@@ -53,7 +53,8 @@ class Patroni(Contender):
             "bootstrap": {"dcs": {"synchronous_mode": True, **self.timing, "postgresql": {
                 "use_pg_rewind": True, "parameters": {**kept, "wal_keep_size": server.value("SHOW wal_keep_size")}}}},
             "postgresql": {"listen": f"*:{server.port}", "connect_address": f"{server.address}:{server.port}",
-                           "data_dir": str(server.data), "bin_dir": str(postgres.programs()), "use_unix_socket": True,
+                           "data_dir": str(server.data), "bin_dir": str(postgres.programs()),
+                           "use_unix_socket": True, "use_unix_socket_repl": True,
                            "pgpass": str(server.host.directory / "patroni.pgpass"),
                            "parameters": {"unix_socket_directories": str(server.host.storage)},
                            "authentication": {"superuser": {"username": "postgres"}, **logins}}}
