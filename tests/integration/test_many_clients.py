@@ -1,5 +1,8 @@
 """Hundreds of clients on few server connections, through a switchover and a slow failover."""
 import concurrent.futures
+import contextlib
+import os
+import signal
 
 from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.crowd import Crowd
@@ -11,6 +14,15 @@ CLIENTS, POOL, RATE = 400, 10, 40
 
 def count_waiting(pooler):
     return sum(row[3] for row in pooler.console("SHOW POOLS"))
+
+
+def crash_port_first(server):
+    """A login that reaches the dying postmaster is reset, and then PgBouncer disconnects clients even behind a relay."""
+    for pid in set(server.pids()) - {server.postmaster}:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGSTOP)
+    server.kill()
+    server.crash()
 
 
 def test_clients_without_a_transaction_stay_connected(lab, servers):
@@ -40,8 +52,9 @@ def test_clients_without_a_transaction_stay_connected(lab, servers):
             return direct, relayed.result()
 
     def fail_over():
-        servers[1].crash()
-        wait_for(lambda: all(count_waiting(pooler) >= 100 for pooler in poolers), "clients wait", 20, every=0.2)
+        crash_port_first(servers[1])
+        for pooler in poolers:
+            wait_for(lambda it=pooler: count_waiting(it) >= 100, f"clients wait in {pooler.host.name}", 30, every=0.2)
         fenced.touch()
         wait_for(lambda: group.status()["primary"] != "pg2", "a failover", every=0.2)
 
