@@ -4,13 +4,12 @@ Prints each controller's memory and share of a core, and how many WAL segments t
 archive_timeout = 60, beside a server that pgregent does not manage.
 """
 import argparse
+import json
 import os
 import pathlib
 import sys
 import time
 from typing import Any
-
-import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "tests"))
@@ -33,7 +32,7 @@ def start_servers(lab: Lab, number: int) -> list[Any]:
 
 def adopt(group: Controllers, name: str, servers: list[Any], write_probe: str) -> None:
     path = group.operator.directory / f"{name}.yaml"
-    path.write_text(yaml.safe_dump(group.specification(*servers, cluster=name, detection={"write_probe": write_probe})))
+    path.write_text(json.dumps(group.specification(*servers, cluster=name, detection={"write_probe": write_probe})))
     wait_for(lambda: group.cli("apply", "-f", path) or True, f"{name} is applied", every=0.5)
     wait_for(lambda: group.cli("status", name)["failover_ready"]["ready"], f"{name} is ready", every=0.5)
 

@@ -3,8 +3,6 @@ import json
 import urllib.request
 from typing import Any
 
-import yaml
-
 from contenders.contender import Contender
 from contenders.site import Site
 from lab import postgres
@@ -25,7 +23,7 @@ class Patroni(Contender):
         for server in site.servers:
             server.configure(synchronous_standby_names=None, primary_conninfo=None, cluster_name=None)
             path = server.host.directory / "patroni.yml"
-            path.write_text(yaml.safe_dump(self.configuration(server)))
+            path.write_text(json.dumps(self.configuration(server)))
             server.stop()  # Patroni would wait for ever for a postmaster that the lab has not reaped.
             postgres.give(server.host.directory, *server.data.iterdir())
             server.host.start(["patroni", path], log="patroni", user=postgres.USER)

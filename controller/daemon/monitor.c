@@ -309,7 +309,8 @@ void monitor_tick(struct monitor *monitor)
     drop_forgotten(monitor);
     for (unsigned i = 0; i < options->clusters->n_cores && !options->membership->is_stopping; i++) {
         const struct core *core = options->clusters->cores[i];
-        bool is_new = core->record.recovery.id != 0 && clock_now_ms() < core->step_since_ms + CLIENTS_FIRST_MS;
+        bool is_new =
+            core->record.recovery.id != 0 && clock_now_ms() < core->step_since_ms + CLIENTS_FIRST_MS;
         if (!is_steady(core) || is_new) {
             continue;
         }

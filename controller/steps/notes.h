@@ -20,15 +20,15 @@ struct delayed {
 
 struct notes {
     struct setting_value settings[SETTING_NR];
-    struct stamp stamp;   /* As found. See action_place(). */
-    bool is_standby;      /* For run_identify(). */
-    bool is_known;        /* The timeline that it was frozen on. */
-    bool is_spent;        /* Its WAL receiver waits, and only a restart ends it. */
-    uint64_t patience_ms; /* Until a freeze next hurries replay. */
-    uint64_t partial_end; /* The segment boundary where its WAL ends within a record; 0: it does not. */
-    bool is_list_read;    /* By the checkpointer: see configure.c. */
-    uint64_t started_us;  /* When the node's postmaster was started, by its own clock. */
-    char reloaded[32];    /* The node's clock when it was last told to reload, in seconds. */
+    struct stamp stamp;     /* As found. See action_place(). */
+    bool is_standby;        /* For run_identify(). */
+    bool is_known;          /* The timeline that it was frozen on. */
+    bool is_spent;          /* Its WAL receiver waits, and only a restart ends it. */
+    uint64_t patience_ms;   /* Until a freeze next hurries replay. */
+    uint64_t partial_end;   /* The segment boundary where its WAL ends within a record; 0: it does not. */
+    bool is_list_read;      /* By the checkpointer: see configure.c. */
+    uint64_t started_us;    /* When the node's postmaster was started, by its own clock. */
+    char reloaded[32];      /* The node's clock when it was last told to reload, in seconds. */
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
     uint64_t marker;
     bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */

@@ -17,7 +17,7 @@ def count_waiting(pooler):
 
 
 def crash_port_first(server):
-    """A login that reaches the dying postmaster is reset, and then PgBouncer disconnects clients even behind a relay."""
+    """A login that reaches a dying postmaster is reset. PgBouncer then drops clients even behind a relay."""
     for pid in set(server.pids()) - {server.postmaster}:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
