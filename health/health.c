@@ -372,8 +372,20 @@ static void on_writer_end(struct pg_session *session, void *data, const struct e
     drop_link(&((struct link *)data)->node->writer);
 }
 
+/* Any write makes archive_timeout switch the segment. On demand, the probe only joins a flush that is overdue.
+ * Its connection is opened beforehand, because a login may hang with the storage. */
+static bool is_write_wanted(const struct watched *node)
+{
+    const struct settings *settings = &node->cluster->settings;
+    return settings->write_probe == WRITE_PROBE_ALWAYS ||
+           loop_ms(node) - node->flushing_ms >= settings->probe_interval_ms + UNFLUSHED_PATIENCE_MS;
+}
+
 static void ask_write(struct watched *node)
 {
+    if (!is_write_wanted(node)) {
+        return;
+    }
     detector_asked(&node->detector, QUESTION_WRITE, loop_ms(node));
     ask(node->writer, WRITE_SQL, on_written);
 }
@@ -393,14 +405,6 @@ static void on_writer_open(struct pg_session *session, void *data, const struct 
     ask_write(node);
 }
 
-/* Any write makes archive_timeout switch the segment. On demand, the probe only joins a flush that is overdue. */
-static bool is_write_wanted(const struct watched *node, uint64_t now)
-{
-    const struct settings *settings = &node->cluster->settings;
-    return settings->write_probe == WRITE_PROBE_ALWAYS ||
-           now - node->flushing_ms >= settings->probe_interval_ms + UNFLUSHED_PATIENCE_MS;
-}
-
 static void look_after_writer(struct watched *node, uint64_t now)
 {
     if (!node->observation.answered || node->observation.in_recovery) {
@@ -410,7 +414,7 @@ static void look_after_writer(struct watched *node, uint64_t now)
         if (node->observation.in_recovery) { /* It was asked before we knew. */
             detector_withdraw(&node->detector, QUESTION_WRITE);
         }
-    } else if (now - node->write_ms >= WRITE_EVERY_MS && is_write_wanted(node, now)) {
+    } else if (now - node->write_ms >= WRITE_EVERY_MS) {
         node->write_ms = now;
         if (node->writer == NULL) {
             open_link(node, &node->writer, on_writer_open);
