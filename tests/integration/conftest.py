@@ -5,6 +5,7 @@ from lab.cluster import Cluster
 from lab import hosts, loopback, postgres
 
 TAIL_BYTES = 4000
+LOG_PLACES = ("*", "*/data/log", "*/agent-state", "*/own/var/log/postgresql")
 
 
 @pytest.fixture(name="lab")
@@ -55,6 +56,6 @@ def pytest_runtest_makereport(item, call):
         report.outcome, report.longrepr = "skipped", (str(item.path), item.location[1] + 1, str(call.excinfo.value))
     if report.failed:
         for lab in hosts.Lab.open:
-            for log in sorted(log for place in ("*", "*/data/log", "*/agent-state") for log in lab.directory.glob(f"{place}/*.log")):
+            for log in sorted(log for place in LOG_PLACES for log in lab.directory.glob(f"{place}/*.log")):
                 text = log.read_bytes()[-TAIL_BYTES:].decode(errors="replace")
                 report.sections.append((f"{log.parent.name}: {log.name}", text))

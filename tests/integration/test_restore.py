@@ -5,9 +5,8 @@ import psycopg2
 import pytest
 
 import debian
-from debian import Server, manage, steps
+from debian import Server, manage, steps, switch_over
 from lab import postgres
-from lab.controllers import CLUSTER
 from lab.hosts import wait_for
 
 RELEASE = "15"
@@ -29,7 +28,7 @@ def test_a_dropped_table_comes_back(lab):
     primary.run(f"runuser -u postgres -- pg_basebackup --host {primary.address} --username replicator --no-password"
                 f" --checkpoint fast --pgdata {backup}/main")
     for name in ("pg2", "pg1"):  # The way back leads over two more timelines.
-        group.cli("switchover", CLUSTER, "--to", name)
+        switch_over(group, name)
         wait_for(group.is_whole, f"all follow {name}", every=0.1)
 
     def rows(server=primary):
@@ -57,7 +56,7 @@ def test_a_dropped_table_comes_back(lab):
     follow(apply, group.operator)
     wait_for(group.is_whole, "two standbys stream, and may acknowledge", every=0.1)
     primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")
-    group.cli("switchover", CLUSTER, "--to", "pg3")
+    switch_over(group, "pg3")
     wait_for(group.is_whole, "all follow pg3", every=0.1)
     assert rows(servers[2]) == [1, 2, 3]
     group.stop()
