@@ -28,12 +28,14 @@ from lab import postgres
 
 CONTENDERS = {"pgregent": Regent, FIRST_RELEASE: FirstRelease, "floor": Floor, "patroni": Patroni,
               "patroni-tuned": TunedPatroni}
+# In production, the primary's host has a controller too.
+PROFILE_CASES = {"production": ("kill", "host", "switchover"), "dirty": ("switchover",)}
 
 
 def measure(profile, names, cases, count):
     """The runs by contender and case, and whether all acknowledged writes were kept."""
     results = collections.defaultdict(dict)
-    cases = [case for case in cases if profile != "dirty" or case == "switchover"]
+    cases = [case for case in cases if case in PROFILE_CASES.get(profile, CASES)]
     with contextlib.ExitStack() as labs:
         contenders = {}
         for name in names:

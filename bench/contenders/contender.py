@@ -35,7 +35,7 @@ class Contender:
         """Before the clients start."""
 
     def finish(self, old: Any, began: float, resumed: float) -> dict[str, float]:
-        """After the clients have stopped. Returns the phases of the outage, in seconds; the times are Unix times."""
+        """After the clients have stopped. Returns the phases of the gap between these Unix times, in seconds."""
         return {}
 
     def kill(self, old: Any) -> None:
@@ -68,7 +68,7 @@ class Contender:
         self.operations += operations
         ends = sorted(operation.end for operation in operations if operation.kind == "ok")
         gap, resumed = max((later - earlier, later) for earlier, later in itertools.pairwise(ends) if later >= began)
-        phases = self.finish(old, began + clock_offset, resumed + clock_offset)
+        phases = self.finish(old, resumed - gap + clock_offset, resumed + clock_offset)
         self.site.lab.heal()
         return {name: round(1000 * seconds) for name, seconds in {"gap": gap, **phases}.items()}
 

@@ -28,11 +28,11 @@ class Regent(Contender):
             for pooler in site.production.poolers:
                 self.use_scram_secrets(pooler)
             site.production.adopt(**NO_COOLDOWN)
-            self.group, self.dsn = site.production.group, site.production.dsn()
+            self.group, self.poolers = site.production.group, site.production.poolers
             return
         pooler = PgBouncer(site.lab.host("pooler", "10.0.2.1"), site.servers[0])
         self.use_scram_secrets(pooler)
-        self.group, self.dsn = self.make_group(pooler.hook(local=True)), pooler.dsn()
+        self.group, self.poolers = self.make_group(pooler.hook(local=True)), [pooler]
         self.group.start()
         self.group.apply(*site.servers, **NO_COOLDOWN)
         site.spread(self.group.hosts)
@@ -50,7 +50,7 @@ class Regent(Contender):
         wait_for(self.group.is_whole, "a healthy cluster", timeout=300, every=0.2)
 
     def routes(self, old: Any) -> list[str]:
-        return [self.dsn]
+        return [next(pooler for pooler in self.poolers if pooler.host is not old.host).dsn()]
 
     def prepare(self, old: Any) -> None:
         """Between sites, the worst place for the leader is beside the old primary."""
@@ -76,7 +76,7 @@ class Regent(Contender):
                             "the end of the recovery", every=0.2)
         times = {step["step"]: datetime.datetime.fromisoformat(step["time"].replace("Z", "+00:00")).timestamp()
                  for step in recovery["steps"]}
-        ends = [began, *(times[step] for step in PHASES.values()), resumed]
+        ends = [began, *(min(max(began, times[step]), resumed) for step in PHASES.values()), resumed]
         return {phase: end - start for phase, start, end in zip([*PHASES, "route"], ends, ends[1:])}
 
 
