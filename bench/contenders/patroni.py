@@ -80,6 +80,7 @@ class Patroni(Contender):
 
 
 class TunedPatroni(Patroni):
-    """The shortest ttl that Patroni's documentation allows, and a failover instead of a restart after a crash."""
+    """The shortest ttl that Patroni's documentation allows. It restarts a killed server in place, as by default:
+    that was faster than the failover which master_start_timeout = 0 gives."""
 
-    timing = {"ttl": 20, "loop_wait": 1, "retry_timeout": 3, "master_start_timeout": 0}
+    timing = {"ttl": 20, "loop_wait": 1, "retry_timeout": 3}

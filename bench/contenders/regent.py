@@ -2,6 +2,7 @@
 import datetime
 import pathlib
 import subprocess
+import time
 from typing import Any
 
 from contenders.contender import CASES, Contender
@@ -13,6 +14,7 @@ from lab.hosts import wait_for
 FIRST_RELEASE = "48df57e"
 # Each phase ends with a step of the recovery. The last one, "route", ends with the client's commit.
 PHASES = {"detect": "begun", "freeze": "revoked", "prepare": "promoting", "promote": "promoted", "settle": "committed"}
+ALERT_S = 3  # With the next run's warm-up, until the controllers probe at their usual pace again.
 NO_COOLDOWN = {"failover": {"cooldown": "0s"}}  # The default would refuse all failovers but the first.
 
 
@@ -74,6 +76,8 @@ class Regent(Contender):
         recovery = wait_for(lambda: next(recovery for recovery in self.group.cli("history", CLUSTER)
                                          if recovery["id"] == self.recoveries and recovery["step"] == "closed"),
                             "the end of the recovery", every=0.2)
+        self.wait_healthy()
+        time.sleep(ALERT_S)
         times = {step["step"]: datetime.datetime.fromisoformat(step["time"].replace("Z", "+00:00")).timestamp()
                  for step in recovery["steps"]}
         ends = [began, *(min(max(began, times[step]), resumed) for step in PHASES.values()), resumed]
