@@ -1,5 +1,6 @@
 """Debian's Patroni with three etcd members, in synchronous mode. Clients go straight to every server."""
 import json
+import sys
 import urllib.request
 from typing import Any
 
@@ -9,6 +10,14 @@ from lab import postgres
 from lab.hosts import wait_for
 
 API_PORT, ETCD_PORT, ETCD_PEER_PORT = 8008, 2379, 2380
+# Patroni takes a dead postmaster for alive until it is reaped. systemd does that at once, but not every init does.
+REAPER = """
+import ctypes, os, subprocess, sys
+ctypes.CDLL(None).prctl(36, 1)  # PR_SET_CHILD_SUBREAPER
+subprocess.Popen(sys.argv[1:])
+while True:
+    os.wait()
+"""
 
 
 class Patroni(Contender):
@@ -22,11 +31,13 @@ class Patroni(Contender):
         self.start_etcd()
         for server in site.servers:
             server.configure(synchronous_standby_names=None, primary_conninfo=None, cluster_name=None)
+            with open(server.data / "postgresql.conf", "a", encoding="utf-8") as file:
+                file.write("synchronous_standby_names = ''\n")  # Patroni falls back to this value.
             path = server.host.directory / "patroni.yml"
             path.write_text(json.dumps(self.configuration(server)))
             server.stop()  # Patroni would wait for ever for a postmaster that the lab has not reaped.
             postgres.give(server.host.directory, *server.data.iterdir())
-            server.host.start(["patroni", path], log="patroni", user=postgres.USER)
+            server.host.start([sys.executable, "-c", REAPER, "patroni", path], log="patroni", user=postgres.USER)
             wait_for(lambda: "leader" in self.roles(), "Patroni has a leader", every=0.5)
         site.spread(self.stores)
 
@@ -80,7 +91,6 @@ class Patroni(Contender):
 
 
 class TunedPatroni(Patroni):
-    """The shortest ttl that Patroni's documentation allows. It restarts a killed server in place, as by default:
-    that was faster than the failover which master_start_timeout = 0 gives."""
+    """The shortest ttl that Patroni's documentation allows. It restarts a killed server in place, as by default."""
 
     timing = {"ttl": 20, "loop_wait": 1, "retry_timeout": 3}
