@@ -133,11 +133,19 @@ def _(world):
     yield f"{server.name}: promoted" if server.value("SELECT pg_promote()") else deny("it was not")
 
 
+# The template has no TLS, which a backup of the production profile would have.
+PRODUCTION_FILES = ("postgresql.conf", "conf.d", "pg_hba.conf", "server.crt", "server.key")
+
+
 @fault("D10", "a server starts from a backup, as a primary of old", mixes=False)
 def _(world):
     def harm(data):
-        shutil.rmtree(data)
+        own = data.with_name("replaced")
+        data.rename(own)
         shutil.copytree(postgres.template().data, data)
+        for name in PRODUCTION_FILES if world.server_ca else ():
+            (own / name).replace(data / name)
+        shutil.rmtree(own)
         postgres.give(data, *data.rglob("*"))
 
     yield from damage_server(world, "started from the copy that it began as", harm)
