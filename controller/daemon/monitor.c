@@ -15,8 +15,10 @@ enum {
     NODES_EVERY_MS = 10000,
     NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
     HOOKS_EVERY_MS = 15000,
-    RETRY_MS = 3000,    /* While something is wrong, so that a fix is noticed soon. */
-    LEAST_GAP_MS = 500, /* Between checks that a change of the cluster causes. */
+    RETRY_MS = 3000, /* While something is wrong, so that a fix is noticed soon. */
+    /* Between two checks of one kind, over all clusters. An overload makes verdicts change, and each change
+     * asks for a check, which must not add to the overload. */
+    LEAST_GAP_MS = 500,
     STALE_MS = 60000,
     CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
 };
@@ -50,6 +52,7 @@ struct watch {
 struct monitor {
     struct monitor_options options;
     struct watch *watches; /* Owned. */
+    uint64_t nodes_started_ms, hooks_started_ms;
 };
 
 static struct watch *find_watch(const struct monitor *monitor, const char *cluster)
@@ -237,15 +240,16 @@ static void on_hooks_checked(void *data, const struct finding *findings, unsigne
 
 /* --- Schedule */
 
-static bool start_job(struct job *job, const struct core *core, bool has_changed, uint64_t every_ms)
+/* @latest_ms: when a job of this kind was last started for any cluster. */
+static bool start_job(struct job *job, uint64_t *latest_ms, const struct core *core, bool has_changed,
+                      uint64_t every_ms)
 {
     uint64_t now_ms = clock_now_ms();
-    if (job->is_running || now_ms < job->started_ms + LEAST_GAP_MS ||
-        (now_ms < job->due_ms && !has_changed)) {
+    if (job->is_running || now_ms < *latest_ms + LEAST_GAP_MS || (now_ms < job->due_ms && !has_changed)) {
         return false;
     }
     job->is_running = true;
-    job->started_ms = now_ms;
+    job->started_ms = *latest_ms = now_ms;
     job->due_ms = now_ms + every_ms;
     job->epoch = core->record.epoch;
     return true;
@@ -266,7 +270,8 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
 
 static void attend(struct watch *watch, const struct core *core)
 {
-    const struct monitor_options *options = &watch->monitor->options;
+    struct monitor *monitor = watch->monitor;
+    const struct monitor_options *options = &monitor->options;
     nodeset nodes = recheck_nodes(core), streaming = find_streaming(core, nodes);
     /* Without the primary a failover may be about to begin, and must not compete for WAL senders or locks. */
     bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
@@ -275,7 +280,8 @@ static void attend(struct watch *watch, const struct core *core)
     bool is_old = watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
     every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
-    if ((is_primary_up || (is_old && nodes != 0)) && start_job(&watch->nodes, core, has_changed, every_ms)) {
+    if ((is_primary_up || (is_old && nodes != 0)) &&
+        start_job(&watch->nodes, &monitor->nodes_started_ms, core, has_changed, every_ms)) {
         watch->version = core->record.version;
         watch->checked = nodes;
         watch->streaming = streaming;
@@ -283,7 +289,8 @@ static void attend(struct watch *watch, const struct core *core)
     }
     /* The hooks are busy until a recovery is closed, and while a switchover is being prepared. */
     bool are_hooks_idle = !record_is_recovering(&core->record) && core->waiting.id == 0;
-    if (is_primary_up && are_hooks_idle && start_job(&watch->hooks, core, false, HOOKS_EVERY_MS) &&
+    if (is_primary_up && are_hooks_idle &&
+        start_job(&watch->hooks, &monitor->hooks_started_ms, core, false, HOOKS_EVERY_MS) &&
         !executor_recheck_hooks(options->executor, core, on_hooks_checked, watch)) {
         on_hooks_checked(watch, NULL, 0);
     }
@@ -307,8 +314,9 @@ void monitor_tick(struct monitor *monitor)
 {
     const struct monitor_options *options = &monitor->options;
     drop_forgotten(monitor);
+    uint64_t first = clock_now_ms() / LEAST_GAP_MS; /* The clusters take turns at being asked first. */
     for (unsigned i = 0; i < options->clusters->n_cores && !options->membership->is_stopping; i++) {
-        const struct core *core = options->clusters->cores[i];
+        const struct core *core = options->clusters->cores[(first + i) % options->clusters->n_cores];
         bool is_new =
             core->record.recovery.id != 0 && clock_now_ms() < core->step_since_ms + CLIENTS_FIRST_MS;
         if (!is_steady(core) || is_new) {
