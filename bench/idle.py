@@ -1,7 +1,7 @@
 """What idle clusters cost: ./dev bench idle [--clusters N] [--minutes N] [--write-probe always|on_demand]
 
-Prints each controller's memory and share of a core, and how many WAL segments the first cluster finishes with
-archive_timeout = 60, beside a server that pgregent does not manage.
+Prints each controller's memory and share of a core, the share of the servers, and how many WAL segments the first
+cluster finishes with archive_timeout = 60, beside a server that pgregent does not manage.
 """
 import argparse
 import json
@@ -22,6 +22,12 @@ from soak import cpu_seconds, memory_mb  # noqa: E402
 
 SEGMENT_NUMBER = "SELECT (pg_current_wal_insert_lsn() - '0/0')::int8 / (16 << 20)"
 SETTLE_S = 10  # The controllers watch a new cluster more closely.
+
+
+def busy_seconds() -> float:
+    """CPU time of the whole machine, which includes the short-lived processes of logins."""
+    user, nice, system, _, _, irq, softirq = map(int, pathlib.Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + irq + softirq) / os.sysconf("SC_CLK_TCK")
 
 
 def start_servers(lab: Lab, number: int) -> list[Any]:
@@ -58,7 +64,9 @@ def main() -> int:
 
         segments = {name: server.value(SEGMENT_NUMBER) for name, server in compared.items()}
         seconds, began = {member: cpu_seconds(member.process) for member in group}, time.monotonic()
+        busy = busy_seconds()
         time.sleep(60 * options.minutes)
+        machine_share = (busy_seconds() - busy) / (time.monotonic() - began)
         shares = {member: (cpu_seconds(member.process) - seconds[member]) / (time.monotonic() - began)
                   for member in group}
         print(f"PostgreSQL {postgres.version()}, {options.clusters} clusters of three, {options.minutes:g} minutes")
@@ -66,6 +74,8 @@ def main() -> int:
         for member, share in shares.items():
             role = "leader" if member is leader else "follower"
             print(f"{member.name} ({role}): {share:.1%} of a core, {memory_mb(member.process):.0f} MB")
+        servers_share = machine_share - sum(shares.values())
+        print(f"everything else: {servers_share:.0%} of a core, {servers_share / options.clusters / 3:.1%} per server")
         for name, server in compared.items():
             print(f"WAL segments, {name}: {server.value(SEGMENT_NUMBER) - segments[name]}")
         return int(any(group.cli("history", name) for name in clusters))
