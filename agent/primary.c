@@ -37,6 +37,7 @@ static void add_timeouts(struct pg_conninfo *login)
 const char *login_format(const struct pg_conninfo *login, const char *name, char ret_text[CONNINFO_TEXT_SIZE])
 {
     struct pg_conninfo shown = *login;
+    pg_conninfo_drop_defaults(&shown); /* The server's libpq may know more options than ours. */
     pg_conninfo_remove(&shown, "password");
     pg_conninfo_remove(&shown, "application_name");
     set(&shown, "application_name", name != NULL ? name : "");

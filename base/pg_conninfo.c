@@ -66,6 +66,42 @@ void pg_conninfo_remove(struct pg_conninfo *conninfo, const char *keyword)
     }
 }
 
+/* libpq's defaults, which pg_basebackup -R spells out. */
+static const char *const defaults[][2] = {
+    {"channel_binding", "prefer"},
+    {"gssdelegation", "0"},
+    {"gssencmode", "prefer"},
+    {"krbsrvname", "postgres"},
+    {"load_balance_hosts", "disable"},
+    {"ssl_min_protocol_version", "TLSv1.2"},
+    {"sslcertmode", "allow"},
+    {"sslcompression", "0"},
+    {"sslmode", "prefer"},
+    {"sslnegotiation", "postgres"},
+    {"sslsni", "1"},
+    {"target_session_attrs", "any"},
+    {NULL, NULL},
+};
+
+const char *pg_conninfo_default(const char *keyword)
+{
+    unsigned i = 0;
+    while (defaults[i][0] != NULL && strcmp(defaults[i][0], keyword) != 0) {
+        i++;
+    }
+    return defaults[i][1];
+}
+
+void pg_conninfo_drop_defaults(struct pg_conninfo *conninfo)
+{
+    for (unsigned i = 0; defaults[i][0] != NULL && pg_conninfo_get(conninfo, "service") == NULL; i++) {
+        const char *value = pg_conninfo_get(conninfo, defaults[i][0]);
+        if (value != NULL && strcmp(value, defaults[i][1]) == 0) {
+            pg_conninfo_remove(conninfo, defaults[i][0]);
+        }
+    }
+}
+
 bool pg_conninfo_is_secret(const char *keyword)
 {
     /* password, sslpassword, oauth_client_secret, scram_client_key, scram_server_key */

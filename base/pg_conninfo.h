@@ -35,6 +35,12 @@ const char *pg_conninfo_get(const struct pg_conninfo *conninfo, const char *keyw
 bool pg_conninfo_set(struct pg_conninfo *conninfo, const char *keyword, const char *value);
 void pg_conninfo_remove(struct pg_conninfo *conninfo, const char *keyword);
 
+/* libpq's default for an option that pg_basebackup -R spells out; NULL for any other option. */
+const char *pg_conninfo_default(const char *keyword);
+
+/* Removes the options that have such a default, unless a service file may say otherwise. */
+void pg_conninfo_drop_defaults(struct pg_conninfo *conninfo);
+
 /* Whether the value of this option must stay out of logs and output. */
 bool pg_conninfo_is_secret(const char *keyword);
 

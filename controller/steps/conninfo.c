@@ -22,23 +22,6 @@
 static const char *const route_keywords[] = {
     "host", "hostaddr", "port", "application_name", "fallback_application_name", NULL};
 
-/* libpq's defaults, which pg_basebackup -R spells out. */
-static const char *const usual_options[][2] = {
-    {"channel_binding", "prefer"},
-    {"gssdelegation", "0"},
-    {"gssencmode", "prefer"},
-    {"krbsrvname", "postgres"},
-    {"load_balance_hosts", "disable"},
-    {"ssl_min_protocol_version", "TLSv1.2"},
-    {"sslcertmode", "allow"},
-    {"sslcompression", "0"},
-    {"sslmode", "prefer"},
-    {"sslnegotiation", "postgres"},
-    {"sslsni", "1"},
-    {"target_session_attrs", "any"},
-    {NULL, NULL},
-};
-
 static const struct login_key {
     const char *keyword;
     size_t offset;       /* In struct settings. */
@@ -93,20 +76,10 @@ static bool parse(const char *text, struct pg_conninfo *ret_conninfo)
 
 /* --- The login */
 
-/* A service file may say otherwise, and then a default has to be spelled out. */
-static void drop_usual(struct pg_conninfo *conninfo)
-{
-    for (unsigned i = 0; usual_options[i][0] != NULL && pg_conninfo_get(conninfo, "service") == NULL; i++) {
-        if (strcmp(get(conninfo, usual_options[i][0]), usual_options[i][1]) == 0) {
-            pg_conninfo_remove(conninfo, usual_options[i][0]);
-        }
-    }
-}
-
 static bool is_same_login(struct pg_conninfo a, struct pg_conninfo b)
 {
-    drop_usual(&a);
-    drop_usual(&b);
+    pg_conninfo_drop_defaults(&a);
+    pg_conninfo_drop_defaults(&b);
     bool is_same = a.n == b.n;
     for (unsigned i = 0; i < a.n; i++) {
         const char *other = pg_conninfo_get(&b, pg_conninfo_keyword(&a, i));
@@ -328,12 +301,8 @@ static bool is_listed(const char *const *keywords, const char *keyword)
 /* What an option means where it is not given. */
 static const char *implied(const char *keyword)
 {
-    for (unsigned i = 0; usual_options[i][0] != NULL; i++) {
-        if (strcmp(usual_options[i][0], keyword) == 0) {
-            return usual_options[i][1];
-        }
-    }
-    return strcmp(keyword, "port") == 0 ? "5432" : "";
+    const char *value = pg_conninfo_default(keyword);
+    return value != NULL ? value : strcmp(keyword, "port") == 0 ? "5432" : "";
 }
 
 static const char *effective(const struct pg_conninfo *conninfo, const char *keyword)
@@ -431,7 +400,7 @@ char *conninfo_lost(const char *old, const char *new, char *ret_text, size_t siz
     PQconninfoOption *known = PQconninfoParse("", NULL);
     (void)parse(old, &before);
     (void)parse(new, &after);
-    drop_usual(&before);
+    pg_conninfo_drop_defaults(&before);
     drop_route(&before);
     ret_text[0] = '\0';
     for (const PQconninfoOption *it = known; it != NULL && it->keyword != NULL; it++) {

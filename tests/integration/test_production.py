@@ -115,5 +115,8 @@ def test_cluster_survives_its_primarys_host_and_returns_to_it(lab):
     assert sorted(recovery["kind"] for recovery in group.ask("history", "main")) == ["failover", "switchover"]
     assert [server.data.stat().st_ino for server in servers] == directories, "a server was cloned"
     assert not any("reclone" in member.log for member in group)
+    # The agent's libpq may be older than the one that wrote primary_conninfo, and must still use that login.
+    assert site.uses_ssh or all("sslmode='verify-full'" in server.value("SHOW primary_conninfo")
+                                for server in servers[1:])
     assert {"00000002.history", "00000003.history"} <= {path.name for path in site.archive.iterdir()}
     group.stop()

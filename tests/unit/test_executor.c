@@ -137,6 +137,26 @@ static void test_pg_conninfo_keeps_options_of_a_newer_libpq(void **state)
                         "pg2_e3");
 }
 
+static void test_pg_conninfo_drops_only_defaults(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"user=a sslmode=verify-full sslnegotiation=postgres sslcertmode=allow gssdelegation=0"
+         " load_balance_hosts=disable",
+         "user='a' sslmode='verify-full'"},
+        {"sslnegotiation=direct require_auth=scram-sha-256", "sslnegotiation='direct' require_auth='scram-sha-256'"},
+        {"service=s sslmode=prefer", "service='s' sslmode='prefer'"},
+    };
+    struct pg_conninfo conninfo;
+    char text[CONNINFO_SIZE];
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_true(pg_conninfo_parse(cases[i][0], &conninfo));
+        pg_conninfo_drop_defaults(&conninfo);
+        assert_true(pg_conninfo_format(&conninfo, text, sizeof text));
+        assert_string_equal(text, cases[i][1]);
+    }
+}
+
 static void init_with_defaults(struct record *record)
 {
     record_init(record);
@@ -344,6 +364,7 @@ int main(void)
         cmocka_unit_test(test_conninfo_lost_names_what_an_adoption_drops),
         cmocka_unit_test(test_conninfo_show_cuts_what_does_not_fit),
         cmocka_unit_test(test_pg_conninfo_keeps_options_of_a_newer_libpq),
+        cmocka_unit_test(test_pg_conninfo_drops_only_defaults),
         cmocka_unit_test(test_a_primary_inherits_a_working_login),
         cmocka_unit_test(test_a_login_survives_a_freeze),
         cmocka_unit_test(test_the_specification_overrides_what_it_sets),
