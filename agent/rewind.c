@@ -189,6 +189,7 @@ static struct position find_divergence(struct rejoin *rejoin)
     struct program dry;
     struct position parted = {0};
     if (run_pg_rewind(rejoin, rejoin->job->data, true, &dry) != 0 && !is_about_own_files(dry.output)) {
+        primary_identify(rejoin->job, &rejoin->primary); /* A lost primary is no reason for a clone. */
         job_refuse(rejoin->job, "cannot be rewound, so it needs a clone: %s", last_lines(dry.output, 2));
     }
     const char *lsn = strstr(dry.output, at), *timeline = lsn == NULL ? NULL : strstr(lsn, on);

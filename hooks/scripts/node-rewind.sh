@@ -157,7 +157,10 @@ rewind() {
     local command=(with_password "$source" "$node_bin/pg_rewind" --source-server "$(reach_primary "$source")")
     said=$("${command[@]}" --target-pgdata "$node_data" --dry-run 2>&1) ||
         [[ $said == *@(is of different type|is not a regular file|is not a directory)* ]] || # A link that is set aside below.
-        give_up "$PGREGENT_NODE_NAME cannot be rewound, so it needs a clone: $said"
+        {
+            identify_primary # A lost primary is no reason for a clone.
+            give_up "$PGREGENT_NODE_NAME cannot be rewound, so it needs a clone: $said"
+        }
     [[ $said =~ 'diverged at WAL location '([0-9A-F/]+)' on timeline '([0-9]+) ]] ||
         give_up "$PGREGENT_NODE_NAME has diverged, but pg_rewind finds no point of divergence: it needs a clone"
     parted=("${BASH_REMATCH[@]:1}")

@@ -265,6 +265,20 @@ def test_r9_a_standby_that_was_prepared_for_a_rewind_is_not_started_without(serv
     assert not pg3.pids()
 
 
+def test_a_primary_that_is_lost_during_the_dry_run_causes_no_clone(servers, programs):
+    pg1, pg2, pg3 = servers
+    replace(programs, "pg_rewind", f"""
+        {postgres.program("pg_ctl")} stop --mode=immediate --pgdata={pg2.data}
+        exec {postgres.program("pg_rewind")} "$@\"""")
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 1
+    wait_for(lambda: not pg2.pids(), "pg2 is gone")
+    pg2.start()
+    assert act(pg1, "rejoin", 2, pg2) == 0
+    assert_follows(pg1, pg2, 2)
+
+
 def test_r10_a_timeline_of_its_own_needs_a_clone(servers):
     """Two promotions made timeline 2. pg_rewind compares numbers, and would see nothing to do."""
     pg1, pg2, pg3 = servers
