@@ -49,8 +49,9 @@ static struct obstacle judge_failover(const struct slot *original, const struct 
             "Set wal_level = logical, hot_standby_feedback = on and sync_replication_slots = on on every node."};
     }
     if (copy != NULL && copy->is_synced && copy->is_temporary) {
-        return (struct obstacle){"has a copy that is not persistent yet",
-                                 "Let the consumer run: the copy is usable once the slot has advanced."};
+        return (struct obstacle){
+            "has a copy that is not persistent yet",
+            "Let the consumer run, and end old open or prepared transactions: the slot has to advance."};
     }
     return (struct obstacle){
         "has no usable copy yet",
