@@ -18,6 +18,8 @@ UNHELD_S = 10
 class CdcWorld(World):
     """The cluster counts as whole only when every standby could take the slots over."""
 
+    prepares = False  # No slot advances past an orphaned prepared transaction, so no new copy would become usable.
+
     def __init__(self, lab: Lab, directory: pathlib.Path, seed: int, **options: Any) -> None:
         if int(postgres.version()) < 17:
             raise RuntimeError("failover slots need PostgreSQL 17 or later: set PGREGENT_PG=18")

@@ -1,7 +1,7 @@
 """The process in which all clients run, a thread each: `python3 -m jepsen.clients SETTINGS`, until SIGTERM.
 
-SETTINGS is JSON: `directory` for the histories, `servers`, `pooler`, `balancer` and its port for `readers` as DSNs, `seed` and
-`start_ns`, the monotonic time that the histories count from.
+SETTINGS is JSON: `directory` for the histories, `servers`, `pooler`, `balancer` and its port for `readers` as DSNs, `seed`,
+`start_ns`, the monotonic time that the histories count from, and whether one client `prepares` transactions.
 """
 import json
 import pathlib
@@ -51,8 +51,9 @@ def main():
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     servers = settings["servers"]
+    anywhere = [*workloads.ANYWHERE, workloads.Batch if settings["prepares"] else workloads.PlainBatch]
     crew = [(kind, servers[number % len(servers):] + servers[:number % len(servers)])
-            for number, kind in enumerate(workloads.ANYWHERE)]
+            for number, kind in enumerate(anywhere)]
     crew += [(kind, [settings["pooler"]]) for kind in workloads.POOLED]
     crew += [(kind, [settings["balancer"]]) for kind in workloads.BALANCED]
     crew += [(kind, [settings["readers"]]) for kind in workloads.READERS]

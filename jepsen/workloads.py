@@ -262,6 +262,7 @@ class Batch(Client):
     history = "batches"
     interval = 2.0
     patience = 10.0
+    kinds = ["load", "prepare"]  # A fault can leave a prepared transaction behind until the end of the run.
     rows = 2000  # Of 200 bytes each.
     many_rows, rarity = 15000, 30  # Of 2 kB: that is 30 MB, at most once a minute.
 
@@ -276,7 +277,7 @@ class Batch(Client):
             return "commit", batch
         self.since_large += 1
         rows = self.many_rows if self.since_large > self.rarity else self.rows
-        return self.chance.choice(["load", "prepare"]), [next(self.numbers), rows]
+        return self.chance.choice(self.kinds), [next(self.numbers), rows]
 
     def work(self, cursor, f, value):
         number, rows = value
@@ -296,9 +297,13 @@ class Batch(Client):
         return value
 
 
+class PlainBatch(Batch):
+    kinds = ["load"]
+
+
 # How many of each go wherever writes are taken, through PgBouncer, through HAProxy to the primary and to the standbys, and to
 # each server for itself.
-ANYWHERE = [Append, Append, Register, Register, Register, Transfer, Transfer, Advance, Batch]
+ANYWHERE = [Append, Append, Register, Register, Register, Transfer, Transfer, Advance]
 POOLED = [PooledAppend, PooledAppend]
 BALANCED = [Append, Transfer]
 READERS = [ServerRead, Balance]

@@ -24,6 +24,8 @@ class World(Cluster):
     """Histories go to @directory. @fsync: of the servers. @interval: seconds between two rows of the ledger. @options: as for
     Cluster."""
 
+    prepares = True  # Whether a client uses PREPARE TRANSACTION.
+
     def __init__(self, lab, directory, seed, fsync="on", interval=0.1, **options):
         super().__init__(lab=lab, interval=interval, **options)
         self.primary.sql("ALTER ROLE app SET deadlock_timeout = '100ms'")
@@ -45,7 +47,7 @@ class World(Cluster):
         clients = {"directory": str(directory), "servers": [server.dsn() for server in self.servers],
                    "pooler": self.pooler.dsn(), "balancer": self.balancer.dsn(),
                    "readers": dsn(self.balancer.host.address, self.balancer.read_port, "app", "app"),
-                   "seed": seed, "start_ns": round(self.start * 1e9)}
+                   "prepares": self.prepares, "seed": seed, "start_ns": round(self.start * 1e9)}
         self.load = self.client.start([sys.executable, "-m", "jepsen.clients", json.dumps(clients)], log="clients",
                                       env={"PYTHONPATH": str(ROOT)})
 
