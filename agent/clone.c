@@ -263,6 +263,17 @@ static void choose_restore_command(struct job *job, const char *new)
     }
 }
 
+/* A promotion by hand leaves a foreign timeline in the archive, with which no standby starts. A base backup has
+ * the WAL that it needs, and the controllers give the archive back once the node is on their timeline (R9). */
+static void close_archive(struct job *job)
+{
+    struct program program;
+    const char *command = server_show(job, "restore_command", &program);
+    if (command != NULL && *command != '\0') {
+        journal_set_restore_command(job, job->data, "");
+    }
+}
+
 /* After a failure that may pass, the next request can still use it. */
 static void remove_refused_copy(struct job *job)
 {
@@ -274,6 +285,7 @@ static void remove_refused_copy(struct job *job)
 static void install(struct job *job, const struct primary *primary)
 {
     const char *new = TEXT("%s/new", job->work);
+    bool needs_archive = is_marked(job, "restored");
     job_progress(job, "installing", 0, 0);
     job->on_failure = remove_refused_copy;
     retire_server(job);
@@ -287,6 +299,9 @@ static void install(struct job *job, const struct primary *primary)
     journal_write(job, JOURNAL_INSTALLING);
     job_step(job, "clone.installing");
     journal_recover(job);
+    if (!needs_archive) {
+        close_archive(job);
+    }
     job_step(job, "clone.installed");
 }
 

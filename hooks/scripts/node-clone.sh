@@ -60,6 +60,8 @@ replace_with_clone() {
     sync_server "$node_beside/clone"
     [[ ! -e $node_data ]] || move_away old
     move_back clone
+    # No standby starts with a foreign timeline in its archive. The controllers give the archive back later.
+    [[ -z $(show_setting restore_command) ]] || configure "$node_data" 'restore_command *=' restore_command ''
 }
 
 drop_clone() {

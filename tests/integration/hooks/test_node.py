@@ -279,6 +279,18 @@ def test_a_primary_that_is_lost_during_the_dry_run_causes_no_clone(servers, prog
     assert_follows(pg1, pg2, 2)
 
 
+def test_a_clone_starts_although_the_archive_has_a_foreign_timeline(servers, lab):
+    """An operator promoted a standby by hand, which archived its history."""
+    pg1, pg2, pg3 = servers
+    (lab.directory / "00000003.history").write_text("1\t0/1000000\tno recovery target specified\n")
+    with open(pg3.data / "postgresql.conf", "a", encoding="utf-8") as settings:
+        settings.write(f"restore_command = 'cp {lab.directory}/%f %p'\n")
+    pg1.kill()
+    promote(pg2)
+    assert act(pg3, "reclone", 2, pg2) == 0
+    assert_follows(pg3, pg2, 2)
+
+
 def test_r10_a_timeline_of_its_own_needs_a_clone(servers):
     """Two promotions made timeline 2. pg_rewind compares numbers, and would see nothing to do."""
     pg1, pg2, pg3 = servers
