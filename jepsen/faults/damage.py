@@ -145,6 +145,8 @@ def _(world):
         shutil.copytree(postgres.template().data, data)
         for name in PRODUCTION_FILES if world.server_ca else ():
             (own / name).replace(data / name)
+        # With this, it can acknowledge nothing. An old backup without it is outside the promise.
+        (data / "postgresql.auto.conf").write_text("synchronous_standby_names = 'ANY 1 (pg2, pg3)'\n")
         shutil.rmtree(own)
         postgres.give(data, *data.rglob("*"))
 

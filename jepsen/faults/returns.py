@@ -62,11 +62,11 @@ def _(world):
         server.sql("SELECT pg_promote()")
         server.sql(WRITE, **ALONE)
         timelines = {one.value(TIMELINE) for one in (server, successor)}
-        if len(timelines) > 1:
+        if len(timelines) > 1 and not world.server_ca:  # With an archive it takes the next number, and archives that.
             put_off(f"their timelines have the numbers {timelines}")
         server.crash()
         make_standby(world, server, successor)
-        return f"as a standby on another timeline {timelines.pop()}"
+        return f"as a standby on another timeline {max(timelines)}"
 
     yield from bring_back(world, prepare)
 
