@@ -131,8 +131,10 @@ void primary_choose_login(struct job *job, struct primary *ret_primary)
     if (!compose_own_login(job, specified, &own) || !pg_conninfo_format(&own, text, sizeof text)) {
         return;
     }
-    /* A former primary may have options from its time as a standby that no longer work. */
-    if (!can_log_in(primary, &own, true) && can_log_in(primary, &primary->replication, true)) {
+    /* A former primary may have options from its time as a standby that no longer work. They get a second try,
+     * because the primary may just have been unreachable. */
+    if (!can_log_in(primary, &own, true) && can_log_in(primary, &primary->replication, true) &&
+        !can_log_in(primary, &own, true)) {
         job_say(job, "the login in its primary_conninfo fails; using the one in the specification");
         return;
     }

@@ -27,8 +27,9 @@ choose_conninfo() {
     done
     [[ -n $kept ]] || return 0
     use_conninfo "$kept$PGREGENT_PRIMARY_ROUTE"
-    # A former primary may have options from its time as a standby that no longer work.
-    if ! can_log_in && (use_conninfo "$PGREGENT_PRIMARY_CONNINFO" && can_log_in); then
+    # A former primary may have options from its time as a standby that no longer work. They get a second try,
+    # because the primary may just have been unreachable.
+    if ! can_log_in && (use_conninfo "$PGREGENT_PRIMARY_CONNINFO" && can_log_in) && ! can_log_in; then
         echo "$PGREGENT_NODE_NAME: the login in its primary_conninfo fails; using the one in the specification"
         use_conninfo "$PGREGENT_PRIMARY_CONNINFO"
     fi
