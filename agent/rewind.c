@@ -158,6 +158,13 @@ static bool on_progress(struct job *job, void *data, const char *line)
     return true;
 }
 
+/* From this line on, a dry run only fetches the files, which takes as long as the rewind itself. */
+static bool has_plan(struct job *job, void *data)
+{
+    (void)job;
+    return strstr(((const struct program *)data)->output, "pg_rewind: need to copy ") != NULL;
+}
+
 static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry, struct program *ret_program)
 {
     struct job *job = rejoin->job;
@@ -166,9 +173,11 @@ static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry,
         (struct program){.password = login_format(primary_database(job, &rejoin->primary), NULL, source),
                          .arguments = ARGUMENTS(TEXT("%s/pg_rewind", job->bin), "--source-server", source,
                                                 "--target-pgdata", target, "--no-ensure-shutdown",
-                                                "--no-sync", is_dry ? "--dry-run" : "--progress"),
+                                                "--no-sync", "--progress", is_dry ? "--dry-run" : NULL),
                          .has_no_deadline = true,
-                         .on_line = on_progress};
+                         .data = ret_program,
+                         .on_line = on_progress,
+                         .should_stop = is_dry ? has_plan : NULL};
     int status = program_run(job, ret_program);
     ret_program->arguments = NULL;
     return status;
@@ -188,7 +197,8 @@ static struct position find_divergence(struct rejoin *rejoin)
     static const char at[] = "diverged at WAL location ", on[] = " on timeline ";
     struct program dry;
     struct position parted = {0};
-    if (run_pg_rewind(rejoin, rejoin->job->data, true, &dry) != 0 && !is_about_own_files(dry.output)) {
+    int status = run_pg_rewind(rejoin, rejoin->job->data, true, &dry);
+    if (status != 0 && status != PROGRAM_STOPPED && !is_about_own_files(dry.output)) {
         primary_identify(rejoin->job, &rejoin->primary); /* A lost primary is no reason for a clone. */
         job_refuse(rejoin->job, "cannot be rewound, so it needs a clone: %s", last_lines(dry.output, 2));
     }

@@ -155,7 +155,9 @@ rewind() {
         try_later "$PGREGENT_NODE_NAME: waiting for $PGREGENT_PRIMARY_NAME to complete its first checkpoint as the primary"
     [[ $(read_control "$node_data" 'Database cluster state') == 'shut down' ]] || finish_recovery
     local command=(with_password "$source" "$node_bin/pg_rewind" --source-server "$(reach_primary "$source")")
-    said=$("${command[@]}" --target-pgdata "$node_data" --dry-run 2>&1) ||
+    # After its plan, a dry run only fetches the files. The closed pipe ends it.
+    said=$("${command[@]}" --target-pgdata "$node_data" --dry-run --progress 2>&1 | sed '/: need to copy /q') ||
+        [[ $said == *': need to copy '* ]] ||
         [[ $said == *@(is of different type|is not a regular file|is not a directory)* ]] || # A link that is set aside below.
         {
             identify_primary # A lost primary is no reason for a clone.

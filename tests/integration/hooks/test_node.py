@@ -279,6 +279,18 @@ def test_a_primary_that_is_lost_during_the_dry_run_causes_no_clone(servers, prog
     assert_follows(pg1, pg2, 2)
 
 
+def test_the_dry_run_of_a_rewind_is_ended_before_it_has_fetched_the_files(servers, programs):
+    """This one would go on for ever."""
+    replace(programs, "pg_rewind", f"""
+        {postgres.program("pg_rewind")} "$@" || exit
+        case "$*" in *--dry-run*) while echo fetching; do sleep 0.1; done ;; esac""")
+    pg1, pg2, pg3 = servers
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 0
+    assert_follows(pg1, pg2, 2)
+
+
 def test_a_clone_starts_although_the_archive_has_a_foreign_timeline(servers, lab):
     """An operator promoted a standby by hand, which archived its history."""
     pg1, pg2, pg3 = servers
