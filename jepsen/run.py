@@ -94,6 +94,7 @@ class Nemesis:
         elif self.plan.seconds:
             self.at_random()
             self.make_up()
+            self.top_up()
         elif self.plan.is_chained:
             self.in_turn(self.in_chains())
         else:
@@ -147,6 +148,13 @@ class Nemesis:
         if missed:
             self.heal()
             self.in_turn(sorted(missed))
+
+    def top_up(self):
+        """Kills the primary once for each failover that the random faults left the run short of."""
+        missing = self.plan.failovers - sum(recovery["kind"] == "failover" for recovery in self.recoveries())
+        if missing > 0:
+            self.heal()
+            self.in_turn(["P4"] * missing)
 
     def period(self, kinds, seconds):
         """They begin one after the other, and overlap until all end."""

@@ -56,6 +56,18 @@ def test_fault_that_was_hindered_has_to_take_effect_by_itself(tries, ends, monke
     assert [next(end for end in ("proof", "skipped", "unproven") if end in note) for note in nemesis.done] == ends
 
 
+@pytest.mark.parametrize("due, kills", [(0, 0), (2, 0), (5, 3)])
+def test_run_with_too_few_failovers_gets_more_kills(due, kills, monkeypatch):
+    history = [{"id": number, "kind": kind} for number, kind in enumerate(["failover", "switchover", "failover"])]
+    world = types.SimpleNamespace(start=time.monotonic(), heal=lambda *_: None, history=lambda: history,
+                                  begins=types.SimpleNamespace(second=float))
+    nemesis = run.Nemesis(world, 1, [], run.Plan(each_s=0, failovers=due))
+    monkeypatch.setitem(FAULTS, "P4", None)
+    fault("P4", "a kill")(lambda _: (yield "it is gone"))
+    nemesis.top_up()
+    assert [note["proof"] for note in nemesis.done] == ["it is gone"] * kills
+
+
 def test_missing_program_is_told_before_the_run(monkeypatch):
     assert {fault.needs for fault in FAULTS.values()} <= set(capabilities.PROBES)
     monkeypatch.setenv("PATH", "")
