@@ -40,7 +40,7 @@ def test_runs_of_the_current_code_are_detailed_and_earlier_ones_counted(commit):
     assert "| **total** | 3 | 1 | 1 | 1 | 3 | 3,000 | 3 | 0 | 6 |" in text
     assert "| invalid | why it is invalid |" in text and "| unknown | why it is unknown |" in text
     assert "must be invalid: 0 valid, 1 invalid, 0 unknown" in text
-    assert "2 runs of earlier code: 1 valid, 1 invalid, 0 unknown" in text
+    assert "2 runs of earlier code: 1 valid, 1 invalid, 0 unknown. They took 2 minutes." in text
 
 
 def test_a_change_after_the_last_run_is_stated(commit):

@@ -116,7 +116,8 @@ def describe(ledger):
     if controls:
         parts.append(paragraph(f"Control runs, which must be invalid: {verdicts(controls)}."))
     if earlier:
-        parts.append(paragraph(f"The ledger also has {len(earlier)} runs of earlier code: {verdicts(earlier)}."))
+        parts.append(paragraph(f"The ledger also has {len(earlier)} runs of earlier code: {verdicts(earlier)}. "
+                               f"They took {add_up(earlier)['seconds'] / 60:.0f} minutes."))
     return "\n".join(parts)
 
 
