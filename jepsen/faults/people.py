@@ -301,7 +301,7 @@ def _(world):
     for controller in world.group:
         controller.stop()
         controller.start()
-        wait_for(lambda: world.leader(), "somebody leads")  # pylint: disable=unnecessary-lambda
+        wait_or_put_off(world.leader, "somebody leads", 20)  # Another fault may keep the others down.
     yield "all of them"
 
 
