@@ -111,7 +111,7 @@ def check_readers(history, roles):
     for look in history.operations:
         if look.type == "fail" and "node" in look.facts:
             ended.append((look, heard_s.get(look.process, look.begin_s)))
-        heard_s[look.process] = look.end_s
+        heard_s[look.process] = look.begin_s  # An answer may arrive after its session has ended.
     for look, since_s in ended:  # Its session ended at any time since then.
         begins = [change[0] for change in roles[look.facts["node"]]]
         first = max(bisect.bisect(begins, since_s) - 1, 0)

@@ -25,6 +25,7 @@ STANDBY, PRIMARY, GONE = ("standby", 1, "monday", False), ("primary", 2, "monday
     (ADMINISTRATOR, [(0, *STANDBY), (10.5, "standby", 1, "tuesday", False)], False),
     (ADMINISTRATOR, [(0, *STANDBY), (9, "standby", 1, "monday", True), (10.1, *STANDBY)], False),
     (ADMINISTRATOR, [(0, "standby", 1, "monday", True), (9.7, *STANDBY)], False),  # It was ended before it asked again.
+    (ADMINISTRATOR, [(0, "standby", 1, "monday", True), (9.45, *STANDBY)], False),  # Its last answer was on its way.
     (ADMINISTRATOR, [(0, "standby", 1, "monday", True), (9.4, *STANDBY)], True),
     (ADMINISTRATOR, [(0, *PRIMARY), (10.5, *STANDBY)], False),
     ("no answer in time", [(0, *STANDBY)], False),
