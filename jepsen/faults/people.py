@@ -292,7 +292,9 @@ def _(world):
     if world.outsider:
         give_up(f"{world.outsider.name} is on its way back")
     world.outsider = member  # Also where nobody answers.
-    carry_out(world, "controller", "remove", member.name)
+    world.group.run("controller", "remove", member.name)  # No answer comes back through the one that is removed.
+    wait_or_put_off(lambda: all(listed["name"] != member.name for listed in world.group.cli("controller", "list")["controllers"]),
+                    f"{member.name} is no longer listed", 10, every=0.5)
     yield f"{member.name} is no longer one"
 
 
