@@ -29,7 +29,7 @@ mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
-for directory in dev run tmp .{checkout}; do mount -t tmpfs tmpfs $directory; done
+for directory in .{checkout} dev run tmp; do mount -t tmpfs tmpfs $directory; done
 chmod 755 dev run
 for device in null zero full random urandom tty; do touch dev/$device; mount --bind /dev/$device dev/$device; done
 mkdir dev/pts
