@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agent/journal.h"
@@ -83,12 +84,48 @@ static void check_tls_files(struct job *job)
     }
 }
 
+static uint64_t measure_wal_mb(const char *directory)
+{
+    struct names names;
+    struct stat file;
+    uint64_t bytes = 0;
+    (void)directory_list(directory, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        bytes += stat(TEXT("%s/%s", directory, names.list[i]), &file) == 0 ? (uint64_t)file.st_size : 0;
+    }
+    names_release(&names);
+    return bytes >> 20;
+}
+
+/* The data grows, so limits that fitted once may no longer. `postgres -C` prints megabytes. */
+static void check_wal_room(struct job *job)
+{
+    static const char *const limits[] = {"wal_keep_size", "max_slot_wal_keep_size"};
+    struct program program;
+    struct statvfs disk;
+    char directory[PATH_MAX];
+    if (statvfs(text_format(directory, sizeof directory, "%s/pg_wal", job->data), &disk) != 0) {
+        return;
+    }
+    long room_mb = (long)((disk.f_bavail * disk.f_frsize >> 20) + measure_wal_mb(directory));
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        const char *value = server_show(job, limits[i], &program);
+        if (value != NULL && strtol(value, NULL, 10) > room_mb) {
+            job_warn(job,
+                     "%s is %s MB, but pg_wal has room for only %ld MB, so retained WAL could fill the disk."
+                     " Lower it, or enlarge the disk",
+                     limits[i], value, room_mb);
+        }
+    }
+}
+
 static void check_configuration(struct job *job)
 {
     struct program program = {0};
     if (server_show(job, "shared_preload_libraries", &program) != NULL) {
         check_libraries(job, program.output);
         check_tls_files(job);
+        check_wal_room(job);
     } else {
         (void)server_run_postgres(job, ARGUMENTS("-C", "port"), NULL, &program); /* With the details. */
         job_warn(job, WOULD_NOT_START "%s", last_lines(program.output, 2));

@@ -2,7 +2,7 @@ configure_file(output: 'install_paths.h', configuration: paths_header)
 
 setup = static_library('setup', 'bundle.c', 'clone.c', 'configure.c', 'credentials.c', 'exchange.c', 'exposure.c',
   'network.c',
-  'plan.c', 'pooler.c', 'pooler_ini.c', 'probe_role.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
+  'plan.c', 'pooler.c', 'pooler_ini.c', 'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   include_directories: root, dependencies: [net_dep, pq])
 setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])

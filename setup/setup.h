@@ -135,7 +135,7 @@ const char *first_specification(const struct setup *setup);
 
 /* The steps, in their order. */
 extern const struct step start_step, credentials_step, aside_step, clone_step, unpack_step, settings_step,
-    access_step, restart_step, roles_step, probe_step, login_step, lookup_step, pooler_step, pools_step,
-    agent_step, units_step, controller_step;
+    access_step, restart_step, roles_step, probe_step, login_step, lookup_step, refit_step, pooler_step,
+    pools_step, agent_step, units_step, controller_step;
 
 #endif

@@ -141,7 +141,8 @@ static const char *choose_client_method(struct setup *setup, struct session *ses
         session_run(session, "SELECT string_agg(rolname, ', ' ORDER BY rolname) FROM pg_authid"
                              " WHERE rolcanlogin AND NOT rolsuper AND rolpassword LIKE 'md5%%'");
     if (*roles == '\0') { /* The method md5 admits both kinds, so the next password works too. */
-        return session_holds(session, "current_setting('password_encryption') = 'md5'") ? "md5" : "scram-sha-256";
+        return session_holds(session, "current_setting('password_encryption') = 'md5'") ? "md5"
+                                                                                        : "scram-sha-256";
     }
     plan_warn(
         setup,

@@ -5,12 +5,12 @@
 #include <unistd.h>
 
 #include "setup/network.h"
+#include "setup/retention.h"
 
 enum {
     WAL_SENDERS_LEAST = 9, /* Three nodes plus 6, as `check` requires. */
     WAL_SENDERS = 24,      /* Enough for the largest cluster. */
     REPLICATION_SLOTS = 20,
-    WAL_KEEP_MB = 2048,
 };
 
 /* The last value of each name, as "name=value". */
@@ -154,21 +154,58 @@ static void tune_for_restart(struct setup *setup, struct session *session)
 
 static void tune_wal_retention(struct setup *setup, struct session *session)
 {
-    if (session_number(session, "wal_keep_size") < WAL_KEEP_MB) {
-        set(setup, "wal_keep_size", "2GB");
+    const struct wal_disk disk = retention_measure(setup, session);
+    const struct retention fitting = retention_choose(&disk);
+    if (session_number(session, "wal_keep_size") < fitting.keep_mb) {
+        set(setup, "wal_keep_size", retention_format(fitting.keep_mb));
     }
-    if (is(session, "max_slot_wal_keep_size", "-1")) {
-        set(setup, "max_slot_wal_keep_size", "10GB");
-        const char *slots =
-            session_run(session, "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots");
-        if (*slots != '\0') {
-            plan_warn(
-                setup,
-                "max_slot_wal_keep_size = 10GB also invalidates these slots if they fall that far behind: "
-                "%s. Set another limit first to keep it.",
-                slots);
-        }
+    if (!is(session, "max_slot_wal_keep_size", "-1")) {
+        return;
     }
+    if (fitting.slot_mb < 0) {
+        plan_warn(
+            setup,
+            "A replication slot retains %ld MB of WAL, so max_slot_wal_keep_size stays unlimited. Set it"
+            " once that consumer has caught up; until then standbys may get no slots.",
+            disk.retained_mb);
+        return;
+    }
+    set(setup, "max_slot_wal_keep_size", retention_format(fitting.slot_mb));
+    const char *slots = session_run(session, "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots");
+    if (*slots != '\0') {
+        plan_warn(setup,
+                  "max_slot_wal_keep_size = %s, half of the room on the disk, also invalidates these slots if"
+                  " they fall that far behind: %s. Set another limit first to keep it.",
+                  retention_format(fitting.slot_mb), slots);
+    }
+}
+
+/* pgregent's connections and slots count against the limits that the operator's consumers use. */
+static void warn_of_crowding(struct setup *setup, struct session *session)
+{
+    long consumers =
+        strtol(session_run(session, "SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'"),
+               NULL, 10);
+    if (consumers > 0 && json_object_get(setup->host.settings, "max_wal_senders") == NULL &&
+        session_number(session, "max_wal_senders") < WAL_SENDERS_LEAST + consumers) {
+        plan_warn(
+            setup,
+            "Three nodes need up to %d WAL senders, and your logical slots %ld more. Raise max_wal_senders"
+            " to %ld on every node, standbys first, or a consumer may be refused.",
+            WAL_SENDERS_LEAST, consumers, WAL_SENDERS + consumers);
+    }
+}
+
+/* See docs/cdc.md. */
+static void tune_slot_sync(struct setup *setup, struct session *session)
+{
+    if (is(session, "hot_standby_feedback", "off")) {
+        plan_warn(setup,
+                  "Logical slots survive a failover only with hot_standby_feedback = on. A long query on a"
+                  " standby then holds back VACUUM on the primary.");
+    }
+    set(setup, "hot_standby_feedback", "on");
+    set(setup, "sync_replication_slots", "on");
 }
 
 void tune_running_server(struct setup *setup, struct session *session)
@@ -176,9 +213,9 @@ void tune_running_server(struct setup *setup, struct session *session)
     set(setup, "pgregent.stamp", "none");
     tune_for_restart(setup, session);
     tune_wal_retention(setup, session);
-    if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) { /* See docs/cdc.md. */
-        set(setup, "hot_standby_feedback", "on");
-        set(setup, "sync_replication_slots", "on");
+    warn_of_crowding(setup, session);
+    if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
+        tune_slot_sync(setup, session);
     }
     bool is_own = has_own_certificate(session);
     if (is_own && setup->bundle.verifies) {

@@ -59,8 +59,20 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
         assert "nothing to do" in machine.run(f"pgregent {command}")
         wait_for(lambda it=machine: agent_of(db1, it).get("pooler") == {"state": "open", "reason": None},
                  f"the agent of {machine.name} guards its pooler", every=0.5)
+        assert machine.value("SHOW wal_sender_timeout") == "1min"
     client.wait_write()
     client.stop()
+
+
+def test_a_wal_limit_that_the_disk_cannot_hold_is_named_and_lowered(site):
+    machine = site.machines[1]
+    machine.run(f"sed -i s/10GB/900TB/ {machine.etc}/postgresql.conf /etc/pgregent/setup.json")
+    machine.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: "max_slot_wal_keep_size is 943718400 MB" in machine.run("pgregent check main", expect=None),
+             "check names the limit", every=1)
+    assert "Lower max_slot_wal_keep_size" in machine.run("pgregent join --yes")
+    assert "900TB" not in machine.run(f"cat {machine.etc}/postgresql.conf")
+    assert "nothing to do" in machine.run("pgregent join")
 
 
 def test_a_stopped_primary_is_switched_over_and_stays_down_as_a_standby(site):

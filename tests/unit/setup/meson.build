@@ -2,3 +2,4 @@ test('setup_text', executable('test_text', 'test_text.c', dependencies: [setup_d
 test('setup_invitation', executable('test_invitation', 'test_invitation.c', dependencies: [setup_dep, cmocka]),
   args: meson.project_source_root() / 'tests/fuzz/corpus/setup/bundle', suite: 'unit')
 test('setup_paths', executable('test_paths', 'test_paths.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_retention', executable('test_retention', 'test_retention.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
