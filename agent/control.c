@@ -7,6 +7,7 @@
 #include "agent/kept.h"
 #include "agent/lock.h"
 #include "agent/operation.h"
+#include "agent/revocations.h"
 #include "agent/verbs.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -92,6 +93,7 @@ static bool on_request(void *data, json_t *request)
         strcmp(json_text_at(request, "node"), config->node) != 0) {
         fail(client, AGENT_REFUSED, "the request is for another node or cluster. Nothing was changed");
     } else if (strcmp(verb, "status") == 0) {
+        revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));
         answer_status(client);
     } else if (!verb_exists(verb)) {

@@ -14,6 +14,7 @@
 #include "agent/operation.h"
 #include "agent/peers.h"
 #include "agent/planned_stop.h"
+#include "agent/revocations.h"
 #include "agent/verbs.h"
 #include "base/certificate_check.h"
 
@@ -171,6 +172,7 @@ static int run(void)
         log_error("agent.refused", "message=\"%s\" msg=\"the agent could not start\"", err.message);
         return EXIT_FAILURE;
     }
+    revocations_load(&agent.config);
     recover_files();
     health_open(&agent);
     pooler_configure(&agent);

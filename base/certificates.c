@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/address.h"
@@ -24,6 +25,13 @@ struct pair {
     X509 *certificate;
     EVP_PKEY *key;
 };
+
+static int64_t earliest_issue_s;
+
+void certificates_date_after(int64_t time_s)
+{
+    earliest_issue_s = time_s + 1;
+}
 
 static void pair_release(struct pair *pair)
 {
@@ -111,6 +119,7 @@ static int pair_make(struct pair *ret_pair, const struct pair *ca, const char *n
                      const char *role, const char *alternative_names, struct error *err)
 {
     uint64_t serial;
+    time_t now = time(NULL), issued = now > earliest_issue_s ? now : earliest_issue_s;
     X509 *x = X509_new();
     EVP_PKEY *key = EVP_EC_gen("P-256");
     *ret_pair = (struct pair){.certificate = x, .key = key};
@@ -118,7 +127,7 @@ static int pair_make(struct pair *ret_pair, const struct pair *ca, const char *n
     bool made = x != NULL && key != NULL && RAND_bytes((unsigned char *)&serial, sizeof serial) == 1 &&
                 X509_set_version(x, X509_VERSION_3) == 1 &&
                 ASN1_INTEGER_set_uint64(X509_get_serialNumber(x), serial >> 1) == 1 &&
-                X509_gmtime_adj(X509_getm_notBefore(x), -DAY) != NULL && /* Clocks differ. */
+                X509_time_adj(X509_getm_notBefore(x), -TLS_BACKDATING_S, &issued) != NULL &&
                 X509_gmtime_adj(X509_getm_notAfter(x), (role == NULL ? CA_DAYS : DAYS) * DAY) != NULL &&
                 X509_set_pubkey(x, key) == 1 && add_name(x, "O", group) &&
                 (role == NULL || add_name(x, "OU", role)) && add_name(x, "CN", name) &&
@@ -310,7 +319,7 @@ int certificates_make_ca(const char *directory, const char *group, struct error 
     } else {
         pair_release(&ca);
         rv = group == NULL ? draw_group(id, err) : ERR_OK;
-        rv = rv == ERR_OK ? pair_make(&ca, NULL, "pgregent CA", group == NULL ? id : group, NULL, NULL, err)
+        rv = rv == ERR_OK ? pair_make(&ca, NULL, TLS_CA_NAME, group == NULL ? id : group, NULL, NULL, err)
                           : rv;
         rv = rv == ERR_OK ? pair_write(directory, "ca", &ca, err) : rv;
     }

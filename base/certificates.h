@@ -10,6 +10,9 @@
  * id. What exists is kept; ERR_REFUSED: it is another group's. ERR_INVALID, ERR_IO. */
 int certificates_make_ca(const char *directory, const char *group, struct error *err);
 
+/* The certificates that this process issues from now on date from after @time_s, whatever its clock says. */
+void certificates_date_after(int64_t time_s);
+
 /* NAME.crt and NAME.key in @directory, signed by the CA there. @address, a host name or an IP address, may be
  * NULL. What exists is kept; ERR_REFUSED: it says something else. ERR_INVALID, ERR_IO. */
 int certificates_issue(const char *directory, const char *name, const char *address, enum tls_role role,

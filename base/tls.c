@@ -19,6 +19,7 @@
 
 #include "base/address.h"
 #include "base/clock.h"
+#include "base/revoked.h"
 
 const char *const tls_role_names[] = {"none", "viewer", "operator", "controller", NULL};
 
@@ -36,11 +37,21 @@ static void read_name(const X509 *certificate, int nid, char *ret_text, int size
     }
 }
 
+static int64_t read_time_of_issue(const X509 *certificate)
+{
+    char issuer[sizeof TLS_CA_NAME + 1] = "";
+    struct tm start = {0};
+    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, issuer, sizeof issuer);
+    return ASN1_TIME_to_tm(X509_get0_notBefore(certificate), &start) != 1
+               ? 0
+               : (int64_t)timegm(&start) + (strcmp(issuer, TLS_CA_NAME) == 0 ? TLS_BACKDATING_S : 0);
+}
+
 void tls_identity_read(const X509 *certificate, struct tls_identity *ret_identity)
 {
     char role[16];
     struct tm expiry = {0};
-    *ret_identity = (struct tls_identity){.role = TLS_ROLE_NONE};
+    *ret_identity = (struct tls_identity){.role = TLS_ROLE_NONE, .issued_s = read_time_of_issue(certificate)};
     read_name(certificate, NID_commonName, ret_identity->name, sizeof ret_identity->name);
     read_name(certificate, NID_organizationName, ret_identity->group, sizeof ret_identity->group);
     read_name(certificate, NID_organizationalUnitName, role, sizeof role);
@@ -223,6 +234,19 @@ static void give_up_ssl(struct tls_stream *stream)
     }
 }
 
+/* After the handshake. Closes the stream if it returns false. */
+static bool is_peer_admitted(struct tls_stream *stream)
+{
+    struct error why = {0};
+    if (stream->revoked_generation != revoked_generation() &&
+        revoked_check(SSL_get0_peer_certificate(stream->ssl), &why) != ERR_OK) {
+        tls_stream_close(stream, &why);
+        return false;
+    }
+    stream->revoked_generation = revoked_generation();
+    return true;
+}
+
 /* Writing */
 
 struct write {
@@ -274,7 +298,7 @@ static void flush(struct tls_stream *stream)
 void tls_stream_write(struct tls_stream *stream, const void *bytes, size_t length)
 {
     size_t written;
-    if (stream->closing || length == 0) {
+    if (stream->closing || length == 0 || (stream->opened && !is_peer_admitted(stream))) {
         return;
     }
     if (SSL_write_ex(begin_call(stream), bytes, length, &written) != 1) {
@@ -304,13 +328,16 @@ static void drive(struct tls_stream *stream)
             }
             return;
         }
+        if (!is_peer_admitted(stream)) {
+            return;
+        }
         stream->opened = true;
         if (stream->addresses.n > 1) {
             resolve_prefer(&stream->resolving, stream->addresses.list[stream->address]);
         }
         stream->callbacks->opened(stream);
     }
-    while (!stream->closing) {
+    while (!stream->closing && is_peer_admitted(stream)) {
         int rv = SSL_read_ex(begin_call(stream), bytes, sizeof bytes, &length);
         if (rv == 1) {
             stream->callbacks->received(stream, bytes, length);

@@ -1,5 +1,5 @@
 /* TLS 1.3 between our own programs: both sides show a certificate, and both certificates come from the
- * group's own CA.
+ * group's own CA. A stream ends as soon as it is used with a peer whose certificate is revoked (revoked.h).
  *
  * A stream is one connection, dialled or accepted, with everything its owner would otherwise have to bound:
  * the time until it is of use, names to look up, a peer that vanished. A peer that misbehaves costs this
@@ -25,7 +25,12 @@ struct tls_identity {
     enum tls_role role; /* OU */
     bool is_agent;      /* OU=agent. That is no role, so the API and the peer port admit no agent. */
     int64_t expiry_ms;  /* Wall clock. */
+    int64_t issued_s;   /* Likewise. */
 };
+
+/* Clocks differ, so a certificate from the CA of this name is valid from a day before it was issued. */
+#define TLS_CA_NAME "pgregent CA"
+enum { TLS_BACKDATING_S = 86400 };
 
 #define TLS_AGENT_UNIT "agent"
 enum { TLS_AGENT_NAME_SIZE = 128 };
@@ -82,6 +87,7 @@ struct tls_stream {
     uint16_t port;
     unsigned handles;              /* not closed yet */
     uint64_t silence_ms, until_ms; /* The loop's clock. */
+    unsigned revoked_generation;   /* That the peer's certificate has passed. */
     bool opened, closing;
     struct error why;
 };

@@ -47,6 +47,18 @@ struct spec_change {
 int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **ret_answer,
                     struct error *err);
 
+/* --- setup_revoke.c */
+
+/* Up to when the certificates of @name are revoked. 0: they are not, or the controllers do not say. */
+int64_t api_revoked_until_s(struct cli *cli, const char *name);
+int api_revoke(struct cli *cli, const char *name, struct error *err);
+/* Does this error of the API refuse the caller's certificate? */
+bool api_rejects(const json_t *answer);
+/* When the certificate of the agent at @address was issued, if it is the node's and is revoked. Otherwise 0. */
+int64_t find_revoked_agent(struct cli *cli, const char *cluster, const char *node, const char *address);
+/* Earlier certificates of that name, which are those of an earlier host, stay revoked. */
+int api_restore(struct cli *cli, const char *name, int64_t issued_s, struct error *err);
+
 /* --- setup_group.c: the steps that need the controllers. setup->data is the struct cli. */
 
 extern const struct step member_step, node_step, endpoints_step, routes_step;

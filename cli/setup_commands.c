@@ -56,11 +56,14 @@ const struct command setup_commands[] = {
      .arguments = "CLUSTER NODE",
      .least = 2,
      .most = 2,
-     .options = OPTIONS(USE(KEEP_CONTROLLER), USE(FORCE), USE(DRY_RUN), USE(WAIT), USE(YES)),
+     .options =
+         OPTIONS(USE(KEEP_CONTROLLER),
+                 USE_AS(FORCE, "even if the cluster could never fail over, or only certificates are left"),
+                 USE(DRY_RUN), USE(WAIT), USE(YES)),
      .run = run_node_remove,
      .summary = "remove a standby from the specification",
      .more =
-         "Also removes the frontend and the controller of the same name. The host may be down, and its data is\n"
-         "not touched. Asks for confirmation on a terminal."},
+         "Also removes the frontend and the controller of the same name, and revokes that host's certificates.\n"
+         "The host may be down, and its data is not touched. Asks for confirmation on a terminal."},
     {0},
 };

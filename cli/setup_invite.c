@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/certificates.h"
 #include "base/clock.h"
 #include "base/units.h"
 #include "cli/setup.h"
@@ -51,9 +52,10 @@ static int draft_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
                            "bundle cannot carry");
 }
 
-static const char *issue_bundle(struct bundle bundle, const char *name, const char *address,
+static const char *issue_bundle(struct cli *cli, struct bundle bundle, const char *name, const char *address,
                                 struct error *err)
 {
+    certificates_date_after(api_revoked_until_s(cli, name));
     bundle.name = name;
     bundle.address = address;
     return credentials_issue(&bundle, err) == ERR_OK
@@ -77,7 +79,8 @@ struct service {
 static const char *on_request(void *data, const char *name, const char *address)
 {
     struct error err;
-    const char *text = issue_bundle(((struct service *)data)->bundle, name, address, &err);
+    const struct service *service = data;
+    const char *text = issue_bundle(service->cli, service->bundle, name, address, &err);
     (void)fprintf(stderr, "%s at %s: %s\n", name, address, text == NULL ? err.message : "sending a bundle");
     return text;
 }
@@ -208,7 +211,7 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
     if (rv != ERR_OK) {
         return rv;
     }
-    const char *text = issue_bundle(bundle, name, address, err);
+    const char *text = issue_bundle(cli, bundle, name, address, err);
     rv = text == NULL ? err->code : file_put(path, text, (uid_t)-1, (gid_t)-1, 0600, err);
     json_t *answer =
         keep_json(json_pack("{s:s, s:s}", "bundle", path, "expires", format_time(bundle.expires_s)));

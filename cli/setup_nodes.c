@@ -14,11 +14,39 @@ static int report(struct cli *cli, const struct spec_change *change, bool is_cha
     if (!print_answer(cli, answer)) {
         say("%s\n", text);
     }
-    if (cli->options[OPTION_WAIT] == NULL) {
+    json_t *refusal; /* A host that has removed itself can no longer ask. */
+    if (cli->options[OPTION_WAIT] == NULL ||
+        (api_ask(cli, "/v1/whoami", NULL, &refusal, NULL) != ERR_OK && api_rejects(refusal))) {
         return EXIT_DONE;
     }
     return change->members != NULL ? wait_for_cluster(cli, change->cluster, change->node, GOAL_STREAMING)
                                    : wait_for_cluster(cli, change->cluster, NULL, GOAL_IDLE);
+}
+
+/* A host that comes back gets its certificates back, since the checks need its agent. */
+static int add_node(struct cli *cli, const struct spec_change *change, const char *address,
+                    json_t **ret_answer, struct error *err)
+{
+    json_t *cluster;
+    int rv = api_read(cli, text_printf("/v1/clusters/%s", change->cluster), &cluster, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    const json_t *node = find_named(cluster, "nodes", change->node);
+    int64_t issued_s = node != NULL && strcmp(text_of(node, "host"), address) != 0
+                           ? 0
+                           : find_revoked_agent(cli, change->cluster, change->node, address);
+    bool restores = issued_s != 0 && !change->is_trial;
+    rv = restores ? api_restore(cli, change->node, issued_s, err) : ERR_OK;
+    rv = rv == ERR_OK ? api_change_spec(cli, change, ret_answer, err) : rv;
+    if (restores && rv != ERR_OK) {
+        (void)api_revoke(cli, change->node, NULL); /* Refused if the node was added after all. */
+    } else if (issued_s != 0) {
+        say_in(stderr, COLOR_NONE, "the certificates of %s were revoked when it was removed, and %s\n",
+               change->node,
+               restores ? "are valid again" : "fail the checks until the command runs without --dry-run");
+    }
+    return rv;
 }
 
 int run_node_add(struct cli *cli)
@@ -37,8 +65,8 @@ int run_node_add(struct cli *cli)
                                        .is_forced = true, /* One more node is never worse. */
                                        .is_trial = cli->options[OPTION_DRY_RUN] != NULL};
     struct error err = {0};
-    json_t *answer, *cluster;
-    if (api_change_spec(cli, &change, &answer, &err) != ERR_OK ||
+    json_t *answer = NULL, *cluster;
+    if (add_node(cli, &change, address, &answer, &err) != ERR_OK ||
         api_read(cli, text_printf("/v1/clusters/%s", change.cluster), &cluster, &err) != ERR_OK) {
         return setup_complain(&err);
     }
@@ -62,6 +90,48 @@ int run_node_add(struct cli *cli)
                               change.cluster));
 }
 
+static int revoke_only(struct cli *cli, const struct spec_change *change)
+{
+    struct error err = {0};
+    if (!change->is_forced || change->keeps_frontend) {
+        return complain(EXIT_REFUSED,
+                        "%s has no node %s\nHINT: \"pgregent status %s\" lists the nodes. To revoke the "
+                        "certificates of a host that is gone, pass --force.",
+                        change->cluster, change->node, change->cluster);
+    }
+    if (change->is_trial) {
+        return report(cli, change, true, text_printf("would revoke the certificates of %s", change->node));
+    }
+    int exit_code = confirm(cli, "This revokes the certificates of %s.", change->node);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    return api_revoke(cli, change->node, &err) == ERR_OK
+               ? report(cli, change, true, text_printf("revoked the certificates of %s", change->node))
+               : setup_complain(&err);
+}
+
+/* The node is gone whatever happens here, so a failure is only a warning. Returns the hint. */
+static const char *revoke_removed(struct cli *cli, const struct spec_change *change)
+{
+    struct error err = {0};
+    if (change->keeps_frontend) {
+        return "If its host is up, stop PostgreSQL and pgregent-agent there. Its certificates stay valid.";
+    }
+    bool is_revoked = api_revoke(cli, change->node, &err) == ERR_OK;
+    if (!is_revoked) {
+        say_problem(stderr, "warning",
+                    text_printf("the certificates of %s are still valid: %s", change->node,
+                                *text_split(err.message, '\n')),
+                    "", "When that is fixed, run this command again with --force.");
+    }
+    return text_printf(
+        "If its host is up, run \"pgregent leave\" there, or stop PostgreSQL, PgBouncer and pgregent's "
+        "services. %s has the data and the passwords of pgregent's roles: wipe its disks, or change "
+        "those as in docs/maintenance.md.",
+        is_revoked ? "Its certificates are revoked, but it still" : "It still");
+}
+
 int run_node_remove(struct cli *cli)
 {
     const struct spec_change change = {.cluster = cli->arguments[0],
@@ -77,8 +147,7 @@ int run_node_remove(struct cli *cli)
     bool has_node = find_named(cluster, "nodes", change.node) != NULL;
     bool has_controller = !change.keeps_frontend && find_named(cluster, "controllers", change.node) != NULL;
     if (!has_node && !has_controller) {
-        return complain(EXIT_REFUSED, "%s has no node %s\nHINT: \"pgregent status %s\" lists the nodes.",
-                        change.cluster, change.node, change.cluster);
+        return revoke_only(cli, &change);
     }
     if (strcmp(text_of(cluster, "primary"), change.node) == 0) {
         return complain(EXIT_REFUSED, "%s is the primary\nHINT: Run \"pgregent switchover %s\" first.",
@@ -104,12 +173,8 @@ int run_node_remove(struct cli *cli)
         api_ask(cli, text_printf("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
         return complain(EXIT_FAILED, "the node is removed, but its controller is not: %s", err.message);
     }
-    return report(
-        cli, &change, true,
-        change.is_trial
-            ? text_printf("would remove the %s", what)
-            : text_printf(
-                  "removed the %s\n  HINT: If its host is up, stop PostgreSQL and pgregent-agent there%s.",
-                  what,
-                  has_controller ? ", and pgregentd and PgBouncer, which follows no failover any more" : ""));
+    return report(cli, &change, true,
+                  change.is_trial
+                      ? text_printf("would remove the %s", what)
+                      : text_printf("removed the %s\n  HINT: %s", what, revoke_removed(cli, &change)));
 }

@@ -13,7 +13,7 @@
     X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \
     X(WITH_CONTROLLER, "with-controller", "", "run a controller here even if the group has three")           \
     X(NO_CONTROLLER, "no-controller", "", "run neither a controller nor PgBouncer here")                     \
-    X(KEEP_CONTROLLER, "keep-controller", "", "keep the controller and the frontend of the same name")       \
+    X(KEEP_CONTROLLER, "keep-controller", "", "keep that host's controller, frontend and certificates")      \
     X(EXPIRES, "expires", "TIME", "how long the token is valid, up to 7d; default: 1h")                      \
     X(BUNDLE, "bundle", "FILE", "write a file for one host instead; needs --name and --address")             \
     X(REVOKE, "revoke", "", "end the current token")                                                         \

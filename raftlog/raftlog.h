@@ -10,7 +10,7 @@
  * leader adds it. A damaged directory is refused with the sentence that says how to rejoin.
  *
  * Whoever holds a controller's key is trusted like one. Removing a controller ends its part in the group, not
- * the validity of its certificate: after a theft make a new CA. */
+ * the validity of its certificate: that is up to base/revoked.h. */
 #ifndef RAFTLOG_RAFTLOG_H
 #define RAFTLOG_RAFTLOG_H
 

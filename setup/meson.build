@@ -8,4 +8,4 @@ setup = static_library('setup', 'bundle.c', 'clone.c', 'configure.c', 'credentia
 setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])
 
 setup_cli_sources = files('../cli/setup_api.c', '../cli/setup_group.c', '../cli/setup_host.c', '../cli/setup_invite.c',
-  '../cli/setup_nodes.c')
+  '../cli/setup_nodes.c', '../cli/setup_revoke.c')

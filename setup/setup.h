@@ -10,6 +10,7 @@
 #include <stdbool.h>
 
 #include "base/error.h"
+#include "cluster/agent_protocol.h"
 #include "setup/bundle.h"
 #include "setup/system.h"
 #include "setup/text.h"
@@ -33,7 +34,7 @@
 #define POOLER_ROLE      "pgregent_pooler"
 #define POOLER_HOOK      "pgbouncer"
 
-enum { PEER_PORT = 7431, API_PORT = 7432, AGENT_PORT = 7433, HEALTH_PORT = 8008 };
+enum { PEER_PORT = 7431, API_PORT = 7432, HEALTH_PORT = 8008 };
 
 /* What becomes of the data directory. These numbers are saved. */
 enum data_fate {

@@ -6,6 +6,7 @@
 
 #include "base/json_stream.h"
 #include "base/memory.h"
+#include "base/revoked.h"
 #include "controller/agents/watch.h"
 #include "controller/core/status.h"
 
@@ -137,7 +138,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     uint64_t now = uv_now(watch->host->loop);
     const bool urgent[] = {record_is_unsettled(&core->record), starts, is_startable(core, node),
                            contact->is_wanted, *contact->stop.answer != '\0'};
-    uint64_t view = core->record.epoch;
+    uint64_t view = (uint64_t)revoked_generation() << 32 | core->record.epoch;
     for (size_t i = 0; i < sizeof urgent / sizeof urgent[0]; i++) {
         view = view << 1 | urgent[i];
     }
@@ -158,6 +159,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
                                       .arguments =
                                           compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     add_orders(order.arguments, contact, starts, is_startable(core, node));
+    (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/revocations.h. */
     contact->is_wanted = false;
     contact->told_view = view;
     contact->told_peers = watch->peers;

@@ -71,6 +71,8 @@ struct api_source {
     /* TRANSFER: an empty name leaves the choice to the Raft group. */
     void (*member_change)(void *data, enum api_member_change change, const struct raftlog_member *member,
                           api_reply_cb done, void *ctx);
+    /* Refuse the certificates of @name that were issued up to @until_s, and no others of that name. */
+    void (*revoke)(void *data, const char *name, int64_t until_s, api_reply_cb done, void *ctx);
     /* Let the leader answer. false: none is known, or it cannot be reached, and @done is not called. */
     bool (*forward)(void *data, const struct api_call *call, api_answer_cb done, void *ctx);
 };

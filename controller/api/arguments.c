@@ -31,6 +31,7 @@ static const struct argument_type types[] = {
     {"for", ARGUMENT_DURATION, 0},
     {"force", ARGUMENT_BOOLEAN, 0},
     {"if_revision", ARGUMENT_TEXT, REVISION_SIZE - 1},
+    {"issued_since", ARGUMENT_INTEGER, 0},
     {"keeps", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"lag", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"min_lsn", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},

@@ -208,6 +208,7 @@ void view_cluster(struct exchange *exchange);
 void view_explanation(struct exchange *exchange);
 void view_specification(struct exchange *exchange);
 void view_controllers(struct exchange *exchange);
+void view_revocations(struct exchange *exchange);
 void view_caller(struct exchange *exchange);
 void view_description(struct exchange *exchange);
 
@@ -221,6 +222,8 @@ void change_cancel_switchover(struct exchange *exchange);
 void change_specification(struct exchange *exchange);
 void change_preflight(struct exchange *exchange);
 void change_members(struct exchange *exchange);
+void change_revoke(struct exchange *exchange);
+void change_restore(struct exchange *exchange);
 
 void check_live(struct exchange *exchange);
 void check_ready(struct exchange *exchange);

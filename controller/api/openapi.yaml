@@ -573,6 +573,42 @@ paths:
       x-certificate-role: operator
       responses: *message
 
+  /v1/revocations:
+    get:
+      operationId: listRevocations
+      summary: The removed hosts whose certificates are refused.
+      x-certificate-role: any
+      responses: &revocations
+        "200":
+          description: The list that is now in force.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Revocations"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/revocations/{host}/add:
+    post:
+      operationId: revoke
+      summary: Refuse all certificates that have been issued for this name. No node or controller may have it.
+      x-certificate-role: operator
+      parameters:
+        - &host {name: host, in: path, required: true, schema: {type: string}}
+      responses: *revocations
+  /v1/revocations/{host}/restore:
+    post:
+      operationId: restore
+      summary: Accept the certificates for this name again that were issued since a given time.
+      x-certificate-role: operator
+      parameters:
+        - *host
+        - {name: issued_since, in: query, schema: {type: integer}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                issued_since: {type: integer, description: Seconds since 1970. It is required.}
+      responses: *revocations
+
 components:
   responses:
     "Yes":
@@ -588,6 +624,18 @@ components:
       content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
 
   schemas:
+    Revocations:
+      type: object
+      required: [revocations]
+      properties:
+        revocations:
+          type: array
+          items:
+            type: object
+            required: [name, issued_until]
+            properties:
+              name: {type: string, description: The common name of the certificates.}
+              issued_until: {type: integer, description: Seconds since 1970. Later certificates are accepted.}
     Text: {type: string, nullable: true}
     Time: {type: string, format: date-time, nullable: true, example: "2026-01-31T03:12:45.120Z"}
     Lsn: {type: string, pattern: "^[0-9A-F]+/[0-9A-F]+$", nullable: true, example: 0/5000A18}

@@ -66,6 +66,10 @@ const struct route routes[] = {
      API_MEMBER_TRANSFER, ""},
     {"POST", "/v1/controllers/transfer", ACCESS_OPERATOR, PLACE_LEADER, change_members, API_MEMBER_TRANSFER,
      ""},
+    {"GET", "/v1/revocations", ACCESS_VIEWER, PLACE_PREFERS, view_revocations, 0, ""},
+    {"POST", "/v1/revocations/{host}/add", ACCESS_OPERATOR, PLACE_LEADER, change_revoke, 0, ""},
+    {"POST", "/v1/revocations/{host}/restore", ACCESS_OPERATOR, PLACE_LEADER, change_restore, 0,
+     "issued_since"},
     {.method = NULL},
 };
 

@@ -21,6 +21,7 @@
 
 #include "base/address.h"
 #include "base/log.h"
+#include "base/revoked.h"
 #include "base/tls.h"
 #include "controller/api/internal.h"
 #include "controller/api/subscriber.h"
@@ -299,6 +300,14 @@ static bool check_origin(struct visit *visit)
            refuse(visit, 403, "a page of another site cannot make changes: use \"pgregent ui\"");
 }
 
+/* For each request, since a connection or a TLS session may be older than the revocation. */
+static bool check_revocation(struct visit *visit)
+{
+    struct error why;
+    return revoked_check(SSL_get0_peer_certificate(lws_get_ssl(visit->wsi)), &why) == ERR_OK ||
+           refuse(visit, 403, "%s", why.message);
+}
+
 static bool read_last_event_id(struct visit *visit)
 {
     static const char name[] = "last-event-id:";
@@ -336,7 +345,8 @@ static bool read_request(struct visit *visit)
         return refuse(visit, 405, "this method is not supported: use GET to read and POST to make a change");
     }
     (void)snprintf(visit->call.method, sizeof visit->call.method, "%s", methods[method]);
-    return read_framing(visit) && check_origin(visit) && read_last_event_id(visit) && read_arguments(visit);
+    return read_framing(visit) && check_revocation(visit) && check_origin(visit) &&
+           read_last_event_id(visit) && read_arguments(visit);
 }
 
 static int on_request(struct server *server, struct lws *wsi, struct connection *connection)
@@ -411,7 +421,9 @@ static int on_writable(struct lws *wsi, struct connection *connection)
 {
     struct visit *visit = connection->visit;
     if (visit != NULL && visit->subscriber.is_streaming) {
-        return subscriber_send(&visit->subscriber);
+        return revoked_check(SSL_get0_peer_certificate(lws_get_ssl(wsi)), NULL) == ERR_OK
+                   ? subscriber_send(&visit->subscriber)
+                   : -1;
     }
     if (visit != NULL && !visit->is_refused && visit->wants_continue) {
         return send_continue(visit);

@@ -7,6 +7,7 @@
 #include "controller/daemon/formats.h"
 #include "controller/daemon/gate.h"
 #include "controller/daemon/memos.h"
+#include "controller/daemon/revocations.h"
 #include "controller/steps/rollout.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
@@ -236,6 +237,12 @@ static void change_member(void *data, enum api_member_change what, const struct 
     }
 }
 
+static void save_revocation(void *data, const char *name, int64_t until_s, api_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    revocations_save(parts->clusters, name, until_s, done, ctx);
+}
+
 static bool forward(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
 {
     const struct api_parts *parts = data;
@@ -265,6 +272,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .request = request,
                                .check = check,
                                .member_change = change_member,
+                               .revoke = save_revocation,
                                .forward = forward};
 }
 

@@ -7,10 +7,12 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/revoked.h"
 #include "controller/core/schema.h"
 #include "controller/daemon/formats.h"
 #include "controller/daemon/memos.h"
 #include "controller/daemon/migration.h"
+#include "controller/daemon/revocations.h"
 
 static bool is_format1(const struct clusters *clusters)
 {
@@ -168,6 +170,8 @@ void machine_apply(struct clusters *clusters, uint64_t index, const void *bytes,
         rv = apply_format(clusters, json, &err);
     } else if (memos_is_entry(json)) {
         rv = memos_apply(clusters, json, &err);
+    } else if (revocations_is_entry(json)) {
+        rv = revocations_apply(clusters, json, &err);
     } else {
         rv = read_entry(clusters, json, &entry, &err);
         if (rv == ERR_OK) {
@@ -199,6 +203,9 @@ void *machine_snapshot(struct clusters *clusters, size_t *ret_length)
     if (json_object_size(clusters->memos) > 0) {
         (void)json_object_set(all, MEMOS_SNAPSHOT_KEY, clusters->memos);
     }
+    if (json_object_size(revoked_list()) > 0) {
+        (void)json_object_set(all, REVOCATIONS_SNAPSHOT_KEY, revoked_list());
+    }
     char *text = json_dumps(all, JSON_COMPACT);
     json_decref(all);
     if (text == NULL) {
@@ -222,7 +229,11 @@ static int check_snapshot(json_t *all, uint32_t *ret_format, struct error *err)
     json_t *json;
     json_object_foreach(all, name, json)
     {
-        if (rv == ERR_OK && formats_check(schema, json, err) != ERR_OK) {
+        if (strcmp(name, REVOCATIONS_SNAPSHOT_KEY) == 0) {
+            rv = rv != ERR_OK || revoked_is_list(json)
+                     ? rv
+                     : error_set(err, ERR_REFUSED, "this release does not know the form of the revocations");
+        } else if (rv == ERR_OK && formats_check(schema, json, err) != ERR_OK) {
             rv = error_wrap(err, "cluster %s", name);
         }
     }
@@ -244,6 +255,8 @@ void machine_restore(struct clusters *clusters, uint64_t index, const void *byte
     }
     clusters_drop_all(clusters);
     clusters->memos = memos;
+    (void)revoked_replace(json_object_get(all, REVOCATIONS_SNAPSHOT_KEY));
+    (void)json_object_del(all, REVOCATIONS_SNAPSHOT_KEY);
     if (format > clusters->format) {
         set_format(clusters, format);
     }

@@ -17,6 +17,7 @@
 #include "agent/wal.h"
 #include "agent/waldump.h"
 #include "base/json_stream.h"
+#include "base/revoked.h"
 #include "tests/fuzz/fuzz.h"
 
 static const struct agent_config config = {
@@ -42,6 +43,11 @@ static void read_http(const char *bytes, size_t length)
 static bool on_message(void *data, json_t *message)
 {
     struct routing *routing = data, loaded = {.config = &config};
+    const json_t *revoked = json_object_get(message, "revoked");
+    if (revoked_is_list(revoked)) {
+        (void)revoked_replace(revoked);
+        assert(!revoked_replace(revoked) && revoked_until_s("pg2") >= 0);
+    }
     if (json_object_get(message, "settled") != NULL) {
         routing_hear_controller(routing, message, 1);
     } else {

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/certificates.h"
+#include "base/revoked.h"
 
 static unsigned clusters(void *data, const struct core **ret_cores, unsigned max)
 {
@@ -116,6 +117,16 @@ static void check(void *data, const struct spec *spec, executor_check_cb done, v
     struct world *world = data;
     world->checked = *spec;
     done(ctx, world->findings, world->n_findings);
+}
+
+static void save_revocation(void *data, const char *name, int64_t until_s, api_reply_cb done, void *ctx)
+{
+    json_t *list = json_copy(revoked_list());
+    (void)data;
+    (void)json_object_set_new(list, name, json_integer(until_s));
+    (void)revoked_replace(list);
+    json_decref(list);
+    done(ctx, ERR_OK, "");
 }
 
 static void member_change(void *data, enum api_member_change change, const struct raftlog_member *member,
@@ -292,6 +303,7 @@ int world_open(void **state)
                                       .request = request,
                                       .check = check,
                                       .member_change = member_change,
+                                      .revoke = save_revocation,
                                       .forward = forward};
     assert_int_equal(uv_loop_init(&world->loop), 0);
     if (api_new(&world->loop, &options, &source, &world->api, &err) != ERR_OK) {

@@ -8,10 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <cmocka.h>
 
 #include "base/certificates.h"
+#include "base/revoked.h"
 #include "tests/unit/network.h"
 
 static char directory[] = "/tmp/pgregent-tls-XXXXXX";
@@ -127,6 +129,60 @@ static void test_last_good_address_serves_while_the_name_server_is_silent(void *
     network_answer(UV_EAI_AGAIN, NULL, 0); /* Too late; nobody waits for it. */
 }
 
+static void revoke_until(const char *name, int64_t until_s)
+{
+    json_t *list = json_pack("{s:I}", name, (json_int_t)until_s);
+    assert_true(revoked_is_list(list) && revoked_replace(list));
+    json_decref(list);
+}
+
+static void test_revoked_certificate_ends_open_streams_and_opens_no_new_one(void **state)
+{
+    (void)state;
+    int64_t issued_s = tls_context_identity(context)->issued_s;
+    assert_in_range(time(NULL) - issued_s, 0, TLS_BACKDATING_S - 1);
+    revoke_until("c2", issued_s);
+    dial("127.0.0.1");
+    run_until_opened();
+    revoke_until("c1", issued_s - 1); /* An earlier host of that name. */
+    tls_stream_write(&dialled.stream, "first", 5);
+    while (accepted.heard[0] == '\0' && accepted.closed == 0) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    }
+    tls_stream_write(&dialled.stream, "second", 6);
+    revoke_until("c1", issued_s);
+    while (accepted.closed == 0) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    }
+    assert_string_equal(accepted.heard, "first");
+    assert_int_equal(accepted.why.code, ERR_REJECTED);
+    close_both();
+
+    dial("127.0.0.1");
+    while (dialled.closed == 0 || accepted.closed == 0) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+    }
+    assert_int_equal(dialled.opened + accepted.opened, 0);
+    assert_true(revoked_replace(NULL));
+}
+
+static void test_certificate_dates_from_after_a_revocation_by_a_faster_clock(void **state)
+{
+    char pki[64], ca[96], certificate[96], key[96];
+    struct tls_context *renewed;
+    int64_t until_s = time(NULL) + 3600;
+    (void)state;
+    (void)snprintf(pki, sizeof pki, "%s/pki", directory);
+    (void)snprintf(ca, sizeof ca, "%s/ca.crt", pki);
+    (void)snprintf(certificate, sizeof certificate, "%s/c3.crt", pki);
+    (void)snprintf(key, sizeof key, "%s/c3.key", pki);
+    certificates_date_after(until_s);
+    assert_int_equal(certificates_issue(pki, "c3", NULL, TLS_ROLE_OPERATOR, NULL), ERR_OK);
+    assert_int_equal(tls_context_new(ca, certificate, key, protocols, &renewed, NULL), ERR_OK);
+    assert_int_equal(tls_context_identity(renewed)->issued_s, until_s + 1);
+    tls_context_free(renewed);
+}
+
 static int set_up(void **state)
 {
     char pki[64], ca[96], certificate[96], key[96];
@@ -168,6 +224,8 @@ int main(void)
         cmocka_unit_test(test_errors_of_others_end_no_stream),
         cmocka_unit_test(test_every_address_of_a_name_is_tried),
         cmocka_unit_test(test_last_good_address_serves_while_the_name_server_is_silent),
+        cmocka_unit_test(test_revoked_certificate_ends_open_streams_and_opens_no_new_one),
+        cmocka_unit_test(test_certificate_dates_from_after_a_revocation_by_a_faster_clock),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

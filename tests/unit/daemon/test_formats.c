@@ -7,10 +7,12 @@
 #include <cmocka.h>
 
 #include "base/memory.h"
+#include "base/revoked.h"
 #include "controller/daemon/machine.h"
 #include "controller/core/schema.h"
 #include "controller/daemon/daemon.h"
 #include "controller/daemon/formats.h"
+#include "controller/daemon/revocations.h"
 #include "raftlog/library.h"
 #include "raftlog/store.h"
 
@@ -158,6 +160,39 @@ static void test_format_reaches_the_cores_and_survives_a_snapshot(void **state)
     assert_int_equal(raft.status.group_format, 2);
     assert_int_equal(daemon->clusters.n_cores, 0);
     assert_false(daemon->clusters.is_outdated);
+}
+
+static void note_code(void *ctx, int code, const char *text)
+{
+    (void)text;
+    *(int *)ctx = code;
+}
+
+static void test_revocation_needs_format_3_and_survives_a_snapshot(void **state)
+{
+    struct daemon *daemon = *state;
+    int code = ERR_OK;
+    raise_to(daemon, 2);
+    daemon->membership.is_leader = true;
+    revocations_save(&daemon->clusters, "db3", 7, note_code, &code);
+    assert_int_equal(code, ERR_REFUSED);
+    assert_int_equal(raft.submitted, 0);
+
+    raise_to(daemon, 3);
+    apply(daemon, "{\"kind\":\"certificates\",\"name\":\"db3\",\"until\":7}");
+    size_t length = 0;
+    void *snapshot = machine_snapshot(&daemon->clusters, &length);
+    apply(daemon, "{\"kind\":\"certificates\",\"name\":\"db2\",\"until\":8}");
+    machine_restore(&daemon->clusters, 2, snapshot, length);
+    free(snapshot);
+    assert_int_equal(revoked_until_s("db3"), 7);
+    assert_int_equal(revoked_until_s("db2"), 0);
+    assert_int_equal(daemon->clusters.n_cores, 0);
+    assert_false(daemon->clusters.is_outdated);
+
+    apply(daemon, "{\"kind\":\"certificates\",\"name\":\"db3\",\"serial\":9}");
+    assert_true(daemon->clusters.is_outdated);
+    assert_true(revoked_replace(NULL));
 }
 
 static void test_snapshot_has_nothing_beyond_the_format_of_the_group(void **state)
@@ -448,6 +483,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_format_rises_only_when_all_members_are_there_and_support_it),
         TEST(test_format_reaches_the_cores_and_survives_a_snapshot),
+        TEST(test_revocation_needs_format_3_and_survives_a_snapshot),
         TEST(test_snapshot_has_nothing_beyond_the_format_of_the_group),
         TEST(test_request_with_a_new_key_is_refused_in_a_mixed_group),
         TEST(test_entry_beyond_the_format_is_never_submitted),

@@ -1,0 +1,15 @@
+/* STATE_DIR/revoked: the leader's last list of revoked certificates (base/revoked.h). The file keeps it in force after a
+ * restart, until a leader is heard again. */
+#ifndef AGENT_REVOCATIONS_H
+#define AGENT_REVOCATIONS_H
+
+#include <jansson.h>
+
+#include "agent/config.h"
+
+void revocations_load(const struct agent_config *config);
+
+/* The arguments of a `status` request. An older controller sends no list, which changes nothing. */
+void revocations_hear_controller(const struct agent_config *config, const json_t *view);
+
+#endif
