@@ -7,9 +7,25 @@
 
 int run_init(struct cli *cli);
 int run_join(struct cli *cli);
+int run_leave(struct cli *cli);
 int run_invite(struct cli *cli);
 int run_node_add(struct cli *cli);
 int run_node_remove(struct cli *cli);
+
+/* --- setup_host.c */
+
+int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err);
+
+/* --- setup_plan.c */
+
+/* @remark, which may be NULL, stands between the steps and the warnings. */
+void plan_show(const struct setup *setup, const char *remark);
+/* The answer in JSON. It shares the plan and the warnings with @setup. */
+json_t *plan_describe(const struct setup *setup);
+/* EXIT_DONE, or another code after a message. */
+int plan_confirm(const struct cli *cli);
+/* @number counts the lines of the plan from 1. */
+void plan_show_progress(const struct setup *setup, size_t number);
 
 /* --- setup_api.c */
 

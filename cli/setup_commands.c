@@ -30,6 +30,18 @@ const struct command setup_commands[] = {
          "primary. The first three hosts also get a controller and PgBouncer. It first shows its plan, and asks.\n"
          "To continue after an interruption, or to add pools for new databases, run it again without a token.",
      .takes_any_text = true},
+    {.name = "leave",
+     .arguments = "",
+     .options = OPTIONS(USE_AS(FORCE, "even if the cluster may still rely on this host"),
+                        USE_AS(DATA_DIR, "the data directory, if /etc/pgregent is gone"),
+                        USE_AS(SERVICE, "PostgreSQL's systemd unit, likewise"),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+     .run = run_leave,
+     .summary = "take this host out of its cluster, and undo init or join",
+     .more =
+         "Run it as root. It deletes no data. A standby stays read-only and stops following the primary. The\n"
+         "primary leaves last, and keeps serving its clients. It first shows its plan, and asks. To continue\n"
+         "after an interruption, run it again. Afterwards \"pgregent init\" or \"pgregent join\" works again."},
     {.name = "invite",
      .arguments = "",
      .options =

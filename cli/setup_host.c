@@ -47,7 +47,7 @@ static int check_address(const char *text, const char **ret_address, struct erro
                : error_set(err, ERR_INVALID, "%.64s is not an IP address of this host", text);
 }
 
-static int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err)
+int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err)
 {
     const char *directory = cli->options[OPTION_DATA_DIR], *service = cli->options[OPTION_SERVICE];
     *ret_wishes = (struct wishes){.replaces_data = cli->options[OPTION_REPLACE_DATA] != NULL,
@@ -106,7 +106,7 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     return error_set(
         err, ERR_REFUSED,
         "\"pgregent %s\" has already made this host node %s of cluster %s%s\nHINT: Run it without "
-        "arguments to continue. docs/setup.md says how to start over.",
+        "arguments to continue. To start over, run \"pgregent leave\".",
         host->is_founder ? "init" : "join", bundle->name, bundle->cluster,
         differs ? ", with other options" : "");
 }
@@ -280,6 +280,10 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
     if (rv != ERR_OK) {
         return rv;
     }
+    if (path_is_there(LEAVE_FILE)) {
+        return error_set(err, ERR_REFUSED,
+                         "this host has not finished leaving\nHINT: Run \"pgregent leave\" again.");
+    }
     rv = setup_load(setup, err);
     if (rv == ERR_NOT_FOUND) {
         rv = survey_is_bare(err);
@@ -303,42 +307,13 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
 
 /* --- The plan, and its execution */
 
-static void show_plan(const struct setup *setup)
-{
-    const json_t *line;
-    size_t i;
-    say("Plan for node %s of cluster %s, at %s:\n", setup->bundle.name, setup->bundle.cluster,
-        setup->bundle.address);
-    json_array_foreach(setup->plan, i, line)
-    {
-        char **piece = text_split(json_string_value(line), '\n');
-        say("%3zu. %s\n", i + 1, *piece);
-        while (*++piece != NULL) {
-            say("       %s\n", *piece);
-        }
-    }
-    if (!setup_has_done(setup, restart_step.name)) {
-        say("Each file that is changed is kept as FILE.before-pgregent.\n");
-    }
-    json_array_foreach(setup->warnings, i, line)
-    {
-        say_problem(stdout, "warning", json_string_value(line), "", "");
-    }
-    (void)fflush(stdout);
-}
-
 /* @ends has, for each step, the size of the plan after it, or -1 if it is not to run. */
 static int run_steps(struct setup *setup, const int ends[STEPS_NR], struct error *err)
 {
     int rv = setup_save(setup, err), shown = 0;
     for (int i = 0; i < STEPS_NR && rv == ERR_OK; i++) {
         if (ends[i] > shown) {
-            const char *line = json_string_value(json_array_get(setup->plan, (size_t)ends[i] - 1));
-            size_t length = strcspn(line, ",:\n");
-            const char *stop = strstr(line, ". ");
-            length = stop != NULL && (size_t)(stop - line) < length ? (size_t)(stop - line) : length;
-            say_in(stderr, COLOR_NONE, "[%d/%zu] %.*s\n", ends[i], json_array_size(setup->plan), (int)length,
-                   line);
+            plan_show_progress(setup, (size_t)ends[i]);
             shown = ends[i];
         }
         rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
@@ -411,11 +386,11 @@ static int run_setup(struct cli *cli, bool is_init)
         plan_add(&setup, "Print a token for the other hosts, and answer them on port %d until it expires.",
                  TOKEN_PORT);
     }
-    json_t *answer =
-        keep_json(json_pack("{s:s, s:s, s:O, s:O, s:b}", "cluster", setup.bundle.cluster, "node",
-                            setup.bundle.name, "plan", setup.plan, "warnings", setup.warnings, "applied", 0));
+    json_t *answer = plan_describe(&setup);
     if (cli->output == OUTPUT_TEXT && json_array_size(setup.plan) + json_array_size(setup.warnings) > 0) {
-        show_plan(&setup);
+        plan_show(&setup, setup_has_done(&setup, restart_step.name)
+                              ? NULL
+                              : "Each file that is changed is kept as FILE.before-pgregent.");
     }
     if (!has_work || cli->options[OPTION_DRY_RUN] != NULL) {
         if (!print_answer(cli, answer)) {
@@ -425,10 +400,7 @@ static int run_setup(struct cli *cli, bool is_init)
         }
         return EXIT_DONE;
     }
-    if (cli->options[OPTION_YES] == NULL && json_array_size(setup.plan) > 0) {
-        exit_code = cli->output == OUTPUT_TEXT ? ask_to_continue()
-                                               : complain(EXIT_USAGE, "JSON output needs --dry-run or --yes");
-    }
+    exit_code = json_array_size(setup.plan) > 0 ? plan_confirm(cli) : EXIT_DONE;
     if (exit_code == EXIT_DONE && (run_steps(&setup, ends, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
         exit_code =

@@ -2,10 +2,11 @@ configure_file(output: 'install_paths.h', configuration: paths_header)
 
 setup = static_library('setup', 'bundle.c', 'clone.c', 'configure.c', 'credentials.c', 'exchange.c', 'exposure.c',
   'network.c',
+  'leave_host.c', 'leave_pooler.c', 'leave_server.c', 'undo.c',
   'plan.c', 'pooler.c', 'pooler_ini.c', 'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   include_directories: root, dependencies: [net_dep, pq])
 setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])
 
 setup_cli_sources = files('../cli/setup_api.c', '../cli/setup_group.c', '../cli/setup_host.c', '../cli/setup_invite.c',
-  '../cli/setup_nodes.c', '../cli/setup_revoke.c')
+  '../cli/setup_leave.c', '../cli/setup_nodes.c', '../cli/setup_plan.c', '../cli/setup_revoke.c')

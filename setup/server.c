@@ -69,7 +69,7 @@ bool server_is_in_service(const struct setup *setup)
 
 /* --- Finding it */
 
-static int ask_setting(const struct setup *setup, const char *name, const char **ret_value, struct error *err)
+int server_ask_setting(const struct setup *setup, const char *name, const char **ret_value, struct error *err)
 {
     int rv = account_run(
         &setup->postgres,
@@ -84,9 +84,9 @@ static int ask_setting(const struct setup *setup, const char *name, const char *
 static int read_configuration(struct setup *setup, struct error *err)
 {
     const char *port = "";
-    int rv = ask_setting(setup, "hba_file", &setup->host.hba_file, err);
-    rv = rv == ERR_OK ? ask_setting(setup, "ident_file", &setup->host.ident_file, err) : rv;
-    rv = rv == ERR_OK ? ask_setting(setup, "port", &port, err) : rv;
+    int rv = server_ask_setting(setup, "hba_file", &setup->host.hba_file, err);
+    rv = rv == ERR_OK ? server_ask_setting(setup, "ident_file", &setup->host.ident_file, err) : rv;
+    rv = rv == ERR_OK ? server_ask_setting(setup, "port", &port, err) : rv;
     setup->host.port = (int)strtol(port, NULL, 10);
     return rv;
 }
@@ -102,7 +102,7 @@ static bool consider_cluster(struct setup *setup, const char *version, const cha
     return path_is_there(host->config_file) &&
            account_owning(path_parent(host->config_file), &setup->postgres) &&
            (setup->postgres.uid != 0 || account_find("postgres", &setup->postgres)) &&
-           ask_setting(setup, "data_directory", &host->data_dir, NULL) == ERR_OK &&
+           server_ask_setting(setup, "data_directory", &host->data_dir, NULL) == ERR_OK &&
            (wanted == NULL || strcmp(wanted, host->data_dir) == 0 || is_same_file(wanted, host->data_dir));
 }
 

@@ -15,6 +15,9 @@ bool server_is_running(const struct setup *setup);
 /* Whether its unit started it, and so can stop it. */
 bool server_is_in_service(const struct setup *setup);
 const char *server_program(const struct setup *setup, const char *name);
+/* As its configuration files have it now. */
+int server_ask_setting(const struct setup *setup, const char *name, const char **ret_value,
+                       struct error *err);
 
 /* These return when it accepts connections, or has ended. */
 int server_launch(const struct setup *setup, struct error *err);

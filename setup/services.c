@@ -7,8 +7,6 @@
 #include "setup/spec_edit.h"
 #include "setup/units.h"
 
-#define POLKIT_RULE "/etc/polkit-1/rules.d/50-pgregent-agent.rules"
-
 const char *node_members(const struct setup *setup)
 {
     return text_printf("host: %s, port: %d%s", quote_yaml(setup->bundle.address), setup->host.port,

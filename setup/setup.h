@@ -20,6 +20,8 @@
 #define TLS_DIR              ETC_DIR "/tls"
 #define SERVER_CA_FILE       TLS_DIR "/server-ca.crt"
 #define STATE_FILE           ETC_DIR "/setup.json"
+#define LEAVE_FILE           ETC_DIR "/leave.json" /* While `leave` is under way. */
+#define LEFT_DIR             ETC_DIR ".left"
 #define CLI_FILE             ETC_DIR "/cli.yaml"
 #define CONTROLLER_FILE      ETC_DIR "/pgregent.yaml"
 #define AGENT_FILE           ETC_DIR "/agent.yaml"
@@ -27,6 +29,7 @@
 #define REPLICATION_PASSFILE ETC_DIR "/replication.pgpass"
 #define CONTROLLER_HOME      "/var/lib/pgregent"
 #define RAFT_DIR             CONTROLLER_HOME "/record"
+#define POLKIT_RULE          "/etc/polkit-1/rules.d/50-pgregent-agent.rules"
 
 #define CONTROLLER_USER  "pgregent" /* The system user. */
 #define CONTROLLER_ROLE  "pgregent"

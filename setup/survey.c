@@ -26,8 +26,8 @@ int survey_is_bare(struct error *err)
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         if (path_is_there(paths[i])) {
             return error_set(err, ERR_REFUSED,
-                             "%s exists, so this host was set up before\nHINT: To start over, stop pgregentd "
-                             "and pgregent-agent, and move " ETC_DIR " and " RAFT_DIR " away.",
+                             "%s exists, so this host was set up before\nHINT: To start over, run \"pgregent "
+                             "leave\". After a set-up by hand, move " ETC_DIR " and " RAFT_DIR " away.",
                              paths[i]);
         }
     }
@@ -268,6 +268,10 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
         tune_clone(setup, &session);
     } else if (!is_related) {
         session.code = refuse_data(setup, "holds the data of another cluster", "", err);
+    } else if (path_is_there(LEFT_DIR) &&
+               session_holds(&session, "pg_is_in_recovery() AND current_setting('primary_conninfo') = ''")) {
+        setup->host.fate = DATA_REPLACED; /* As `leave` has left it. */
+        tune_clone(setup, NULL);
     } else if (!session_holds(&session,
                               "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')")) {
         session.code = refuse_data(setup, "is a copy of this cluster, but not a streaming standby",

@@ -6,6 +6,7 @@
 #include "setup/pooler_ini.h"
 #include "setup/text.h"
 #include "setup/token.h"
+#include "setup/undo.h"
 #include "setup/units.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -56,12 +57,25 @@ static void check_ini(const char *text)
     }
 }
 
+/* A file that pgregent has not touched keeps every line. */
+static void check_undo(const char *text)
+{
+    const char *const results[] = {undo_settings(text, NULL, false), undo_auto_settings(text, false, false),
+                                   undo_rules(text, ""), undo_users(text, false),
+                                   ini_assign(text, "pgbouncer", undo_pooler_settings(text, true))};
+    for (size_t i = 0; i < sizeof results / sizeof results[0]; i++) {
+        assert(strstr(text, "pgregent") != NULL || strcmp(results[i], block_remove(text, "settings")) == 0);
+    }
+    (void)rules_admit(text, "127.0.0.1/32");
+}
+
 void fuzz_setup(const uint8_t *bytes, size_t length)
 {
     const char *text = keep_memory(strndup((const char *)bytes, length));
     check_token(text);
     check_bundle(text);
     check_ini(text);
+    check_undo(text);
     const char *commands = unit_stop_commands(text), *guarded = controller_file_guard_hook(text);
     assert(*commands == '\0' || text_starts_with(commands, "ExecStop="));
     assert(strcmp(controller_file_guard_hook(guarded), guarded) == 0);

@@ -1,0 +1,51 @@
+/* How init, join and leave show their plan. */
+#include <string.h>
+
+#include "cli/setup.h"
+
+void plan_show(const struct setup *setup, const char *remark)
+{
+    const json_t *line;
+    size_t i;
+    say("Plan for node %s of cluster %s, at %s:\n", setup->bundle.name, setup->bundle.cluster,
+        setup->bundle.address);
+    json_array_foreach(setup->plan, i, line)
+    {
+        char **piece = text_split(json_string_value(line), '\n');
+        say("%3zu. %s\n", i + 1, *piece);
+        while (*++piece != NULL) {
+            say("       %s\n", *piece);
+        }
+    }
+    if (remark != NULL) {
+        say("%s\n", remark);
+    }
+    json_array_foreach(setup->warnings, i, line)
+    {
+        say_problem(stdout, "warning", json_string_value(line), "", "");
+    }
+    (void)fflush(stdout);
+}
+
+json_t *plan_describe(const struct setup *setup)
+{
+    return keep_json(json_pack("{s:s, s:s, s:O, s:O, s:b}", "cluster", setup->bundle.cluster, "node",
+                               setup->bundle.name, "plan", setup->plan, "warnings", setup->warnings,
+                               "applied", 0));
+}
+
+int plan_confirm(const struct cli *cli)
+{
+    return cli->options[OPTION_YES] != NULL ? EXIT_DONE
+           : cli->output == OUTPUT_TEXT     ? ask_to_continue()
+                                            : complain(EXIT_USAGE, "JSON output needs --dry-run or --yes");
+}
+
+void plan_show_progress(const struct setup *setup, size_t number)
+{
+    const char *line = json_string_value(json_array_get(setup->plan, number - 1));
+    size_t length = strcspn(line, ",:\n");
+    const char *stop = strstr(line, ". ");
+    length = stop != NULL && (size_t)(stop - line) < length ? (size_t)(stop - line) : length;
+    say_in(stderr, COLOR_NONE, "[%zu/%zu] %.*s\n", number, json_array_size(setup->plan), (int)length, line);
+}
