@@ -4,7 +4,7 @@
 
 #include "cluster/pool_lists.h"
 #include "setup/pooler_ini.h"
-#include "setup/text.h"
+#include "setup/setup.h"
 
 #define OWN_USERS "pgregent,pgregent_replicator,pgregent_pooler,pgregent_probe,pgregent_console"
 
@@ -76,6 +76,7 @@ const char *setting_find(const char *text, const char *name)
 struct origin {
     const json_t *written;
     bool is_copy;
+    bool uses_our_certificate; /* The one in force is from pgregent's CA. */
 };
 
 static bool is_own_setting(const char *line, const void *data)
@@ -88,12 +89,14 @@ static bool is_own_setting(const char *line, const void *data)
     bool is_tuned = origin->is_copy ? strcmp(name, "wal_sender_timeout") == 0 && strcmp(value, "5s") == 0
                                     : text_lists(TUNED_SETTINGS, name);
     return strcmp(name, "pgregent.stamp") == 0 ||
-           (is_unchanged && (is_tuned || text_lists(CERTIFICATE_SETTINGS, name)));
+           (is_unchanged &&
+            (is_tuned || (origin->uses_our_certificate && text_lists(CERTIFICATE_SETTINGS, name))));
 }
 
 const char *undo_settings(const char *text, const json_t *written, bool is_copy)
 {
-    return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy});
+    bool uses_our_certificate = text_starts_with(setting_find(text, "ssl_cert_file"), TLS_DIR "/");
+    return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy, uses_our_certificate});
 }
 
 /* As the controllers do in a release (controller/steps/release.c). */

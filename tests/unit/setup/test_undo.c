@@ -10,21 +10,29 @@
 
 static void test_settings_keep_edits_and_what_needs_a_restart(void **state)
 {
-    static const char block[] =
-        "pgregent.stamp = 'none'\nlisten_addresses = '*'\nwal_keep_size = '2GB'\n"
-        "max_slot_wal_keep_size = 50GB # more\nwal_sender_timeout = '5s'\nssl = 'on'\n# Mine\n";
+    static const char block[] = "pgregent.stamp = 'none'\nlisten_addresses = '*'\nwal_keep_size = '2GB'\n"
+                                "max_slot_wal_keep_size = 50GB # more\nwal_sender_timeout = '5s'\n# Mine\n";
     const json_t *written =
-        keep_json(json_pack("{s:s, s:s, s:s, s:s, s:s}", "listen_addresses", "*", "wal_keep_size", "2GB",
-                            "max_slot_wal_keep_size", "10GB", "wal_sender_timeout", "5s", "ssl", "on"));
-    const char *text = text_printf("ssl = on\n%swal_keep_size = '2GB'\n", block_format("settings", block));
+        keep_json(json_pack("{s:s, s:s, s:s, s:s}", "listen_addresses", "*", "wal_keep_size", "2GB",
+                            "max_slot_wal_keep_size", "10GB", "wal_sender_timeout", "5s"));
+    const char *text = text_printf("%swal_keep_size = '2GB'\n", block_format("settings", block));
     (void)state;
     assert_string_equal(undo_settings(text, written, false),
-                        "ssl = on\nlisten_addresses = '*'\nmax_slot_wal_keep_size = 50GB # more\n# Mine\n"
+                        "listen_addresses = '*'\nmax_slot_wal_keep_size = 50GB # more\n# Mine\n"
                         "wal_keep_size = '2GB'\n");
     assert_string_equal(
         undo_settings(text, written, true),
-        "ssl = on\nlisten_addresses = '*'\nwal_keep_size = '2GB'\nmax_slot_wal_keep_size = 50GB # more\n"
+        "listen_addresses = '*'\nwal_keep_size = '2GB'\nmax_slot_wal_keep_size = 50GB # more\n"
         "# Mine\nwal_keep_size = '2GB'\n");
+}
+
+static void test_settings_keep_a_certificate_of_the_operator(void **state)
+{
+    static const char ours[] = "ssl = 'on'\nssl_cert_file = '/etc/pgregent/tls/server.crt'\n";
+    static const char theirs[] = "ssl = 'on'\nssl_cert_file = '/etc/ssl/db.crt'\n";
+    (void)state;
+    assert_string_equal(undo_settings(block_format("settings", ours), NULL, true), "");
+    assert_string_equal(undo_settings(block_format("settings", theirs), NULL, true), theirs);
 }
 
 static void test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them(void **state)
@@ -94,6 +102,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_settings_keep_edits_and_what_needs_a_restart),
+        cmocka_unit_test(test_settings_keep_a_certificate_of_the_operator),
         cmocka_unit_test(test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them),
         cmocka_unit_test(test_rules_keep_lines_of_the_operator_in_their_place),
         cmocka_unit_test(test_pooler_gets_its_lines_back_and_keeps_edits),
