@@ -1,14 +1,18 @@
 #include "agent/health_server.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "agent/http.h"
+#include "agent/patroni.h"
 #include "base/clock.h"
 #include "base/memory.h"
 
 enum {
     CONNECTIONS_MAX = 128, /* The oldest gives way, so idle connections cannot keep a balancer out. */
     TIMEOUT_MS = 10000,
+    HEAD_SIZE = 256,
+    SEND_BUFFER_SIZE = 128 * 1024, /* Holds /cluster with the most nodes and tags. */
 };
 
 enum state { READING, WAITING, CLOSING };
@@ -62,14 +66,18 @@ static void hang_up(struct connection *connection)
 /* The answer fits into an empty socket buffer, so it is sent before the connection closes. */
 static void respond(struct connection *connection, int status, const char *body)
 {
-    char text[1024];
-    size_t length = http_format_response(status, body, text, sizeof text);
+    size_t size = HEAD_SIZE + (body == NULL ? 0 : strlen(body));
+    char *text = allocate(size);
+    size_t length = http_format_response(status, body, text, size);
+    uv_tcp_t *tcp = connection->has_tls ? &connection->stream.tcp : &connection->tcp;
+    (void)uv_send_buffer_size((uv_handle_t *)tcp, &(int){SEND_BUFFER_SIZE});
     if (connection->has_tls) {
         tls_stream_write(&connection->stream, text, length);
     } else {
         const uv_buf_t buffer = uv_buf_init(text, (unsigned)length);
         (void)uv_try_write((uv_stream_t *)&connection->tcp, &buffer, 1);
     }
+    free(text);
     hang_up(connection);
 }
 
@@ -78,8 +86,11 @@ void health_server_answer(const struct routing *routing)
     for (struct connection *connection = server.connections; connection != NULL;
          connection = connection->next) {
         if (connection->state == WAITING) {
-            int status = routing_answer(routing, connection->request.target, clock_now_ms());
-            json_t *shown = connection->request.wants_body && status != 404 ? routing_show(routing) : NULL;
+            const char *target = connection->request.target;
+            int status = routing_answer(routing, target, clock_now_ms());
+            json_t *shown = connection->request.wants_body && status != 404
+                                ? patroni_show(routing, target, clock_now_ms(), clock_wall_ms())
+                                : NULL;
             char *body = json_dumps(shown, 0);
             respond(connection, status, body);
             free(body);

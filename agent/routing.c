@@ -1,14 +1,16 @@
 #include "agent/routing.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "agent/files.h"
 #include "agent/http.h"
+#include "base/address.h"
 #include "base/json_stream.h"
 #include "base/position.h"
 #include "base/units.h"
 
-static const char *const sync_names[] = {"", "async", "sync", "quorum"};
+enum { DEFAULT_MAX_LAG = 16 << 20 }; /* That of failover.max_lag. */
 
 bool routing_is_fresh(uint64_t heard_ms, uint64_t now_ms)
 {
@@ -98,6 +100,19 @@ json_t *routing_save(const struct routing *routing)
                      routing->is_startable, "server", routing->server);
 }
 
+static void take_notes(struct leader_notes *notes, const json_t *view)
+{
+    const char *identifier = json_text_at(view, "system_identifier"),
+               *to = json_text_at(view, "switchover_to");
+    *notes = (struct leader_notes){.is_paused = is_true(view, "paused"),
+                                   .has_max_lag = json_object_get(view, "max_lag") != NULL,
+                                   .max_lag = json_count_at(view, "max_lag"),
+                                   .timeline = (uint32_t)json_count_at(view, "timeline"),
+                                   .switchover_ms = (int64_t)json_count_at(view, "switchover_at")};
+    (void)text_format(notes->system_identifier, sizeof notes->system_identifier, "%s", identifier);
+    (void)text_format(notes->switchover_to, sizeof notes->switchover_to, "%s", to);
+}
+
 /* The leader's word replaces what is known, also with a lower epoch: the cluster may have been adopted anew. */
 void routing_hear_controller(struct routing *routing, const json_t *view, uint64_t now_ms)
 {
@@ -108,6 +123,7 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
         routing->leader_ms = now_ms;
         routing->is_startable = is_true(view, "startable");
         routing->is_primary_up = is_true(view, "primary_up");
+        take_notes(&routing->notes, json_object_get(view, "notes"));
     }
     routing->controller_ms = is_true(view, "settled") ? now_ms : 0;
     if (!is_true(view, "settled")) {
@@ -145,6 +161,10 @@ void routing_hear_peer(struct routing *routing, const char *name, const json_t *
     peer->is_writable = is_true(state, "writable");
     peer->is_promoted = peer->is_writable || is_true(state, "promoted");
     peer->is_primary = is_true(state, "primary");
+    member_decode(json_object_get(state, "member"), &peer->member);
+    if (json_object_get(state, "member") == NULL) { /* From release 0.2.0. */
+        peer->member.state = json_count_at(state, "lsn") != 0 ? MEMBER_RUNNING : MEMBER_STOPPED;
+    }
     bool is_known = strcmp(name, routing->primary) == 0 && peer->epoch == routing->primary_epoch;
     bool is_newer = peer->epoch > routing->primary_epoch ||
                     (peer->epoch == routing->primary_epoch && !routing->is_settled);
@@ -166,18 +186,58 @@ static bool is_writable(const struct sample *local)
     return sample_is_promoted(local) && !local->is_unlisted;
 }
 
+static uint64_t most(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* How far the primary is known to have got. */
+static uint64_t find_end_lsn(const struct routing *routing)
+{
+    const struct sample *local = &routing->local;
+    return most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
+}
+
+void routing_member(const struct routing *routing, struct member *ret_member)
+{
+    const struct sample *local = &routing->local;
+    const struct agent_config *config = routing->config;
+    char host[HOST_SIZE];
+    *ret_member = (struct member){
+        .state = !local->is_running                         ? MEMBER_STOPPED
+                 : local->is_streaming                      ? MEMBER_STREAMING
+                 : *sample_replication_state(local) != '\0' ? MEMBER_RESTORING
+                                                            : MEMBER_RUNNING,
+        /* Without a WAL receiver, a standby's sample has none. */
+        .timeline = local->timeline != 0 ? local->timeline : routing->notes.timeline,
+        .has_pending_restart = local->has_pending_restart,
+        .has_tls = config->health_tls,
+        .n_tags = config->n_tags,
+    };
+    (void)memcpy(ret_member->tags, config->tags, sizeof ret_member->tags);
+    (void)address_parse(config->health_listen, host, sizeof host, &ret_member->health_port);
+    if (local->is_standby) {
+        ret_member->sync = routing->sync;
+        ret_member->received_lsn = most(local->received_lsn, local->lsn);
+        ret_member->replayed_lsn = local->lsn;
+        ret_member->primary_lsn = find_end_lsn(routing);
+    }
+}
+
 json_t *routing_describe(const struct routing *routing, uint64_t now_ms)
 {
     const struct sample *local = &routing->local;
+    struct member member;
+    routing_member(routing, &member);
     json_t *standbys = json_object();
     for (unsigned i = 0; is_writable(local) && i < local->n_standbys; i++) {
         (void)json_object_set_new(standbys, local->standbys[i].name,
                                   json_string(sync_names[local->standbys[i].sync]));
     }
-    return json_pack("{s:I, s:b, s:b, s:b, s:I, s:o}", "epoch", (json_int_t)local->epoch, "promoted",
+    return json_pack("{s:I, s:b, s:b, s:b, s:I, s:o, s:o}", "epoch", (json_int_t)local->epoch, "promoted",
                      sample_is_promoted(local), "writable", is_writable(local), "primary",
-                     routing_is_primary(routing, now_ms), "lsn", (json_int_t)local->lsn, "standbys",
-                     standbys);
+                     routing_is_primary(routing, now_ms), "lsn", (json_int_t)local->lsn, "standbys", standbys,
+                     "member", member_encode(&member));
 }
 
 /* --- Verdicts */
@@ -230,11 +290,6 @@ bool routing_is_primary(const struct routing *routing, uint64_t now_ms)
     return do_all_agree || (local->acks == 0 && (local->n_heard > 0 || !routing->is_asynchronous));
 }
 
-static uint64_t most(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* A standby that is cut off together with an old primary reaches the same LSNs in another history. Only the leader
  * can rule that out. */
 static bool has_min_lsn(const struct routing *routing, const char *query, uint64_t now_ms)
@@ -247,17 +302,32 @@ static bool has_min_lsn(const struct routing *routing, const char *query, uint64
 }
 
 /* Patroni ignores a limit that it cannot read. A duration is meant for the controllers' check, and must not pass. */
-static bool is_within_lag(const struct routing *routing, const char *query)
+static bool is_within_lag(const struct routing *routing, const char *query, uint64_t lsn,
+                          uint64_t default_limit)
 {
-    const struct sample *local = &routing->local;
-    uint64_t end =
-        most(most(routing->primary_lsn, local->upstream_lsn), most(local->received_lsn, local->lsn));
-    uint64_t limit;
+    uint64_t limit, lag = find_end_lsn(routing) - lsn;
     char text[64];
     if (!http_query_get(query, "lag", text, sizeof text)) {
-        return true;
+        return lag <= default_limit;
     }
-    return size_parse(text, &limit) ? end - local->lsn <= limit : !duration_parse(text, &limit);
+    return size_parse(text, &limit) ? lag <= limit : lag <= default_limit && !duration_parse(text, &limit);
+}
+
+static bool has_replication_state(const struct sample *local, const char *query)
+{
+    char wanted[32];
+    return !http_query_get(query, "replication_state", wanted, sizeof wanted) || *wanted == '\0' ||
+           strcmp(wanted, sample_replication_state(local)) == 0;
+}
+
+static bool is_ready_standby(const struct routing *routing, const char *query)
+{
+    const struct sample *local = &routing->local;
+    char mode[8];
+    bool counts_received = http_query_get(query, "mode", mode, sizeof mode) && strcmp(mode, "write") == 0;
+    return local->is_streaming && !local->is_fenced &&
+           is_within_lag(routing, query, counts_received ? most(local->received_lsn, local->lsn) : local->lsn,
+                         routing->notes.has_max_lag ? routing->notes.max_lag : DEFAULT_MAX_LAG);
 }
 
 /* Like Patroni, this serves a standby whose primary is down. It does not serve one that missed a failover. */
@@ -274,7 +344,13 @@ static bool is_replica(const struct routing *routing, const char *query, uint64_
         routing->has_no_reads || routing->lacks_data || is_left_behind) {
         return false;
     }
-    return has_min_lsn(routing, query, now_ms) && is_within_lag(routing, query);
+    return has_min_lsn(routing, query, now_ms) && is_within_lag(routing, query, local->lsn, UINT64_MAX) &&
+           has_replication_state(local, query);
+}
+
+const char *routing_tag_value(const char *value)
+{
+    return strcasecmp(value, "true") == 0 ? "true" : strcasecmp(value, "false") == 0 ? "false" : value;
 }
 
 static bool has_tags(const struct routing *routing, const char *query)
@@ -283,7 +359,7 @@ static bool has_tags(const struct routing *routing, const char *query)
     while ((query = http_query_next(query, name, sizeof name, value, sizeof value)) != NULL) {
         if (starts_with(name, "tag_") && *value != '\0') {
             const char *own = agent_config_tag(routing->config, name + strlen("tag_"));
-            if (own == NULL || strcmp(own, value) != 0) {
+            if (own == NULL || strcmp(routing_tag_value(own), routing_tag_value(value)) != 0) {
                 return false;
             }
         }
@@ -300,6 +376,7 @@ enum accepts {
     RUNNING = 1 << 5,
     ALWAYS = 1 << 6,
     IGNORES_TAGS = 1 << 7,
+    READY_STANDBY = 1 << 8,
 };
 
 /* pgregent's default is a quorum, so a configuration written for Patroni's /sync must find its members there. */
@@ -325,47 +402,34 @@ static const struct {
     {"async", ASYNC_REPLICA},
     {"asynchronous", ASYNC_REPLICA},
     {"health", RUNNING},
-    {"readiness", RUNNING | IGNORES_TAGS},
+    {"readiness", PRIMARY | READY_STANDBY | IGNORES_TAGS},
     {"liveness", ALWAYS | IGNORES_TAGS},
     {"patroni", ALWAYS | IGNORES_TAGS},
+    {"cluster", ALWAYS | IGNORES_TAGS},
 };
+
+bool routing_has_path(const char *target, const char *name)
+{
+    const char *path = target + strspn(target, "/");
+    return starts_with(path, name) && strlen(name) == strcspn(path, "/?");
+}
 
 int routing_answer(const struct routing *routing, const char *target, uint64_t now_ms)
 {
     static const unsigned by_sync[] = {
         [SYNC_ASYNC] = ASYNC_REPLICA, [SYNC_SYNC] = SYNC_REPLICA, [SYNC_QUORUM] = QUORUM_REPLICA};
-    const char *query = target + strcspn(target, "?"), *path = target + strspn(target, "/");
+    const char *query = target + strcspn(target, "?");
     query += *query == '?';
     unsigned is = ALWAYS | (routing->local.is_running ? RUNNING : 0) |
                   (routing_is_primary(routing, now_ms) ? PRIMARY : 0) |
+                  (is_ready_standby(routing, query) ? READY_STANDBY : 0) |
                   (is_replica(routing, query, now_ms) ? ANY_REPLICA | by_sync[routing->sync] : 0);
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
-        if (starts_with(path, checks[i].path) && strlen(checks[i].path) == strcspn(path, "/?")) {
+        if (routing_has_path(target, checks[i].path)) {
             bool passes = (checks[i].accepts & is) != 0 &&
                           ((checks[i].accepts & IGNORES_TAGS) != 0 || has_tags(routing, query));
             return passes ? 200 : 503;
         }
     }
     return 404;
-}
-
-json_t *routing_show(const struct routing *routing)
-{
-    const struct sample *local = &routing->local;
-    json_t *identity =
-        json_pack("{s:s, s:s}", "scope", routing->config->cluster, "name", routing->config->node);
-    if (!local->is_running) {
-        return json_pack("{s:s, s:o}", "state", "stopped", "patroni", identity);
-    }
-    json_t *xlog = local->is_standby
-                       ? json_pack("{s:I, s:I, s:b}", "received_location",
-                                   (json_int_t)most(local->received_lsn, local->lsn), "replayed_location",
-                                   (json_int_t)local->lsn, "paused", local->is_paused)
-                       : json_pack("{s:I}", "location", (json_int_t)local->lsn);
-    return json_pack("{s:s, s:s, s:I, s:o, s:o*, s:s*, s:o*, s:o}", "state", "running", "role",
-                     local->is_standby ? "replica" : "primary", "server_version", (json_int_t)local->version,
-                     "xlog", xlog, "timeline", local->timeline != 0 ? json_integer(local->timeline) : NULL,
-                     "replication_state", local->is_streaming ? "streaming" : NULL, "sync_standby",
-                     local->is_standby && routing->sync >= SYNC_SYNC ? json_true() : NULL, "patroni",
-                     identity);
 }

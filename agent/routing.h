@@ -10,6 +10,7 @@
 #include <jansson.h>
 
 #include "agent/config.h"
+#include "agent/member.h"
 
 enum {
     /* Evidence counts for this long. Its sources repeat themselves every second, and so does a standby, whose
@@ -17,9 +18,8 @@ enum {
     EVIDENCE_MS = 3000,
     PEER_ADDRESS_SIZE = HOST_SIZE + 8,
     STANDBYS_MAX = 32,
+    TIME_SIZE = 40,
 };
-
-enum sync_state { SYNC_UNKNOWN, SYNC_ASYNC, SYNC_SYNC, SYNC_QUORUM };
 
 /* The local server, as last seen. */
 struct sample {
@@ -30,8 +30,12 @@ struct sample {
     uint32_t epoch;   /* Of its stamp; 0: it has none. */
     uint32_t timeline, version;
     uint64_t lsn; /* Flushed by a primary, replayed by a standby. */
+    bool has_pending_restart;
+    uint64_t reloaded_us; /* When it last read its configuration. */
+    char start_time[TIME_SIZE];
     /* A standby: */
-    bool is_streaming, is_paused;
+    bool is_streaming, is_paused, has_restore_command;
+    char replay_time[TIME_SIZE];
     uint64_t received_lsn, upstream_lsn;
     /* A primary: */
     unsigned acks; /* That a commit waits for. */
@@ -41,12 +45,22 @@ struct sample {
     struct {
         char name[64]; /* application_name */
         enum sync_state sync;
+        char address[48], sync_state[16]; /* These and the priority are only shown. */
+        int priority;
     } standbys[STANDBYS_MAX];
 };
 
 static inline bool sample_is_promoted(const struct sample *sample)
 {
     return sample->is_running && !sample->is_standby && !sample->is_fenced;
+}
+
+/* Patroni's word for it, or "". */
+static inline const char *sample_replication_state(const struct sample *sample)
+{
+    return sample->is_streaming                                ? member_state_names[MEMBER_STREAMING]
+           : sample->is_standby && sample->has_restore_command ? member_state_names[MEMBER_RESTORING]
+                                                               : "";
 }
 
 struct peer {
@@ -58,6 +72,18 @@ struct peer {
     bool is_promoted; /* An unfenced server that is not in recovery. */
     bool is_writable; /* That, and pgregent made it so. */
     bool is_primary;  /* By its own routing_is_primary(). */
+    struct member member;
+};
+
+/* What the leader last said for /readiness and the JSON. All zeroes if it is of an earlier release. */
+struct leader_notes {
+    bool is_paused;
+    bool has_max_lag;
+    uint64_t max_lag;  /* failover.max_lag */
+    uint32_t timeline; /* Of this node. */
+    char system_identifier[24];
+    int64_t switchover_ms; /* Wall clock; 0: none is scheduled. */
+    char switchover_to[NAME_SIZE];
 };
 
 /* All zeroes, with @config set, knows nothing. */
@@ -79,6 +105,7 @@ struct routing {
 
     uint64_t leader_ms; /* When a leader last reported anything. */
     bool is_primary_up; /* By that report. */
+    struct leader_notes notes;
 
     uint64_t
         controller_ms; /* When a leader last reported a settled primary; 0 during a failover or switchover. */
@@ -105,7 +132,10 @@ bool routing_is_primary(const struct routing *routing, uint64_t now_ms);
 /* The HTTP status for @target, such as "/replica?lag=16MB". */
 int routing_answer(const struct routing *routing, const char *target, uint64_t now_ms);
 
-/* The body of that answer, with the members of Patroni's that apply. */
-json_t *routing_show(const struct routing *routing);
+/* Whether the first part of @target's path is @name. */
+bool routing_has_path(const char *target, const char *name);
+/* A tag's value as Patroni compares it: booleans in lower case. */
+const char *routing_tag_value(const char *value);
+void routing_member(const struct routing *routing, struct member *ret_member);
 
 #endif

@@ -1,9 +1,11 @@
 #include "agent/sampler.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/files.h"
 #include "agent/postmaster.h"
 #include "agent/settings.h"
 #include "base/clock.h"
@@ -11,22 +13,33 @@
 
 enum { TIMEOUT_MS = 2500 }; /* A server that takes longer counts as down. */
 
+#define AS_UTC_TEXT " AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00:00'"
+
 /* One row for each streaming standby, or one without. The views would read catalogs, and wait for their locks. */
 static const char question[] =
-    "SET search_path = pg_catalog; SET statement_timeout = 2500; PREPARE sample AS"
+    "SET search_path = pg_catalog; SET statement_timeout = 2500; SET plan_cache_mode = force_generic_plan;"
+    " PREPARE sample(bigint) AS"
     " SELECT standby, current_setting('pgregent.stamp', true), current_setting('synchronous_standby_names'),"
     " current_setting('server_version_num'),"
     " CASE WHEN standby THEN receiver.received_tli"
     "  ELSE ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::int END,"
     " CASE WHEN standby THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END,"
     " receiver.status = 'streaming', CASE WHEN standby THEN pg_is_wal_replay_paused() END,"
-    " pg_last_wal_receive_lsn(), receiver.latest_end_lsn, sender.*"
-    " FROM (SELECT pg_is_in_recovery() AS standby) AS state CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
-    " LEFT JOIN (SELECT walsender.pid, activity.application_name, sync_state, reply_time,"
+    " pg_last_wal_receive_lsn(), receiver.latest_end_lsn, current_setting('restore_command') <> '',"
+    /* Listing the settings costs more than all the rest, so it is done only after a reload. */
+    " reloaded, CASE WHEN reloaded <> $1 THEN"
+    "  EXISTS (SELECT FROM pg_show_all_settings() WHERE pending_restart) END,"
+    " to_char(pg_postmaster_start_time()" AS_UTC_TEXT "),"
+    " to_char(pg_last_xact_replay_timestamp()" AS_UTC_TEXT "), sender.*"
+    " FROM (SELECT pg_is_in_recovery() AS standby,"
+    "  (extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint AS reloaded) AS state"
+    " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
+    " LEFT JOIN (SELECT walsender.pid, activity.application_name, host(activity.client_addr), sync_priority,"
+    "   sync_state, reply_time,"
     "   abs(extract(epoch FROM clock_timestamp() - reply_time) * 1000)::bigint"
     "  FROM pg_stat_get_wal_senders() AS walsender, pg_stat_get_activity(walsender.pid) AS activity"
     "  WHERE walsender.state = 'streaming' AND activity.datid IS NULL ORDER BY sync_priority = 0 LIMIT 32)"
-    " AS sender ON true; EXECUTE sample";
+    " AS sender ON true; EXECUTE sample(0)";
 static_assert(STANDBYS_MAX == 32, "the LIMIT above");
 
 enum column {
@@ -40,8 +53,15 @@ enum column {
     PAUSED,
     RECEIVED_LSN,
     UPSTREAM_LSN,
+    RESTORES,
+    RELOADED,
+    PENDING_RESTART,
+    START_TIME,
+    REPLAY_TIME,
     SENDER_PID,
     SENDER_NAME,
+    SENDER_ADDRESS,
+    SENDER_PRIORITY,
     SENDER_SYNC,
     SENDER_REPLY_TIME,
     SENDER_REPLY_AGE_MS,
@@ -87,6 +107,11 @@ static void read_standbys(struct sampler *sampler, const PGresult *result)
         sample->n_heard_sync += is_heard && strcmp(sync, "async") != 0;
         (void)text_format(sample->standbys[row].name, sizeof sample->standbys[row].name, "%s",
                           PQgetvalue(result, row, SENDER_NAME));
+        (void)text_format(sample->standbys[row].address, sizeof sample->standbys[row].address, "%s",
+                          PQgetvalue(result, row, SENDER_ADDRESS));
+        (void)text_format(sample->standbys[row].sync_state, sizeof sample->standbys[row].sync_state, "%s",
+                          sync);
+        sample->standbys[row].priority = (int)strtol(PQgetvalue(result, row, SENDER_PRIORITY), NULL, 10);
         sample->standbys[row].sync = strcmp(sync, "sync") == 0     ? SYNC_SYNC
                                      : strcmp(sync, "quorum") == 0 ? SYNC_QUORUM
                                                                    : SYNC_ASYNC;
@@ -104,6 +129,9 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
         return false;
     }
     const char *names = PQgetvalue(result, 0, NAMES);
+    bool has_pending_restart = PQgetisnull(result, 0, PENDING_RESTART)
+                                   ? sampler->sample->has_pending_restart
+                                   : *PQgetvalue(result, 0, PENDING_RESTART) == 't';
     *sampler->sample = (struct sample){
         .is_running = true,
         .is_standby = *PQgetvalue(result, 0, STANDBY) == 't',
@@ -118,7 +146,12 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
         .received_lsn = read_lsn(result, RECEIVED_LSN),
         .upstream_lsn = read_lsn(result, UPSTREAM_LSN),
         .acks = settings_count_acks(names),
+        .has_restore_command = *PQgetvalue(result, 0, RESTORES) == 't',
+        .reloaded_us = strtoull(PQgetvalue(result, 0, RELOADED), NULL, 10),
+        .has_pending_restart = has_pending_restart,
     };
+    (void)text_format(sampler->sample->start_time, TIME_SIZE, "%s", PQgetvalue(result, 0, START_TIME));
+    (void)text_format(sampler->sample->replay_time, TIME_SIZE, "%s", PQgetvalue(result, 0, REPLAY_TIME));
     read_standbys(sampler, result);
     return true;
 }
@@ -163,7 +196,8 @@ static void on_answer(struct pg_query *query, const struct error *err)
 
 static void send_question(struct sampler *sampler)
 {
-    const char *sql = sampler->is_prepared ? "EXECUTE sample" : question;
+    const char *again = TEXT("EXECUTE sample(%" PRIu64 ")", sampler->sample->reloaded_us);
+    const char *sql = sampler->is_prepared ? again : question;
     char renaming[sizeof question + 2 * sizeof sampler->name];
     if (strcmp(sampler->name, sampler->session_name) != 0) {
         sql = text_format(renaming, sizeof renaming, "SET application_name = '%s'; %s", sampler->name, sql);

@@ -1,5 +1,6 @@
 #include "controller/agents/reconciler.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -107,6 +108,21 @@ static json_t *compose_view(const struct core *core, uint32_t node, json_t *peer
                      "primary_up", primary.verdict == VERDICT_UP);
 }
 
+/* For Patroni's /readiness and JSON. */
+static json_t *compose_notes(const struct core *core, uint32_t node)
+{
+    const struct record *record = &core->record;
+    struct node_status own;
+    core_node_status(core, node, &own);
+    return json_pack("{s:b, s:I, s:I, s:o, s:I, s:s}", "paused", record->paused, "max_lag",
+                     (json_int_t)record->settings.max_lag_bytes, "timeline",
+                     (json_int_t)(own.latest != NULL ? own.latest->observation.position.timeline : 0),
+                     "system_identifier", json_sprintf("%" PRIu64, record->system_identifier),
+                     "switchover_at",
+                     (json_int_t)(schedule_is_pending(&record->schedule) ? record->schedule.at_ms : 0),
+                     "switchover_to", record->schedule.node);
+}
+
 /* What the agent goes by while it hears no leader. */
 static bool is_startable(const struct core *core, uint32_t node)
 {
@@ -160,6 +176,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
                                           compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     add_orders(order.arguments, contact, starts, is_startable(core, node));
     (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/revocations.h. */
+    (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
     contact->is_wanted = false;
     contact->told_view = view;
     contact->told_peers = watch->peers;

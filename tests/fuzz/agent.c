@@ -7,6 +7,7 @@
 #include "agent/copy.h"
 #include "agent/fork.h"
 #include "agent/http.h"
+#include "agent/patroni.h"
 #include "agent/postmaster.h"
 #include "agent/program.h"
 #include "agent/routes.h"
@@ -54,6 +55,10 @@ static bool on_message(void *data, json_t *message)
         routing_hear_peer(routing, "pg2", message, 1);
     }
     assert(!routing_is_primary(routing, 1));
+    json_t *cluster = patroni_show(routing, "/cluster", 1, 1), *node = patroni_show(routing, "/", 1, 1);
+    assert(json_array_size(json_object_get(cluster, "members")) > 0 && node != NULL);
+    json_decref(cluster);
+    json_decref(node);
     json_t *saved = routing_save(routing);
     routing_load(&loaded, saved);
     json_t *again = routing_save(&loaded);

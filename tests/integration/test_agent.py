@@ -1,5 +1,6 @@
 """Agents under real controllers, behind an HAProxy that was configured for Patroni."""
 import contextlib
+import datetime
 import http.client
 import json
 import socket
@@ -57,6 +58,9 @@ class Site:
             response = client.getresponse()
             return response.status, response.read()
 
+    def members(self, server):
+        return {member["name"]: member for member in json.loads(self.get(server, "/cluster")[1])["members"]}
+
     def passing(self, path):
         return {server.name for server in self.servers if self.get(server, path, "HEAD")[0] == 200}
 
@@ -106,7 +110,8 @@ def test_patronis_paths_answer_as_patroni_does(site):
     site.expect({**dict.fromkeys(["/", "/primary", "/master", "/leader", "/read-write?tag_a=b"], [primary]),
                  **dict.fromkeys(["/replica", "/replica?lag=1GB", "/sync", "/synchronous", "/quorum"], [first, second]),
                  **dict.fromkeys(["/read-only", "/read-only-sync", "/health", "/liveness"], site.servers),
-                 **dict.fromkeys(["/async", "/standby-leader", "/replica?tag_a=b", "/cluster"], [])})
+                 **dict.fromkeys(["/readiness", "/cluster"], site.servers),
+                 **dict.fromkeys(["/async", "/standby-leader", "/replica?tag_a=b", "/config"], [])})
     status, body = site.get(first, "/primary")
     assert (status, json.loads(body)["role"], json.loads(body)["state"]) == (503, "replica", "running")
     assert site.get(primary, "/primary", "POST")[0] == 501
@@ -115,9 +120,34 @@ def test_patronis_paths_answer_as_patroni_does(site):
     second.sql("SELECT pg_wal_replay_pause()")
     end = primary.value("SELECT pg_logical_emit_message(true, '', repeat('x', 3000000))")
     site.expect({"/replica?lag=1MB": [first], "/replica?lag=1073741824": [first, second],
-                 f"/replica?min_lsn={end}": [first]})
+                 f"/replica?min_lsn={end}": [first], "/replica?replication_state=streaming": [first, second],
+                 "/readiness?lag=1MB": [primary, first], "/readiness?lag=1MB&mode=write": site.servers})
     site.expect_routes(primary, first)
+    wait_for(lambda: site.members(first)[second.name]["replay_lag"] > 2000000, "/cluster shows the lag", every=0.1)
     second.sql("SELECT pg_wal_replay_resume()")
+
+
+def test_patronis_json_shows_the_cluster_and_a_pending_restart(site):
+    primary, first, second = site.roles()
+    standby = ("quorum_standby", "streaming")
+    wait_for(lambda: {name: (it["role"], it["state"]) for name, it in site.members(first).items()}
+             == {primary.name: ("leader", "running"), first.name: standby, second.name: standby},
+             "/cluster lists all nodes", every=0.1)
+    node = json.loads(site.get(primary, "/patroni")[1])
+    assert datetime.datetime.fromisoformat(node["postmaster_start_time"]) == primary.value(
+        "SELECT pg_postmaster_start_time()")
+    assert {it["client_addr"] for it in node["replication"]} == {first.address, second.address}
+    assert int(node["database_system_identifier"]) == primary.value("SELECT system_identifier FROM pg_control_system()")
+
+    def pending():
+        return [name for name, member in site.members(first).items() if member.get("pending_restart")]
+    second.sql("ALTER SYSTEM SET max_files_per_process = 999")
+    second.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: pending() == [second.name], "a restart is pending", every=0.1)
+    assert json.loads(site.get(second, "/patroni")[1])["pending_restart"] is True
+    second.sql("ALTER SYSTEM SET max_files_per_process = 1000")
+    second.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: not pending(), "it no longer is", every=0.1)
 
 
 def test_health_checks_use_tls_unless_asked_and_wait_for_their_port(site):

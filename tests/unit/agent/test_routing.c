@@ -7,6 +7,7 @@
 
 #include "agent/files.h"
 #include "agent/http.h"
+#include "agent/patroni.h"
 #include "agent/routing.h"
 
 #define PEERS                                                                                                \
@@ -193,6 +194,95 @@ static void test_tags_apply_as_in_patroni(void **state)
     EXPECT("/replicas", 404);
 }
 
+static void test_readiness_and_replication_state_need_a_stream(void **state)
+{
+    (void)state;
+    EXPECT("/readiness", 200);
+    routing.local.is_fenced = true;
+    EXPECT("/readiness", 503);
+    routing.local =
+        (struct sample){.is_running = true, .is_standby = true, .lsn = 1000, .received_lsn = 3000};
+    EXPECT("/readiness", 503);
+    EXPECT("/replica?replication_state=", 200);
+    EXPECT("/replica?replication_state=streaming", 503);
+    EXPECT("/read-only?replication_state=streaming", 503);
+    EXPECT("/replica?replication_state=in+archive+recovery", 503);
+    routing.local.has_restore_command = true;
+    EXPECT("/replica?replication_state=in+archive+recovery", 200);
+    routing.local.is_streaming = true;
+    EXPECT("/replica?replication_state=streaming", 200);
+    EXPECT("/readiness", 200);
+    controller_says("{'settled': true, 'primary': 'pg2', 'epoch': 6, 'no_reads': true, 'primary_lsn': 3000,"
+                    " 'notes': {'max_lag': 1999}}");
+    EXPECT("/readiness", 503);
+    EXPECT("/readiness?lag=nonsense", 503);
+    EXPECT("/readiness?lag=2000", 200);
+    EXPECT("/readiness?mode=write&lag=0", 200);
+}
+
+static void expect_json(const char *target, const char *text)
+{
+    json_t *shown = patroni_show(&routing, target, now_ms, 1700000000000), *expected = parse(text);
+    if (!json_equal(shown, expected)) {
+        fail_msg("%s", json_dumps(shown, 0));
+    }
+    json_decref(shown);
+    json_decref(expected);
+}
+
+static void test_a_node_is_shown_as_by_patroni(void **state)
+{
+    (void)state;
+    config =
+        (struct agent_config){.cluster = "main", .node = "pg1", .n_tags = 2, .tags = {"a=b=c", "d=True"}};
+    routing.local =
+        (struct sample){.is_running = true, .is_standby = true, .lsn = 7, .has_pending_restart = true};
+    controller_says("{'settled': true, 'primary': 'pg2', 'epoch': 6, 'synchronous': true, 'quorum': true,"
+                    " 'notes': {'paused': true, 'timeline': 3, 'system_identifier': '42'}}");
+    now_ms += 2000;
+    expect_json("/patroni",
+                "{'state': 'running', 'role': 'replica', 'timeline': 3, 'sync_standby': true,"
+                " 'quorum_standby': true, 'pending_restart': true, 'pause': true, 'cluster_unlocked': true,"
+                " 'xlog': {'received_location': 7, 'replayed_location': 7, 'replayed_timestamp': null,"
+                " 'paused': false}, 'dcs_last_seen': 1699999998, 'tags': {'a': 'b=c', 'd': true},"
+                " 'database_system_identifier': '42',"
+                " 'patroni': {'version': '4.1.4', 'scope': 'main', 'name': 'pg1'}}");
+}
+
+#define LEADER "{'name': 'pg1', 'role': 'leader', 'state': 'running', 'timeline': 0}"
+#define NO_POSITION                                                                                          \
+    "'receive_lsn': 'unknown', 'receive_lag': 'unknown', 'replay_lsn': 'unknown', 'replay_lag': 'unknown',"  \
+    " 'lsn': 'unknown', 'lag': 'unknown'"
+
+static void test_the_cluster_lists_the_agents_that_report(void **state)
+{
+    (void)state;
+    controller_says("{'peers': [{'name': 'pg0', 'address': 'b:1', 'server': 'fd00::2 5433'}]}");
+    expect_json("/cluster", "{'scope': 'main', 'members': [" LEADER "]}");
+    peer_says("pg0",
+              "{'epoch': 5, 'member': {'state': 'streaming', 'sync': 'quorum', 'timeline': 2,"
+              " 'received': 48, 'replayed': 16, 'primary_lsn': 50, 'port': 8008, 'tags': ['a=b', 'c']}}");
+    expect_json(
+        "/cluster?x",
+        "{'scope': 'main', 'members': [{'name': 'pg0', 'role': 'quorum_standby', 'state': 'streaming',"
+        " 'api_url': 'http://[fd00::2]:8008/patroni', 'host': 'fd00::2', 'port': 5433, 'timeline': 2,"
+        " 'tags': {'a': 'b'}, 'receive_lsn': '0/30', 'receive_lag': 2, 'replay_lsn': '0/10',"
+        " 'replay_lag': 34, 'lsn': '0/30', 'lag': 2}, " LEADER "]}");
+    controller_says("{'peers': [{'name': 'pg0', 'address': 'b:1'}]}");
+    peer_says("pg0", "{'epoch': 5, 'lsn': 1}"); /* Release 0.2.0. */
+    expect_json("/cluster", "{'scope': 'main', 'members': [{'name': 'pg0', 'role': 'replica',"
+                            " 'state': 'running', 'timeline': 0, " NO_POSITION "}, " LEADER "]}");
+    let_evidence_expire();
+    expect_json("/cluster", "{'scope': 'main', 'members': [{'name': 'pg0', 'role': 'replica',"
+                            " 'state': 'unknown', 'timeline': 0, " NO_POSITION "}, " LEADER "]}");
+    now_ms += 30000;
+    routing.local.is_fenced = true;
+    controller_says("{'settled': false, 'notes': {'paused': true, 'switchover_at': 1000}}");
+    expect_json("/cluster", "{'scope': 'main', 'pause': true, 'members': [{'name': 'pg1', 'role': 'replica',"
+                            " 'state': 'running', 'timeline': 0, " NO_POSITION "}],"
+                            " 'scheduled_switchover': {'at': '1970-01-01T00:00:01.000Z', 'from': 'pg1'}}");
+}
+
 static void test_requests_are_read_in_any_pieces(void **state)
 {
     (void)state;
@@ -228,6 +318,9 @@ int main(void)
                                set_up),
         cmocka_unit_test_setup(test_a_standby_is_judged_by_what_its_primary_last_said, set_up),
         cmocka_unit_test_setup(test_tags_apply_as_in_patroni, set_up),
+        cmocka_unit_test_setup(test_readiness_and_replication_state_need_a_stream, set_up),
+        cmocka_unit_test_setup(test_a_node_is_shown_as_by_patroni, set_up),
+        cmocka_unit_test_setup(test_the_cluster_lists_the_agents_that_report, set_up),
         cmocka_unit_test(test_requests_are_read_in_any_pieces),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
