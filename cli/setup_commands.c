@@ -7,8 +7,8 @@ const struct command setup_commands[] = {
      .arguments = "[CLUSTER]",
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(DATA_DIR), USE(SERVICE),
-                        USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(EXPIRES),
-                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(PGBOUNCER_FOLLOWS),
+                        USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_init,
      .summary = "set up the first host of a cluster, and print a token for the others",
      .more =
@@ -20,8 +20,8 @@ const struct command setup_commands[] = {
      .arguments = "[TOKEN | BUNDLE]",
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA),
-                        USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER),
-                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER), USE(PGBOUNCER_FOLLOWS),
+                        USE(SERVER_CERT), USE(SERVER_KEY), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_join,
      .summary = "set up this host as a standby of a cluster",
      .more =

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/json_stream.h"
 #include "cli/setup.h"
 #include "setup/exchange.h"
 #include "setup/network.h"
@@ -50,8 +51,19 @@ static int check_address(const char *text, const char **ret_address, struct erro
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err)
 {
     const char *directory = cli->options[OPTION_DATA_DIR], *service = cli->options[OPTION_SERVICE];
+    const char *cert = cli->options[OPTION_SERVER_CERT], *key = cli->options[OPTION_SERVER_KEY];
     *ret_wishes = (struct wishes){.replaces_data = cli->options[OPTION_REPLACE_DATA] != NULL,
-                                  .skips_pooler = cli->options[OPTION_NO_PGBOUNCER] != NULL};
+                                  .skips_pooler = cli->options[OPTION_NO_PGBOUNCER] != NULL,
+                                  .pooler_follows = cli->options[OPTION_PGBOUNCER_FOLLOWS] != NULL,
+                                  .server_cert = cert,
+                                  .server_key = key};
+    if (ret_wishes->skips_pooler && ret_wishes->pooler_follows) {
+        return error_set(err, ERR_INVALID, "--pgbouncer-follows cannot be combined with --no-pgbouncer");
+    }
+    if ((cert != NULL || key != NULL) && (cert == NULL || key == NULL || *cert != '/' || *key != '/')) {
+        return error_set(err, ERR_INVALID,
+                         "--server-cert and --server-key: expected both, as absolute paths");
+    }
     if (cli->options[OPTION_WITH_CONTROLLER] != NULL && cli->options[OPTION_NO_CONTROLLER] != NULL) {
         return error_set(err, ERR_INVALID, "--with-controller cannot be combined with --no-controller");
     }
@@ -93,8 +105,11 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
         {options[OPTION_NETWORK], bundle->networks},
         {setup->wishes.data_dir, host->data_dir},
         {setup->wishes.service, host->service},
+        {setup->wishes.server_cert, json_text_at(host->settings, "ssl_cert_file")},
+        {setup->wishes.server_key, json_text_at(host->settings, "ssl_key_file")},
     };
     bool differs = (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
+                   (setup->wishes.pooler_follows && host->keeps_local_pools) ||
                    (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
                    options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {

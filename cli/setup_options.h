@@ -10,6 +10,10 @@
       "the data directory; default: that of the only cluster in /etc/postgresql")                            \
     X(SERVICE, "service", "UNIT", "PostgreSQL's systemd unit; default: Debian's, or else pg_ctl")            \
     X(NO_PGBOUNCER, "no-pgbouncer", "", "leave PgBouncer alone")                                             \
+    X(PGBOUNCER_FOLLOWS, "pgbouncer-follows", "",                                                            \
+      "let PgBouncer's entries for this server follow the primary")                                          \
+    X(SERVER_CERT, "server-cert", "FILE", "PostgreSQL's certificate, if the primary has one of your own")    \
+    X(SERVER_KEY, "server-key", "FILE", "its key")                                                           \
     X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \
     X(WITH_CONTROLLER, "with-controller", "", "run a controller here even if the group has three")           \
     X(NO_CONTROLLER, "no-controller", "", "run neither a controller nor PgBouncer here")                     \

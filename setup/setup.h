@@ -67,12 +67,13 @@ struct host {
     int is_delayed, has_archive;
     int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
     int pooler;          /* enum pooler_kind */
+    int keeps_local_pools; /* PgBouncer's entries for this host's server do not follow the primary. */
 };
 
 /* From the command line; NULL where not given. */
 struct wishes {
-    const char *data_dir, *service;
-    bool replaces_data, skips_pooler;
+    const char *data_dir, *service, *server_cert, *server_key;
+    bool replaces_data, skips_pooler, pooler_follows;
 };
 
 struct setup {

@@ -3,8 +3,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "setup/hba.h"
 #include "setup/network.h"
 #include "setup/pooler.h"
+#include "setup/server_tls.h"
+#include "setup/takeover.h"
 #include "setup/tuning.h"
 
 enum { PASSWORD_BYTES = 24, VERSION_LEAST = 13 };
@@ -167,10 +170,9 @@ static void describe_cluster(struct setup *setup, struct session *session)
         plan_warn(
             setup,
             "The server keeps its certificate %s. pgregent encrypts its connections to the servers, but "
-            "does not verify their certificates.",
+            "does not verify their certificates. Give each other host one of yours, with \"pgregent join --server-cert\".",
             session_setting(session, "ssl_cert_file"));
     }
-    bundle->client_method = setup->wishes.skips_pooler ? "" : choose_client_method(setup, session);
     bundle->endpoints = host_and_port(bundle->address, API_PORT);
     bundle->origin_address = bundle->address;
     bundle->files = keep_json(json_object());
@@ -181,15 +183,31 @@ static void describe_cluster(struct setup *setup, struct session *session)
     bundle->pooler_password = random_hex(PASSWORD_BYTES);
     setup->host.defers_adoption =
         session_holds(session, "EXISTS (SELECT FROM pg_stat_replication WHERE sync_state <> 'async')");
-    for (const char **standby = session_column(
-             session,
-             "SELECT DISTINCT host(client_addr) FROM pg_stat_replication WHERE client_addr IS NOT NULL");
-         *standby != NULL; standby++) {
+}
+
+static void survey_standbys(struct setup *setup, struct session *session)
+{
+    struct bundle *bundle = &setup->bundle;
+    const char **standbys = session_column(session, "SELECT DISTINCT host(client_addr) " FROM_STANDBYS
+                                                    " AND client_addr IS NOT NULL");
+    for (const char **standby = standbys; *standby != NULL; standby++) {
         if (!network_covers(bundle->networks, *standby)) {
             plan_warn(setup, "The standby at %s is outside %s and could not join. Include it with --network.",
                       *standby, bundle->networks);
         }
     }
+    const char *consumers =
+        session_run(session, "SELECT string_agg(application_name, ', ') FROM pg_stat_replication"
+                             " WHERE sync_state <> 'async' AND pid NOT IN (SELECT pid " FROM_STANDBYS ")");
+    if (*consumers != '\0') {
+        plan_warn(
+            setup,
+            "Commits wait for %.200s, which is no standby. They stop doing so when the first host joins.",
+            consumers);
+    }
+    takeover_choose(setup, standbys,
+                    session_holds(session, "(pg_stat_file('patroni.dynamic.json', true)).size IS NOT NULL"));
+    bundle->client_method = setup->wishes.skips_pooler ? "" : choose_client_method(setup, session);
 }
 
 int survey_founder(struct setup *setup, struct error *err)
@@ -209,21 +227,24 @@ int survey_founder(struct setup *setup, struct error *err)
     describe_cluster(setup, &session);
     check_primary(&session);
     check_running_server(setup, &session);
-    if (session.code == ERR_OK) {
-        tune_running_server(setup, &session);
-    }
     setup->primary_host = setup->bundle.address;
     setup->primary_port = setup->bundle.origin_port = setup->host.port;
+    if (session.code == ERR_OK) {
+        survey_standbys(setup, &session);
+        tune_running_server(setup, &session);
+    }
     rv = session_close(&session);
     rv = rv == ERR_OK ? server_check_files(setup, err) : rv;
+    rv = rv == ERR_OK ? server_tls_survey(setup, NULL, err) : rv;
     return rv == ERR_OK ? pooler_survey(setup, err) : rv;
 }
 
 /* --- The other hosts */
 
-static int try_primary(const struct setup *setup, const char *ca_file, struct error *err)
+/* The caller closes @ret_conn in any case. */
+static int try_primary(const struct setup *setup, const char *ca_file, PGconn **ret_conn, struct error *err)
 {
-    PGconn *conn = PQconnectdb(
+    PGconn *conn = *ret_conn = PQconnectdb(
         text_printf("%s password=%s replication=true connect_timeout=10",
                     replication_conninfo(setup, setup->primary_host, setup->primary_port, ca_file),
                     quote_setting(setup->bundle.replication_password)));
@@ -237,7 +258,6 @@ static int try_primary(const struct setup *setup, const char *ca_file, struct er
                           : "This host is outside the network of \"pgregent init\". Copy pgregent's lines in "
                             "pg_hba.conf for this host's network, on every node, and reload.");
     }
-    PQfinish(conn);
     return rv;
 }
 
@@ -285,14 +305,25 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
     return session_close(&session);
 }
 
-int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
+/* A standby keeps its own rules, which become the cluster's at a failover. */
+static void compare_rules(struct setup *setup)
+{
+    const char *own;
+    (void)file_get_as(&setup->postgres, setup->host.hba_file, &own, NULL);
+    const char *missing = hba_find_missing(setup->bundle.hba, own);
+    if (missing != NULL) { /* Its options may hold a password. */
+        plan_warn(
+            setup,
+            "%s lacks lines that %s has, such as \"%.*s\". Clients that need them fail after a failover to "
+            "this host.",
+            setup->host.hba_file, setup->bundle.origin_address, (int)strcspn(missing, "="), missing);
+    }
+}
+
+static int survey_data(struct setup *setup, struct error *err)
 {
     struct host *host = &setup->host;
-    int rv = begin(setup, setup->bundle.version, err);
-    rv = rv == ERR_OK ? try_primary(setup, ca_file, err) : rv;
-    if (rv != ERR_OK) {
-        return rv;
-    }
+    int rv = ERR_OK;
     if (!server_has_data(setup) || setup->wishes.replaces_data) {
         host->fate = server_has_data(setup) ? DATA_REPLACED : DATA_MISSING;
         tune_clone(setup, NULL);
@@ -313,8 +344,25 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
             host->aside = text_printf("%s.before-pgregent.%d", host->data_dir, n);
         }
     }
-    rv = rv == ERR_OK ? server_check_files(setup, err) : rv;
-    return rv == ERR_OK ? pooler_survey(setup, err) : rv;
+    return rv == ERR_OK ? server_check_files(setup, err) : rv;
+}
+
+int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
+{
+    PGconn *primary = NULL;
+    int rv = begin(setup, setup->bundle.version, err);
+    rv = rv == ERR_OK ? try_primary(setup, ca_file, &primary, err) : rv;
+    rv = rv == ERR_OK ? survey_data(setup, err) : rv;
+    rv = rv == ERR_OK ? server_tls_survey(setup, primary, err) : rv;
+    PQfinish(primary);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (setup->host.fate == DATA_KEPT) {
+        compare_rules(setup);
+    }
+    takeover_choose(setup, NULL, false);
+    return pooler_survey(setup, err);
 }
 
 /* --- What the next host gets from this one */

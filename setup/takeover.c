@@ -3,54 +3,159 @@
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/json_stream.h"
 #include "setup/network.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
+#include "setup/takeover_logins.h"
 
 enum { POSTGRES_PORT = 5432 };
 
-static bool leads_to_cluster(const struct setup *setup, const char *entry)
+/* Where an entry leads. */
+enum destination {
+    TO_ELSEWHERE = 0,
+    TO_LOCAL = 1 << 0,   /* This host's server, whatever its role. */
+    TO_PRIMARY = 1 << 1, /* The primary's address, which on the first host is its own. */
+};
+
+static bool is_loopback(const char *address)
+{
+    return network_covers("127.0.0.0/8,::1/128", address);
+}
+
+/* @ret_source is where this host's server sees it come from: "" for the socket, NULL if it leads to another. */
+static enum destination find_destination(const struct setup *setup, const char *entry,
+                                         const char **ret_source)
 {
     const char *host = entry_option(entry, "host"), *port_text = entry_option(entry, "port");
     long port = port_text == NULL ? POSTGRES_PORT : strtol(port_text, NULL, 10);
     if (host == NULL || *host == '/' || *host == '@') {
-        return port == setup->host.port;
+        *ret_source = port == setup->host.port ? "" : NULL;
+        return port == setup->host.port ? TO_LOCAL : TO_ELSEWHERE;
     }
     struct addrinfo *all = NULL;
-    bool leads = false;
+    enum destination found = TO_ELSEWHERE;
+    *ret_source = NULL;
     (void)getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &all);
     for (const struct addrinfo *it = all; it != NULL; it = it->ai_next) {
         char address[NI_MAXHOST] = "";
         (void)getnameinfo(it->ai_addr, it->ai_addrlen, address, sizeof address, NULL, 0, NI_NUMERICHOST);
-        bool is_here = network_covers("127.0.0.0/8", address) || network_of(address) != NULL;
-        leads |= (is_here && port == setup->host.port) ||
-                 (strcmp(address, setup->primary_host) == 0 && port == setup->primary_port);
+        if ((is_loopback(address) || network_of(address) != NULL) && port == setup->host.port) {
+            found = is_loopback(address) || !setup->host.is_founder ? TO_LOCAL : TO_PRIMARY;
+            *ret_source =
+                *ret_source == NULL || it->ai_family == AF_INET ? network_source_for(address) : *ret_source;
+        } else if (strcmp(address, setup->primary_host) == 0 && port == setup->primary_port) {
+            found = TO_PRIMARY;
+        }
     }
     if (all != NULL) {
         freeaddrinfo(all);
     }
-    return leads;
+    return found;
+}
+
+/* The entries that lead to one of @destinations, rerouted to the primary. */
+static json_t *find_entries(const struct setup *setup, const char *ini, unsigned destinations)
+{
+    json_t *found = keep_json(json_object()), *entries = ini_section(ini, "databases"), *value;
+    const char *name, *source;
+    json_object_foreach(entries, name, value)
+    {
+        if ((find_destination(setup, json_string_value(value), &source) & destinations) != 0) {
+            const char *entry =
+                entry_reroute(json_string_value(value), setup->primary_host, setup->primary_port);
+            (void)json_object_set_new_nocheck(found, name, json_string_nocheck(entry));
+        }
+    }
+    return found;
 }
 
 json_t *takeover_entries(const struct setup *setup, const char *ini)
 {
-    json_t *moved = keep_json(json_object()), *entries = ini_section(ini, "databases"), *value;
-    const char *name;
-    json_object_foreach(entries, name, value)
-    {
-        if (leads_to_cluster(setup, json_string_value(value))) {
-            const char *entry =
-                entry_reroute(json_string_value(value), setup->primary_host, setup->primary_port);
-            (void)json_object_set_new_nocheck(moved, name, json_string_nocheck(entry));
-        }
+    return find_entries(setup, ini, setup->host.keeps_local_pools ? TO_PRIMARY : TO_PRIMARY | TO_LOCAL);
+}
+
+/* --- A balancer may choose among PgBouncers that each lead to their own server. Those must stay as they are. */
+
+static bool has_pooler(const char *const *addresses)
+{
+    int fd = -1;
+    for (; fd < 0 && *addresses != NULL; addresses++) {
+        fd = network_connect(*addresses, pooler_port());
     }
-    return moved;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return fd >= 0;
+}
+
+void takeover_choose(struct setup *setup, const char *const *standbys, bool had_patroni)
+{
+    struct host *host = &setup->host;
+    const char *text;
+    (void)file_get(POOLER_INI, &text, NULL);
+    json_t *local = find_entries(setup, ini_restore(text), TO_LOCAL);
+    json_t *addressed = find_entries(setup, ini_restore(text), TO_PRIMARY);
+    if (setup->wishes.skips_pooler || json_object_size(local) + json_object_size(addressed) == 0) {
+        return;
+    }
+    if (!host->is_founder && (!host->is_controller || *setup->bundle.client_method == '\0')) {
+        if (json_object_size(addressed) > 0 || setup->wishes.pooler_follows) {
+            plan_warn(setup, "PgBouncer stays as it is, because %s. Its entries will not follow a failover.",
+                      host->is_controller ? "that of the first host did" : "this host gets no controller");
+        }
+        return;
+    }
+    bool is_one_of_several = !setup->wishes.pooler_follows &&
+                             (host->is_founder ? *standbys != NULL && (had_patroni || has_pooler(standbys))
+                                               : host->fate == DATA_KEPT || host->fate == DATA_REPLACED);
+    host->keeps_local_pools = is_one_of_several && json_object_size(local) > 0;
+    setup->wishes.skips_pooler = host->keeps_local_pools && json_object_size(addressed) == 0;
+    if (host->keeps_local_pools) {
+        plan_warn(
+            setup,
+            "PgBouncer's entries %.200s keep leading to this host's server, as a balancer that checks port %d "
+            "expects. If clients write through them without such a balancer, pass --pgbouncer-follows.",
+            text_list_keys(local), HEALTH_PORT);
+    }
+    if (is_one_of_several && (host->is_founder ? !host->keeps_local_pools : host->keeps_local_pools)) {
+        plan_warn(
+            setup,
+            "The first host's PgBouncer follows the primary, so reads that a balancer sends there reach the "
+            "primary even when that host is a standby.%s",
+            host->is_founder ? " If each PgBouncer must lead to its own server, pass --no-pgbouncer." : "");
+    }
+}
+
+/* --- Entries that move */
+
+/* They will name a server by its address, and a read pool several. */
+static int check_verification(const struct setup *setup, const char *ini, struct error *err)
+{
+    const char *mode = json_text_at(ini_section(ini, "pgbouncer"), "server_tls_sslmode");
+    if (setup->bundle.verifies && text_starts_with(mode, "verify-")) {
+        return error_set(
+            err, ERR_REFUSED,
+            "PgBouncer has server_tls_sslmode = %.20s, but the servers get certificates from pgregent's "
+            "CA\nHINT: Set it to require until this host is set up, " SKIP_HINT,
+            mode);
+    }
+    return strcmp(mode, "verify-full") != 0
+               ? ERR_OK
+               : error_set(
+                     err, ERR_REFUSED,
+                     "PgBouncer has server_tls_sslmode = verify-full, but its entries would name the servers "
+                     "by their addresses\nHINT: Set it to verify-ca, " SKIP_HINT);
 }
 
 int takeover_survey(struct setup *setup, const char *ini, struct error *err)
 {
-    if (json_object_size(takeover_entries(setup, ini)) == 0) {
+    json_t *moved = takeover_entries(setup, ini), *entries = ini_section(ini, "databases"), *value;
+    json_t *sources = keep_json(json_object());
+    const char *name, *source;
+    if (json_object_size(moved) == 0) {
         return error_set(err, ERR_REFUSED,
                          "PgBouncer is in use, but no entry in " POOLER_INI " leads to this server or to the "
                          "primary\nHINT: Put one into that file, " SKIP_HINT);
@@ -60,5 +165,14 @@ int takeover_survey(struct setup *setup, const char *ini, struct error *err)
                   "pgregent does not read the files that " POOLER_INI " includes. Entries in them will "
                   "not follow a failover.");
     }
-    return ERR_OK;
+    json_object_foreach(moved, name, value)
+    {
+        (void)find_destination(setup, json_text_at(entries, name), &source);
+        if (source != NULL && setup->host.fate == DATA_KEPT) { /* Other data has no clients to keep. */
+            (void)json_object_set_new_nocheck(sources, name, json_string(source));
+        }
+    }
+    int rv = check_verification(setup, ini, err);
+    return rv == ERR_OK && json_object_size(sources) > 0 ? takeover_check_logins(setup, ini, sources, err)
+                                                         : rv;
 }

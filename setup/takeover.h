@@ -4,9 +4,12 @@
 
 #include "setup/setup.h"
 
+/* Decides host.keeps_local_pools, and sets wishes.skips_pooler if that leaves no entry to move. @standbys has the
+ * addresses of the first host's standbys, ended by NULL. */
+void takeover_choose(struct setup *setup, const char *const *standbys, bool had_patroni);
 /* ERR_REFUSED says what the operator has to do first. */
 int takeover_survey(struct setup *setup, const char *ini, struct error *err);
-/* The entries of pgbouncer.ini that lead to this server or to the primary, now leading to the primary. */
+/* The entries of pgbouncer.ini that are to follow the primary, now leading to it. */
 json_t *takeover_entries(const struct setup *setup, const char *ini);
 
 #endif

@@ -118,6 +118,17 @@ bool text_lists(const char *list, const char *word)
     return *item != NULL;
 }
 
+const char *text_list_keys(json_t *object)
+{
+    const char *list = "", *key;
+    json_t *value;
+    json_object_foreach(object, key, value)
+    {
+        list = text_printf("%s%s%s", list, *list == '\0' ? "" : ", ", key);
+    }
+    return list;
+}
+
 bool text_is_name(const char *text)
 {
     return *text != '\0' && strlen(text) < NAME_SIZE && !text_starts_with(text, "pgregent") &&

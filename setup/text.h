@@ -30,6 +30,8 @@ char *text_trim(const char *text);
 bool text_starts_with(const char *text, const char *start);
 /* Whether @word is an item of a comma-separated @list. */
 bool text_lists(const char *list, const char *word);
+/* "a, b" */
+const char *text_list_keys(json_t *object);
 /* What may name a node, a controller or a cluster. */
 bool text_is_name(const char *text);
 

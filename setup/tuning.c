@@ -53,12 +53,6 @@ json_t *portable_settings(struct session *session)
     return settings;
 }
 
-bool has_own_certificate(struct session *session)
-{
-    return session_holds(session, "current_setting('ssl')::bool"
-                                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|^" TLS_DIR "/)'");
-}
-
 static void set(struct setup *setup, const char *name, const char *value)
 {
     (void)json_object_set_new(setup->host.settings, name, json_string(value));
@@ -74,13 +68,6 @@ static void set_with_restart(struct setup *setup, const char *name, const char *
 {
     set(setup, name, value);
     add_restart_reason(setup, name);
-}
-
-static void set_certificate(struct setup *setup)
-{
-    set(setup, "ssl", "on");
-    set(setup, "ssl_cert_file", TLS_DIR "/server.crt");
-    set(setup, "ssl_key_file", TLS_DIR "/server.key");
 }
 
 static bool is(struct session *session, const char *name, const char *value)
@@ -106,8 +93,7 @@ static void tune_listening(struct setup *setup, struct session *session)
 static void tune_wal_senders(struct setup *setup, struct session *session)
 {
     long senders = session_number(session, "max_wal_senders");
-    bool is_alone =
-        setup->host.is_founder && !session_holds(session, "EXISTS (SELECT FROM pg_stat_replication)");
+    bool is_alone = setup->host.is_founder && !session_holds(session, "EXISTS (SELECT " FROM_STANDBYS ")");
     if (is_alone &&
         (senders < WAL_SENDERS_LEAST || (senders < WAL_SENDERS && *setup->host.restart != '\0'))) {
         set_with_restart(setup, "max_wal_senders", text_printf("%d", WAL_SENDERS));
@@ -217,14 +203,6 @@ void tune_running_server(struct setup *setup, struct session *session)
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);
     }
-    bool is_own = has_own_certificate(session);
-    if (is_own && setup->bundle.verifies) {
-        plan_warn(setup, "The server stops using %s, because the other nodes accept only pgregent's CA.",
-                  session_setting(session, "ssl_cert_file"));
-    }
-    if (!is_own || setup->bundle.verifies) {
-        set_certificate(setup);
-    }
 }
 
 void tune_clone(struct setup *setup, struct session *session)
@@ -242,7 +220,6 @@ void tune_clone(struct setup *setup, struct session *session)
     set(setup, "listen_addresses", "*");
     set(setup, "cluster_name", setup->bundle.name);
     set(setup, "pgregent.stamp", "none");
-    set_certificate(setup);
     if (!has_own_files) { /* The primary's postgresql.conf arrives with the data. */
         set(setup, "port", text_printf("%d", host->port));
         set(setup, "hba_file", host->hba_file);

@@ -4,6 +4,12 @@
 
 #include "setup/server.h"
 
+/* pg_stat_replication also lists logical consumers, which are in a database, and backups and pg_receivewal, which
+ * replay nothing. */
+#define FROM_STANDBYS                                                                                        \
+    "FROM pg_stat_replication WHERE replay_lsn IS NOT NULL"                                                  \
+    " AND pid IN (SELECT pid FROM pg_stat_activity WHERE datid IS NULL)"
+
 /* For the running server of @session. It changes what is needed, and no more. */
 void tune_running_server(struct setup *setup, struct session *session);
 /* For a new copy of the primary. @session, to the unused cluster that it replaces, may be NULL. */
@@ -11,7 +17,5 @@ void tune_clone(struct setup *setup, struct session *session);
 /* What the configuration files set, without what is particular to a host or to its role. */
 json_t *portable_settings(struct session *session);
 bool setting_is_local(const char *name);
-/* Whether it serves TLS with a certificate that the operator has chosen. */
-bool has_own_certificate(struct session *session);
 
 #endif

@@ -47,6 +47,27 @@ const char *verifier_format(const char *random_password)
     return verifier_format_salted(random_password, random_password);
 }
 
+bool verifier_accepts(const char *verifier, const char *password)
+{
+    enum { ITERATIONS_MOST = 1 << 20 }; /* Any role can store a verifier, and must not stall us with it. */
+    unsigned char salt[3 * KEY_SIZE], salted[KEY_SIZE], server_key[KEY_SIZE];
+    const char *prefix = "SCRAM-SHA-256$";
+    char *rest = NULL;
+    long iterations = text_starts_with(verifier, prefix) ? strtol(verifier + strlen(prefix), &rest, 10) : 0;
+    if (iterations < 1 || iterations > ITERATIONS_MOST || *rest++ != ':') {
+        return false;
+    }
+    size_t length = strcspn(rest, "$");
+    int size = length > sizeof salt ? -1 : EVP_DecodeBlock(salt, (const unsigned char *)rest, (int)length);
+    size -= (int)(length - strcspn(rest, "=$")); /* It has counted the padding. */
+    if (size < 1 || PKCS5_PBKDF2_HMAC(password, (int)strlen(password), salt, size, (int)iterations,
+                                      EVP_sha256(), KEY_SIZE, salted) != 1) {
+        return false;
+    }
+    sign(salted, KEY_SIZE, "Server Key", server_key);
+    return strcmp(strrchr(verifier, ':') + 1, base64(server_key, KEY_SIZE)) == 0;
+}
+
 const char *password_derive(const char *secret, const char *purpose)
 {
     unsigned char key[24]; /* Its base64 needs no padding. */

@@ -3,11 +3,14 @@
 #include <string.h>
 
 #include "setup/bundle.h"
+#include "setup/hba.h"
+#include "setup/login.h"
 #include "setup/pooler_ini.h"
 #include "setup/text.h"
 #include "setup/token.h"
 #include "setup/undo.h"
 #include "setup/units.h"
+#include "setup/verifier.h"
 #include "tests/fuzz/fuzz.h"
 
 static void check_token(const char *text)
@@ -76,6 +79,9 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
     check_bundle(text);
     check_ini(text);
     check_undo(text);
+    assert(json_object_size(login_read_users(text)) <= length / 4);
+    assert(hba_find_missing(text, text) == NULL);
+    assert(!verifier_accepts(text_printf("SCRAM-SHA-256$1:%s", text), "secret"));
     const char *commands = unit_stop_commands(text), *guarded = controller_file_guard_hook(text);
     assert(*commands == '\0' || text_starts_with(commands, "ExecStop="));
     assert(strcmp(controller_file_guard_hook(guarded), guarded) == 0);

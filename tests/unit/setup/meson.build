@@ -4,3 +4,4 @@ test('setup_invitation', executable('test_invitation', 'test_invitation.c', depe
 test('setup_paths', executable('test_paths', 'test_paths.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_retention', executable('test_retention', 'test_retention.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_undo', executable('test_undo', 'test_undo.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_logins', executable('test_logins', 'test_logins.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
