@@ -3,7 +3,7 @@ agent_library = static_library('agent',
   # The agent's own process.
   'config.c', 'control.c', 'gate.c', 'guard.c', 'health.c', 'health_server.c', 'http.c', 'operation.c', 'peers.c',
   'pooler.c', 'reach.c', 'restarter.c', 'routes.c', 'routing.c', 'sampler.c', 'space.c', 'storage.c', 'throughput.c',
-  'asker.c', 'old_lookup.c', 'pool_files.c', 'pool_lists.c', 'pools.c', 'revocations.c',
+  'asker.c', 'lost_hosts.c', 'old_lookup.c', 'pool_files.c', 'pool_lists.c', 'pools.c', 'revocations.c',
   'member.c', 'patroni.c',
   # Its workers.
   'archive.c', 'check.c', 'clone.c', 'copy.c', 'crash.c', 'job.c', 'journal.c', 'node.c', 'own_files.c', 'places.c',

@@ -14,6 +14,7 @@
 #include "agent/agent.h"
 #include "agent/files.h"
 #include "agent/gate.h"
+#include "agent/lost_hosts.h"
 #include "agent/reach.h"
 #include "agent/routes.h"
 #include "base/clock.h"
@@ -246,6 +247,7 @@ static void on_tick(uv_timer_t *timer)
     uint64_t now = clock_now_ms();
     (void)timer;
     read_file_route();
+    lost_hosts_tick(pooler.agent->loop, routing, find_process);
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
     bool is_misrouted = guard_is_misrouted(routing, route, now);
     reach_tick(&pooler.reach, guard_needs_probe(routing, route) ? route : "");

@@ -8,7 +8,9 @@
 /* All zeroes, with @loop set, is ready. */
 struct reach {
     uv_loop_t *loop;
-    bool has_failed; /* The last attempt. */
+    bool has_failed;                    /* The last attempt. */
+    unsigned n_silent;                  /* The last attempts in a row that were not even refused. */
+    struct sockaddr_in6 silent_address; /* Of the last of those. It can be a sockaddr_in. */
 
     /* Private. */
     char server[PEER_ADDRESS_SIZE];
@@ -16,6 +18,7 @@ struct reach {
     uint64_t begun_ms;
     unsigned n_failures; /* A name may have several addresses. They take turns. */
     struct resolve resolve;
+    struct sockaddr_in6 address;
     uv_tcp_t socket;
     uv_connect_t connect;
 };

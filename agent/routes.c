@@ -62,6 +62,22 @@ bool routes_find(const char *text, const char *wanted, struct route *ret_route)
     return *ret_route->database != '\0';
 }
 
+bool routes_lead_to(const char *text, const char *server)
+{
+    for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
+        struct route entry;
+        length = strcspn(text, "\n");
+        const char *port =
+            read_entry(TEXT("%.*s", (int)length, text), &entry) ? strrchr(entry.server, ' ') : NULL;
+        for (const char *host = entry.server; port != NULL && host < port; host += strcspn(host, ", ") + 1) {
+            if (strcmp(TEXT("%.*s%s", (int)strcspn(host, ", "), host, port), server) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* A rejected entry is logged whole. */
 static int length_without_password(const char *message)
 {

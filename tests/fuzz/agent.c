@@ -118,6 +118,7 @@ static void read_pooler_files(const char *text)
     struct route route;
     char error[400];
     assert(routes_find(text, "", &route) == (strchr(route.server, ' ') != NULL));
+    (void)routes_lead_to(text, route.server);
     assert(strchr(pooler_log_find_error(text, error, sizeof error), '\n') == NULL);
 }
 

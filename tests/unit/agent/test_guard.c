@@ -228,6 +228,18 @@ static void expect_route(const char *text, const char *wanted, const char *datab
     assert_string_equal(route.server, server);
 }
 
+static void test_a_server_is_found_in_any_list_of_hosts(void **state)
+{
+    const char *text = "a = host=db1\n; b = host=db4\na_ro = host=db2,db33 port=5433 dbname=a";
+    (void)state;
+    assert_true(routes_lead_to(text, "db1 5432"));
+    assert_true(routes_lead_to(text, "db2 5433"));
+    assert_true(routes_lead_to(text, "db33 5433"));
+    assert_false(routes_lead_to(text, "db2 5432"));
+    assert_false(routes_lead_to(text, "db3 5433"));
+    assert_false(routes_lead_to(text, "db4 5432"));
+}
+
 static void test_the_first_write_pool_gives_the_route(void **state)
 {
     static const char file[] =
@@ -274,6 +286,7 @@ int main(void)
         cmocka_unit_test_setup(test_after_a_boot_the_route_has_to_be_confirmed, as_standby),
         cmocka_unit_test_setup(test_an_agent_that_has_just_started_closes_nothing, as_primary),
         cmocka_unit_test_setup(test_a_route_that_an_operator_has_set_stays_open, as_standby),
+        cmocka_unit_test(test_a_server_is_found_in_any_list_of_hosts),
         cmocka_unit_test(test_the_first_write_pool_gives_the_route),
         cmocka_unit_test(test_pgbouncers_error_is_shown_without_a_password),
     };
