@@ -103,7 +103,7 @@ delete_retired() {
 
 # HAProxy reuses a session's id, and clients of a Unix socket share their source. So the age has to fit as well.
 close_overdue() {
-    local id source server age deadline count=0 commands=''
+    local id source server age deadline shutdowns=()
     local -A overdue=()
     read_clock
     [[ -r $sessions_file ]] || return 0
@@ -113,13 +113,9 @@ close_overdue() {
     while read -r id source server age _; do
         [[ -n ${overdue[$id $source $server]:-} ]] || continue
         ((age + 1 + age / 60 >= seconds)) || continue # HAProxy rounds it down.
-        commands+="shutdown session $id; "
-        if ((++count % 200 == 0)); then # A command line has to fit into one of HAProxy's buffers.
-            tell "${commands%; }"
-            commands=
-        fi
+        shutdowns+=("shutdown session $id")
     done < <(list_sessions)
-    [[ -z $commands ]] || tell "${commands%; }"
+    tell_all "${shutdowns[@]}"
 }
 
 drain_later() {

@@ -1,4 +1,5 @@
 """The haproxy hook, run by an unprivileged user, with configurations and server states that operators have."""
+import contextlib
 import shutil
 import socket
 
@@ -61,11 +62,22 @@ class Balancer:
 
 def test_documented_example_works(trio, front):
     pg1, pg2, pg3 = trio
-    balancer = Balancer(front, example("haproxy", "listen pg_write"))
+    balancer = Balancer(front, example("haproxy", "defaults"))
     assert balancer.hook("check", 1, *trio) == ""
     assert "warning: HAProxy sends pg_write/primary to 10.0.1.1:5432, not to pg2" in balancer.hook("check", 1, pg2)
     balancer.hook("switch", 2, pg2, PGREGENT_REPLICAS=f"pg4=:5432 pg3={pg3.address}:5432")  # pg4 has no address.
     assert (who(balancer.client()), who(balancer.client(5001))) == ("pg2", "pg3")
+
+
+def test_relay_closes_more_sessions_than_fit_on_one_line(trio, front):
+    with front.network(), contextlib.ExitStack() as sockets:
+        sockets.enter_context(socket.create_server(("127.0.0.1", 5432), backlog=1000))
+        balancer = Balancer(front, WRITE.replace("10.0.1.1", "127.0.0.1"))
+        clients = [sockets.enter_context(socket.create_connection((front.address, 5000), 30)) for _ in range(600)]
+        wait_for(lambda: front.run(["ss", "-Htn", "dport = :5432"]).stdout.count("ESTAB") == 600, "all are relayed")
+        balancer.hook("switch", 2, trio[1], HAPROXY_RELAY=1)
+        assert {client.recv(1) for client in clients} == {b""}
+    assert who(balancer.client()) == "pg2"
 
 
 def test_socket_without_admin_level_is_refused(trio, front):
@@ -120,7 +132,7 @@ def test_disabled_and_draining_servers_stay_so(trio, front):
 
 def test_standbys_come_and_go_without_server_lines(trio, front):
     pg1, pg2, pg3 = trio
-    documented = example("haproxy", "listen pg_write")
+    documented = example("haproxy", "defaults")
     balancer = Balancer(front, documented + "\n# Another service\nlisten other\n    bind :5002\n")
     hook = balancer.hook
     hook("replicas", 1, pg1, pg2)
