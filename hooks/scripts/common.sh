@@ -112,7 +112,7 @@ replace_file() { # FILE [later]
             return 0
         fi
     fi
-    IFS= read -rd '' text || : # Clients may be waiting, so no process is started for this.
+    IFS= read -rN 999999999 text || : # Clients may be waiting, so this starts no process, and -N reads in blocks.
     printf %s "$text" >"$file.new"
     [[ ${2:-} == later ]] || sync "$file.new"
     mv "$file.new" "$file"

@@ -4,16 +4,6 @@
 # RELOAD closes a server connection when its transaction ends (its session, with session pooling). The file
 # $state.leaving has a line "ADDRESS PORT DEADLINE_MS" for each server that had such connections at the last run.
 
-# Prints the readers' server connections in `answer` that RELOAD could not close: "ADDRESS PORT PID CLIENT".
-list_stale_readers() {
-    local database status is_stale address port pid client
-    while IFS=$'\x1f' read -r database status is_stale address port pid client; do
-        if [[ $status == active && $is_stale == 1 && $address == *[.:]* ]] && contains "$database" "${readers[@]}"; then
-            echo "$address $port $pid $client"
-        fi
-    done < <(select_rows SERVERS database state close_needed addr port remote_pid link)
-}
-
 # Prints "ADDRESS PORT" for each server whose readers may stay: also a readable standby that the pools do not use now.
 # Fails if a name does not resolve, because any connection may then belong to that server.
 list_readable_servers() {
@@ -27,7 +17,10 @@ list_readable_servers() {
 
 # Appends the servers that one process is leaving to $state.leaving.next.
 note_stale_readers() {
-    ((${#readers[@]} == 0)) || list_stale_readers >>"$state.leaving.next"
+    local connection
+    ! $has_readers || for connection in "${stale[@]}"; do
+        [[ $connection != r* ]] || echo "${connection#r }"
+    done >>"$state.leaving.next"
 }
 
 # After all processes have reloaded. A server keeps its deadline, and loses it by becoming readable again.
@@ -69,30 +62,32 @@ is_overdue() { # ADDRESS PORT
 
 # KILL_CLIENT came with PgBouncer 1.24. Before that, only the server can end a single connection.
 drain_process() { # PROCESS
-    local statements='' address port pid client id program
-    local -A ids=() pids=()
+    local statements='' connection kind address port pid id program
+    local -A pids=()
+    add_show_databases
     add_shows SERVERS CLIENTS
     console "$1" "$statements" 5000 || return 0
-    while IFS=$'\x1f' read -r client id; do
-        [[ ! $id =~ ^[0-9]+$ ]] || ids[$client]=$id
-    done < <(select_rows CLIENTS ptr id)
+    survey
     statements=
-    while read -r address port pid client; do
-        if ! is_overdue "$address" "$port"; then
+    for connection in "${stale[@]}"; do
+        read -r kind address port _ pid id _ <<<"$connection"
+        if [[ $kind != r ]] || ! is_overdue "$address" "$port"; then
             continue
-        elif [[ -n ${ids[${client:-none}]:-} ]]; then
-            statements+="KILL_CLIENT ${ids[$client]};"$'\n'
+        elif [[ $id != - ]]; then
+            add_commands KILL_CLIENT "$id"
         elif [[ $pid =~ ^[0-9]+$ ]]; then
             pids[$address $port]+=,$pid
         fi
-    done < <(list_stale_readers)
-    [[ -z $statements ]] || console "$1" "$statements" 5000 || :
-    [[ -n ${PGBOUNCER_SERVER_LOGIN:-} ]] || return 0
-    find_client_program psql
-    for address in "${!pids[@]}"; do
-        timeout --foreground 10 "$program" -Xwq "$PGBOUNCER_SERVER_LOGIN hostaddr=${address% *} port=${address#* }" \
-            -c "SELECT pg_terminate_backend(pid) FROM unnest(ARRAY[${pids[$address]#,}]) AS pid" || :
     done
+    [[ -z $statements ]] || console "$1" "$statements" 5000 || :
+    find_client_program psql
+    [[ -z ${PGBOUNCER_SERVER_LOGIN:-} ]] || for address in "${!pids[@]}"; do
+        timeout --foreground 10 "$program" -Xwq "$PGBOUNCER_SERVER_LOGIN hostaddr=${address% *} port=${address#* }" \
+            -c "SELECT pg_catalog.pg_terminate_backend(pid)
+                FROM pg_catalog.unnest(ARRAY[${pids[$address]#,}]) AS pid" || :
+    done
+    find_abandoned r # Its host may have failed during the grace period.
+    close_lost "$1"
 }
 
 drain_after() { # SECONDS

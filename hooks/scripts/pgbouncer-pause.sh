@@ -5,36 +5,46 @@
 # their RESUME. If they do not come in time, the watchdog resumes the clients itself. systemd kills the watchdog along
 # with the controller, so the unit runs `pgbouncer --release` afterwards, with the settings in ~/pgbouncer-leases.
 
-# Appends the statements that undo any pause of this hook. An idle database of `*` stays paused but disappears from
-# SHOW DATABASES, so the names are recorded in a file.
+# Call it before PAUSE, with those first that should be resumed first. `*` stands for a global pause. An idle database
+# of `*` stays paused but disappears from SHOW DATABASES, so the names are kept in a file.
+record_pauses() { # WORD...
+    (($# == 0)) || printf '%s\n' "$@" >>"$state.pauses"
+}
+
+# Appends the statements that undo the recorded pauses.
 add_resumes() {
-    local recorded=() name
-    [[ ! -r $state.paused ]] || mapfile -t recorded <"$state.paused"
-    for name in "${writers[@]}"; do
-        contains "$name" "${recorded[@]}" || recorded+=("$name")
-    done
-    for name in "${recorded[@]}"; do
-        if [[ $name == '*' ]]; then
-            statements+=$'RESUME;\n'
-        else
-            add_commands RESUME "$name"
-        fi
-    done
+    local recorded=()
+    [[ ! -r $state.pauses ]] || split_text recorded $'\n' "$(<"$state.pauses")"
+    [[ $wildcard != w ]] || contains '*' "${recorded[@]:0:1}" || recorded+=('*')
+    add_commands RESUME "${recorded[@]/#\*/}" "${held[@]}"
+}
+
+# After `survey`: resumes the write databases that are paused without a record.
+resume_others() { # PROCESS [LIMIT_MS]
+    local statements=''
+    add_commands RESUME "${paused[@]}"
+    [[ -z $statements ]] || console "$1" "$statements" "${@:2}"
+}
+
+release_process() { # PROCESS
+    local statements=''
+    add_resumes
+    add_show_databases
+    console "$1" "$statements" 2000 && survey && resume_others "$1" 2000
 }
 
 # The last resort when the hook fails or is terminated. The runner allows one second after SIGTERM. Ends the lease if
 # every process has answered.
 release_clients() {
-    local statements='' process pid pids=() has_failed=false
-    add_resumes
+    local process pid pids=() has_failed=false
     for process in "${processes[@]}"; do
-        console "$process" "$statements" 2000 &
+        release_process "$process" &
         pids+=($!)
     done
     for pid in "${pids[@]}"; do
         wait "$pid" || has_failed=true
     done
-    $has_failed || rm -f "$state.lease"
+    $has_failed || rm -f "$state.lease" "$state.pauses"
 }
 
 has_lease() {
@@ -129,37 +139,37 @@ probe_primary() {
     timeout --foreground 1 "$program" -q -h "$PGREGENT_PRIMARY_HOST" -p "$PGREGENT_PRIMARY_PORT" -U pgregent
 }
 
-# PAUSE takes effect at once, but answers only when all transactions have ended: never, if the host is gone.
-start_pauses() { # PROCESS NAME...
-    local name statements
-    for name in "${@:2}"; do
-        [[ $name != '*' ]] || continue
+# PAUSE takes effect at once, but answers only when all transactions have ended: never, if the host is gone. So several
+# sessions share the databases.
+start_pauses() { # PROCESS WORD...
+    local index statements share count=$(($# - 1 < 8 ? $# - 1 : 8))
+    for ((index = 0; index < count; index++)); do
         statements=
-        add_commands PAUSE "$name"
-        echo "$name" >>"$state.paused"
-        console "$1" "$statements" 2000 &
+        take_share "$index" "$count" "${@:2}"
+        add_commands PAUSE "${share[@]}"
+        console "$1" "$statements" $((seconds * 1000)) &
     done
 }
 
-# The same for the databases that `*` has created.
+# The same for the databases that `*` has created. They stay in `held`, because `switch` removes the record.
 start_wildcard_pauses() { # PROCESS
-    local name created=()
-    while IFS= read -r name; do
-        contains "$name" "${named[@]}" || created+=("$name")
-    done < <(inspect "$1" && for name in "${write_databases[@]}"; do echo "$name"; done)
-    writers+=("${created[@]}")
-    start_pauses "$1" "${created[@]}"
+    local names
+    split_text names $'\n' "$(inspect "$1" >/dev/null && printf '%s\n' "${created[@]}")"
+    held+=("${names[@]}")
+    record_pauses "${names[@]}"
+    start_pauses "$1" "${names[@]}"
 }
 
 # Pauses without the lock, so that `switch` never waits for it. A PAUSE may therefore arrive after the RESUME of
 # `switch`, and this resumes in any case.
 watch_hold() {
-    local process named=("${writers[@]}") turn=0 pausing
+    local process turn=0
+    record_pauses "${writers[@]}"
     for process in "${processes[@]}"; do
-        start_pauses "$process" "${named[@]}"
+        start_pauses "$process" "${writers[@]}"
     done
     for process in "${processes[@]}"; do
-        ! contains '*' "${named[@]}" || start_wildcard_pauses "$process"
+        [[ $wildcard != w ]] || start_wildcard_pauses "$process"
     done
     while lease_lasts; do
         sleep 0.1
@@ -167,11 +177,9 @@ watch_hold() {
             break # It has restarted, or was never down.
         fi
     done
-    pausing=$(jobs -rp)
-    if [[ -n $pausing ]]; then
-        is_superseded || (release_clients)
-        wait
-    fi
+    trap : TERM
+    kill -- "-$BASHPID" # The sessions that are still pausing. `detach` has made this the leader of their process group.
+    wait
     insist_on_end_of_lease
 }
 

@@ -34,7 +34,6 @@ auth_type = scram-sha-256
 auth_file = {directory}/users.txt
 admin_users = pgregent
 pool_mode = transaction
-tcp_user_timeout = 2000
 server_login_retry = 0.2
 """
 

@@ -113,7 +113,7 @@ class Production(ProductionServers):
         self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
         self.ssh = sshd.Access(lab, USER)
         hosts = [server.host for server in self.servers]
-        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca, tcp_keepidle=1, tcp_keepintvl=1,
+        self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca,
                                   gate=() if self.uses_ssh else agents.gate(host))
                         for host in hosts]
         for host in hosts if self.uses_ssh else ():

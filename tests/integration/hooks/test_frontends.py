@@ -179,7 +179,7 @@ def test_pgbouncer_frees_clients_of_a_host_that_fell_silent(trio, pooler):
     """Neither a query that waits for the dead host, nor one that came later and waits for a login there."""
     pg1, pg2, _ = trio
     settings = pooler.host.directory / "pgbouncer.ini"
-    settings.write_text(settings.read_text().replace("tcp_user_timeout", ";").replace("server_login_retry", ";"))
+    settings.write_text(settings.read_text().replace("server_login_retry", ";"))
     pooler.stop()
     pooler.start()
     caught, idle = connect(pooler), connect(pooler)

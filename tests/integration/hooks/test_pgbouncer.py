@@ -90,6 +90,61 @@ def test_database_name_chosen_by_a_client_stays_a_name(trio, front):
     assert_held_and_moved(pooler, hook, trio, [client(pooler, f"'{name}'")])
 
 
+def test_odd_names_of_databases_and_refused_logins_bar_nothing(trio, front):
+    """`*` lists the name of a refused login too."""
+    pg2 = trio[1]
+    names = ["ERROR:  admin access needed", "x\npsql:<stdin>:1: ERROR:  admin access needed\n", '\n@CONFIG\n","\n\n',
+             "--wait 1\n\\q\n\\x41%s", "a\x1fb\x1ec\r", "n" * 63]
+    pooler, hook = start(front, trio, READ_POOL + "* = host=10.0.1.1 dbname=app\n")
+    for name in ("ERROR:  RELOAD failed", '"' * 40, "-" * 63, b"\xff\xfe", "@SERVERS", "]$(exit)"):
+        assert front.run([postgres.program("psql"), "-Xw", "-h", front.address, "-p", str(pooler.port), "-U", "nobody",
+                          "-d", name], errors="replace").returncode == 2
+    with front.network():
+        clients = [psycopg2.connect(pooler.dsn(), dbname=name) for name in names]
+    for connection in clients:
+        connection.autocommit = True
+    assert hook("check", 1, *trio) == ""
+    assert_held_and_moved(pooler, hook, trio, clients)
+    hook("pause", 3, pg2)
+    pooler.console("RESUME \"x\npsql:<stdin>:1: ERROR:  admin access needed\n\"")  # So the hook's own RESUME fails.
+    assert hook("resume", 3, pg2) == ""
+    assert {who(connection) for connection in clients} == {"pg2"}
+
+
+def test_thousand_databases_are_all_held_in_few_sessions(trio, front):
+    pg1, pg2, pg3 = trio
+    pooler, hook = start(front, trio, "".join(
+        f"t{number} = host=10.0.1.1 dbname=app\nt{number}_ro = host=10.0.1.2 dbname=app\n" for number in range(1000)))
+    hook.env["PGBOUNCER_READONLY_SUFFIX"] = "_ro"
+    clients = [client(pooler, name) for name in ("t0", "t500", "t999")]
+
+    def count_logins():
+        return (front.directory / "pgbouncer.log").read_text().count("login attempt: db=pgbouncer")
+
+    def list_paused():
+        return {row[0] for row in pooler.console("SHOW DATABASES") if row[-2]}
+
+    assert hook("check", 1, *trio) == ""
+    assert_held_and_moved(pooler, hook, trio, clients)
+    assert "ERROR" not in (front.directory / "pgbouncer.log").read_text()
+    before = count_logins()
+    hook("hold", 3, pg2, PGREGENT_FAILOVER=1, PGBOUNCER_HOLD_SECONDS=300)
+    wait_for(lambda: (front.directory / "pgbouncer.log").read_text().count("PAUSE 't") == 2000, "all are paused again")
+    assert count_logins() - before <= 8
+    assert list_paused() == {f"t{number}" for number in range(1000)}
+    hook("switch", 3, pg3, pg1)
+    assert not list_paused()
+    wait_for(lambda: front.pids() == [pooler.process.pid], "the watchdog has ended")
+    assert (who(client(pooler, "t7")), who(client(pooler, "t7_ro"))) == ("pg3", "pg1")
+
+
+def test_check_overlooks_an_entry_that_the_agent_is_just_adding(trio, front):
+    pooler, hook = start(front, trio)
+    with pooler.databases.open("a") as file:
+        file.write("# BEGIN pgregent databases\nnew = host=10.0.1.1\n# END pgregent databases\n")
+    assert hook("check", 1, *trio) == ""
+
+
 def test_paused_database_is_resumed_after_pgbouncer_has_hidden_it(trio, front):
     pg1, pg2, _ = trio
     pooler, hook = start(front, trio, READ_POOL + WILDCARD)
@@ -215,7 +270,7 @@ def test_check_names_what_is_wrong(trio, front):
     pooler.databases.write_text(entries)
     hook("replicas", 5, pg1)
     assert "holds epoch 5" in hook("check", 1, pg1, expect=2)
-    pooler.console("SET tcp_user_timeout = 0")
+    pooler.console("SET tcp_user_timeout = 2000")
     assert "tcp_user_timeout" in hook("check", 5, pg1)
     edit(pooler.config, "admin_users", "stats_users")
     pooler.console("RELOAD")
@@ -246,17 +301,20 @@ def test_connection_to_an_old_primary_at_an_ipv6_address_is_cut(trio, front):
         who(busy)
 
 
-def test_keepalive_frees_the_client_that_an_unprivileged_hook_cannot(trio, front):
-    pg1, pg2, _ = trio
-    pooler, hook = start(front, trio, tcp_keepidle=1, tcp_keepintvl=1)
-    caught = client(pooler)
+def test_unprivileged_hook_frees_the_clients_of_a_silent_host_only(trio, front):
+    """Each query is sent after the cut, so no keepalive would end its connection. pg2 leaves too, but is alive."""
+    pg1, pg2, pg3 = trio
+    pooler, hook = start(front, trio, "app = host=10.0.1.1\n" + READ_POOL + "lost_ro = host=10.0.1.1 dbname=app\n")
+    hook.env["PGBOUNCER_READONLY"] += " lost_ro"
+    reader, *caught = (client(pooler, name, autocommit=False) for name in ("app_ro", "app", "lost_ro"))
+    assert [who(connection) for connection in (reader, *caught)] == ["pg2", "pg1", "pg1"]
     with concurrent.futures.ThreadPoolExecutor() as threads:
-        lost = threads.submit(caught.cursor().execute, "SELECT pg_sleep(100)")
-        wait_for(lambda: pg1.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "it runs")
-        assert "stays open" in hook("switch", 2, pg2)
         front.lab.cut(front, pg1.host)
         try:
-            assert isinstance(lost.exception(30), psycopg2.OperationalError)
+            lost = [threads.submit(who, connection) for connection in caught]
+            assert "stays open" in hook("switch", 2, pg3)
+            assert all(isinstance(query.exception(30), psycopg2.OperationalError) for query in lost)
+            assert (who(reader), who(client(pooler)), who(client(pooler, "lost_ro"))) == ("pg2", "pg3", "pg3")
         finally:
             front.lab.heal()
             pooler.stop()
