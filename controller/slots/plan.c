@@ -37,7 +37,9 @@ static struct slot_change *add(struct planner *it, enum slot_change_kind kind, c
 static void drop(struct planner *it, const struct slot *slot, const char *limit)
 {
     if (slot != NULL && !slot->is_active) {
-        add(it, CHANGE_DROP, slot->name)->limit = limit;
+        struct slot_change *change = add(it, CHANGE_DROP, slot->name);
+        change->limit = limit;
+        change->lsn = slot->lsn;
         it->view.n_free++;
     }
 }
@@ -85,8 +87,7 @@ static void keep_copy(struct planner *it, const char *name, uint64_t lsn, bool m
         }
     } else if (copy->is_active || copy->kind != SLOT_PHYSICAL) {
         return;
-    } else if (copy->is_invalid || copy->has_xmin || (copy->lsn == 0) != (lsn == 0)) {
-        /* An xmin from this server's time as the primary never advances, and feedback passes it on to the new one. */
+    } else if (copy_is_outdated(it->world, &it->view, copy, lsn)) {
         drop(it, copy, NULL);
         create(it, name, lsn != 0);
     } else {
@@ -102,13 +103,17 @@ static void keep_outside_copies(struct planner *it)
         const struct slot *copy = slot_view_find(&it->view, carried->name);
         const struct slot *original = primary != NULL ? slot_view_find(primary, carried->name) : NULL;
         if ((carried->holders & NODE_BIT(it->node)) == 0 ||
-            (copy != NULL && (copy->kind != SLOT_PHYSICAL || copy->is_active))) {
+            (copy != NULL && !carried_is_copy(it->world, carried, it->node, copy))) {
             continue;
         }
-        if (carried->state == CARRIED_DROPPED || !world_is_candidate(it->world, it->node)) {
+        if (carried->state == CARRIED_DROPPED || carried->kind != SLOT_PHYSICAL ||
+            !world_is_candidate(it->world, it->node)) {
             drop(it, copy, NULL);
-        } else if (original != NULL && !original->is_invalid) {
-            keep_copy(it, carried->name, original->lsn, true);
+        } else if (original != NULL && original->kind == SLOT_PHYSICAL && !original->is_invalid) {
+            bool is_new = copy == NULL || copy_is_outdated(it->world, &it->view, copy, original->lsn);
+            if (!is_new || carried->marks[it->node] == 0) { /* Otherwise the memo has to come first. */
+                keep_copy(it, carried->name, original->lsn, true);
+            }
         } else if (copy != NULL) {
             advance(it, copy, 0);
         }
@@ -187,12 +192,12 @@ static void drop_leftover_on_standby(struct planner *it, const struct slot *slot
     const struct slot_view *primary = it->world->views[it->record->primary];
     const struct slot *original = slot_view_find(primary, slot->name);
     const struct carried_slot *carried = carried_find(it->world->carried, slot->name);
-    bool was_left_behind = slot->kind == SLOT_LOGICAL && it->node == it->record->recovery.old_primary &&
-                           carried != NULL && carried->state == CARRIED_LOST;
+    bool was_left_behind = carried != NULL && carried_is_leftover(carried, it->node, slot);
     if ((slot->kind == SLOT_FAILOVER && !slot->is_synced) || was_left_behind) {
-        /* From this server's time as the primary. It would stop the synchronization of all slots. If the new
-         * primary lacks it, the consumer may still read the rest from here for a while. */
-        bool is_in_the_way = original != NULL && original->kind == SLOT_FAILOVER;
+        /* From this server's time as the primary. Its consumer may still read the rest from here for a while. But if
+         * that consumer has a failover slot on the new primary, this one would stop the synchronization of all slots. */
+        bool is_in_the_way =
+            original != NULL && original->kind == SLOT_FAILOVER && original->decoder == slot->decoder;
         if (is_in_the_way || find_excess(it, slot) != NULL) {
             drop(it, slot, is_in_the_way ? NULL : find_excess(it, slot));
         }

@@ -9,7 +9,7 @@ enum { CHANGES_MAX = 48 }; /* The rest waits for the next round. */
 enum slot_change_kind {
     CHANGE_CREATE,  /* A physical slot that retains WAL from its first use on. */
     CHANGE_RESERVE, /* One that retains it from the last checkpoint on. */
-    CHANGE_DROP,    /* Unless it is in use. */
+    CHANGE_DROP,    /* Unless it is in use, or no longer at @lsn. */
     CHANGE_ADVANCE, /* To @lsn. */
     CHANGE_LIST,    /* Set synchronized_standby_slots to the slots of @nodes. */
     CHANGE_ATTACH, /* Set primary_slot_name to @name, which may be empty, and add a dbname if it is needed. */

@@ -33,6 +33,7 @@ struct watch {
     uint64_t seen_ms; /* 0: there is no view of this epoch. */
     uint64_t due_ms;  /* Of the next round; 0: at once. */
     uint64_t worker_seen_ms;
+    bool is_outdated; /* The primary's slots have changed since its view, and the memo waits for the next. */
     struct slots_round *round; /* Under way; NULL: none. */
     struct pace pace;
     char failure[TEXT_SIZE]; /* Of the last round. */
@@ -54,6 +55,7 @@ struct cluster {
 
     bool has_news; /* A view is newer than the memo. */
     bool is_saving;
+    bool is_memo_current;
     bool is_watched;
     bool wakes_standbys; /* At the primary's next view. */
     unsigned n_releases; /* `forget --release` is under way. */
@@ -114,6 +116,7 @@ static void build_world(const struct cluster *cluster, const struct record *reco
     *ret_world = (struct slots_world){.record = record,
                                       .carried = ret_carried,
                                       .streaming = cluster->streaming,
+                                      .is_memo_current = cluster->is_memo_current,
                                       .now_ms = now_ms(cluster),
                                       .wall_ms = cluster->wall_ms};
     (void)memcpy(ret_world->upstreams, cluster->upstreams, sizeof ret_world->upstreams);
@@ -143,6 +146,7 @@ static bool has_same_slots(const struct slot_view *a, const struct slot_view *b)
     bool is_same = a->n_slots == b->n_slots;
     for (unsigned i = 0; is_same && i < a->n_slots; i++) {
         is_same = strcmp(a->slots[i].name, b->slots[i].name) == 0 &&
+                  a->slots[i].decoder == b->slots[i].decoder &&
                   (a->slots[i].lsn == 0) == (b->slots[i].lsn == 0);
     }
     return is_same;
@@ -164,6 +168,9 @@ static void note_primary(struct cluster *cluster, const struct record *record, c
     struct watch *watch = &cluster->watches[record->primary];
     if (cluster->wakes_standbys || watch->seen_ms == 0 || !has_same_slots(view, &watch->view)) {
         wake(cluster, ~NODE_BIT(record->primary));
+        for (uint32_t i = 0; i < NODES_MAX; i++) {
+            cluster->watches[i].is_outdated = i != record->primary && cluster->watches[i].seen_ms != 0;
+        }
     }
     cluster->is_watched = needs_watching(view, &record->settings);
     if (cluster->is_watched && watch->due_ms > now_ms(cluster) + WATCHED_EVERY_MS) {
@@ -238,6 +245,7 @@ static void conclude_round(struct action *action, int code)
     }
     (void)snprintf(watch->failure, sizeof watch->failure, "%s", failure);
     watch->seen_ms = round->is_changing ? 0 : watch->seen_ms;
+    watch->is_outdated &= watch->due_ms == 0; /* This round began before the change. */
     watch->round = NULL;
     free(round);
     executor_leave(action);
@@ -284,7 +292,7 @@ static void log_losses(const struct slots_world *world, const struct carried *af
     const char *primary = world->record->nodes[world->record->primary].spec.name;
     for (unsigned i = 0; i < after->n; i++) {
         const struct carried_slot *it = &after->slots[i], *before = carried_find(world->carried, it->name);
-        if (it->state == CARRIED_LOST && before != NULL && before->state != CARRIED_LOST) {
+        if (it->lost_ms != 0 && before != NULL && before->lost_ms != it->lost_ms) {
             log_warning(
                 "slot.lost",
                 "cluster=%s node=%s slot=%s msg=\"the new primary %s lacks the replication slot %s, so its"
@@ -303,6 +311,9 @@ static void update_memo(struct cluster *cluster, const struct record *record)
         if (i != record->primary && round != NULL && round->plan.n > 0) {
             return; /* Its view is about to be outdated. */
         }
+        if (cluster->watches[i].is_outdated) {
+            return; /* A namesake that it has got meanwhile would pass for the copy. */
+        }
     }
     struct carried before, after;
     struct slots_world world;
@@ -312,6 +323,7 @@ static void update_memo(struct cluster *cluster, const struct record *record)
         return;
     }
     carried_update(&world, cluster->n_releases > 0, &after);
+    cluster->is_memo_current = true;
     json_t *json = carried_encode(&after, record);
     const json_t *stored = host->memo(host->data, cluster->name, MEMO);
     if (stored == NULL ? json_is_null(json) : json_equal(stored, json)) {
@@ -343,6 +355,7 @@ static void note_record(struct cluster *cluster, const struct core *core)
     if (cluster->version != record->version) {
         wake(cluster, ~(nodeset)0);
     }
+    cluster->is_memo_current &= cluster->term == core->term;
     cluster->term = core->term;
     cluster->epoch = record->epoch;
     cluster->rule_number = record->rule_number;
@@ -397,6 +410,7 @@ static void tick(void *self, const struct core *core)
         struct watch *watch = &cluster->watches[i];
         if ((usable & NODE_BIT(i)) == 0) {
             watch->due_ms = 1; /* As soon as it can be, but nothing waits for that. */
+            watch->is_outdated = false;
         } else if (watch->round == NULL && !cluster->is_saving && watch->due_ms <= now_ms(cluster)) {
             watch->due_ms = now_ms(cluster) + (cluster->is_watched ? WATCHED_EVERY_MS : EVERY_MS);
             start_round(cluster, core, i);

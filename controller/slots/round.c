@@ -56,8 +56,9 @@ static void start_change(struct action *action, int reload, int done)
     case CHANGE_DROP:
         action_ask(action, session, done,
                    "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"
-                   " WHERE slot_name = '%s' AND NOT active",
-                   change->name);
+                   " WHERE slot_name = '%s' AND NOT active"
+                   " AND (wal_status = 'lost' OR coalesce(restart_lsn, '0/0') = '%s')",
+                   change->name, lsn_format(change->lsn, text, sizeof text));
         return;
     case CHANGE_ADVANCE:
         action_ask(

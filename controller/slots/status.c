@@ -20,14 +20,19 @@ static const char *name_of(const struct slots_world *world, uint32_t node)
     return world->record->nodes[node].spec.name;
 }
 
+static const struct obstacle namesake = {"has another slot of that name, which is no copy",
+                                         "Drop that slot if no consumer needs it."};
+
 static struct obstacle judge_physical(const struct slot *original, const struct slot_view *view)
 {
     const struct slot *copy = slot_view_find(view, original->name);
     if (copy == NULL && view->n_free == 0) {
         return (struct obstacle){"has no free slot for a copy", "Raise max_replication_slots there."};
     }
-    if (copy == NULL || copy->kind != SLOT_PHYSICAL || copy->is_invalid ||
-        (original->lsn != 0 && copy->lsn == 0)) {
+    if (copy != NULL && (copy->kind != SLOT_PHYSICAL || copy->is_active)) {
+        return namesake;
+    }
+    if (copy == NULL || copy->is_invalid || (original->lsn != 0 && copy->lsn == 0)) {
         return (struct obstacle){"has no usable copy yet", "Wait a few seconds."};
     }
     if (original->lsn != 0 && copy->lsn / view->segment_bytes > original->lsn / view->segment_bytes) {
@@ -40,7 +45,8 @@ static struct obstacle judge_physical(const struct slot *original, const struct 
 static struct obstacle judge_failover(const struct slot *original, const struct slot_view *view)
 {
     const struct slot *copy = slot_view_find(view, original->name);
-    if (copy != NULL && copy->is_synced && !copy->is_temporary && !copy->is_invalid) {
+    if (copy != NULL && copy->is_synced && !copy->is_temporary && !copy->is_invalid &&
+        copy->decoder == original->decoder) {
         return (struct obstacle){0};
     }
     if (!view->syncs_slots || !view->has_feedback || !view->is_logical) {
@@ -48,7 +54,10 @@ static struct obstacle judge_failover(const struct slot *original, const struct 
             "does not synchronize slots",
             "Set wal_level = logical, hot_standby_feedback = on and sync_replication_slots = on on every node."};
     }
-    if (copy != NULL && copy->is_synced && copy->is_temporary) {
+    if (copy != NULL && !copy->is_synced) {
+        return namesake;
+    }
+    if (copy != NULL && copy->is_temporary) {
         return (struct obstacle){
             "has a copy that is not persistent yet",
             "Let the consumer run, and end old open or prepared transactions: the slot has to advance."};
@@ -180,10 +189,21 @@ static void report_lost(const struct slots_world *world, json_t *slots, struct r
     for (unsigned i = 0; i < world->carried->n; i++) {
         const struct carried_slot *it = &world->carried->slots[i];
         char message[LINE_SIZE];
-        if (it->state != CARRIED_LOST) {
+        if (it->state != CARRIED_LOST && it->lost_ms == 0) {
             continue;
         }
         n_lost++;
+        if (it->state != CARRIED_LOST) {
+            (void)snprintf(message, sizeof message,
+                           "replication slot \"%s\" was left behind by a promotion, and created again",
+                           it->name);
+            report_problem(
+                report, REPORT_WARNING, NULL, message,
+                "Its consumer has missed changes, unless it had read them all before.",
+                "Resynchronize the consumer. This warning ends after a day, or when the slot is added "
+                "to slots.ignore.");
+            continue;
+        }
         (void)snprintf(message, sizeof message,
                        "replication slot \"%s\" was left behind when %s became the primary", it->name,
                        name_of(world, world->record->primary));
@@ -210,10 +230,11 @@ static void report_standby(const struct slots_world *world, uint32_t node, struc
             continue;
         }
         has_synced |= slot->is_synced;
-        bool is_copy = slot->is_synced || (carried != NULL && (carried->holders & NODE_BIT(node)) != 0);
+        bool is_copy = slot->is_synced || (carried != NULL && carried_is_copy(world, carried, node, slot));
+        bool is_left = node == world->record->recovery.old_primary ||
+                       (carried != NULL && carried_is_leftover(carried, node, slot));
         if (!is_copy && !slot->is_active &&
-            (node == world->record->recovery.old_primary || world_is_abandoned(world, slot) ||
-             world_is_too_large(world, view, slot))) {
+            (is_left || world_is_abandoned(world, slot) || world_is_too_large(world, view, slot))) {
             warn_of_size(world, node, slot, report);
         }
     }

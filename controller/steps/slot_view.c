@@ -30,6 +30,8 @@ enum column {
     IS_INVALID,
     HAS_XMIN,
     RESTART_LSN,
+    CONFIRMED_LSN,
+    DECODER,
     /* PostgreSQL 17 and later. */
     IS_FAILOVER,
     IS_SYNCED,
@@ -60,7 +62,8 @@ static char *format_question(const struct pg_session *session, char ret_sql[SQL_
         " redo_lsn, current_setting('primary_slot_name'), current_setting('recovery_min_apply_delay') <> '0',"
         " current_setting('hot_standby_feedback')::bool,"
         " current_setting('wal_level') = 'logical', slot_name, slot_type = 'physical', active, temporary,"
-        " wal_status = 'lost', coalesce(xmin, catalog_xmin) IS NOT NULL, restart_lsn%s"
+        " wal_status = 'lost', coalesce(xmin, catalog_xmin) IS NOT NULL, restart_lsn, confirmed_flush_lsn,"
+        " datoid::text || ' ' || plugin::text%s"
         " FROM pg_control_checkpoint() LEFT JOIN pg_get_replication_slots() ON true ORDER BY slot_name",
         session != NULL && pg_session_server_version(session) >= 170000 ? since_17 : "");
     return ret_sql;
@@ -89,6 +92,16 @@ bool slot_name_is_valid(const char *name)
     return length > 0 && length < SLOT_NAME_SIZE && name[length] == '\0';
 }
 
+/* FNV-1a. It is stored in the Raft log, so it must not change. */
+static uint32_t hash_decoder(const char *text)
+{
+    uint32_t hash = *text != '\0' ? UINT32_C(0x811c9dc5) : 0;
+    for (; *text != '\0'; text++) {
+        hash = (hash ^ (unsigned char)*text) * UINT32_C(0x01000193);
+    }
+    return hash;
+}
+
 static void read_slot(const struct action *action, int row, struct slot *ret_slot)
 {
     *ret_slot = (struct slot){
@@ -101,6 +114,8 @@ static void read_slot(const struct action *action, int row, struct slot *ret_slo
         .is_synced = action_true(action, row, IS_SYNCED),
         .has_xmin = action_true(action, row, HAS_XMIN),
         .lsn = action_true(action, row, IS_INVALID) ? 0 : action_lsn(action, row, RESTART_LSN),
+        .confirmed_lsn = action_lsn(action, row, CONFIRMED_LSN),
+        .decoder = hash_decoder(action_text(action, row, DECODER)),
     };
     (void)snprintf(ret_slot->name, sizeof ret_slot->name, "%s", action_text(action, row, NAME));
 }
@@ -149,7 +164,8 @@ void slot_view_note_idle(struct slot_view *view, const struct slot_view *before,
     for (unsigned i = 0; i < view->n_slots; i++) {
         struct slot *slot = &view->slots[i];
         const struct slot *was = slot_view_find(before, slot->name);
-        bool stays_idle = was != NULL && !was->is_active && !slot->is_active && was->lsn == slot->lsn;
+        bool stays_idle = was != NULL && !was->is_active && !slot->is_active && was->lsn == slot->lsn &&
+                          was->confirmed_lsn == slot->confirmed_lsn && was->decoder == slot->decoder;
         slot->idle_since_ms = stays_idle ? was->idle_since_ms : now_ms;
     }
 }

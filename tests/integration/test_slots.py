@@ -185,6 +185,23 @@ def test_a_plain_logical_slot_is_named_before_and_after_it_is_left_behind(site):
     wait_for(lambda: "changes" not in site.said("status"), "it is ignored", every=0.3)
 
 
+def test_a_slot_that_is_created_again_is_another_one(site):
+    """The next leader still reports the loss, and applies the limits to the old slot."""
+    old, new, _ = site.wait_whole()
+    create = "SELECT pg_create_logical_replication_slot('connector', 'test_decoding')"
+    old.sql(create, dbname="app")
+    site.group.cli("switchover", CLUSTER, "--to", new.name)
+    new.sql(create, dbname="app")
+    site.wait_whole()
+    site.group.transfer(next(member for member in site.group if member is not site.group.leader()))
+    wait_for(lambda: '"connector" was left behind by a promotion, and created again' in site.said("status"),
+             "status says so", every=0.3)
+    site.apply(ignore=["changes"], idle_timeout="1s")
+    wait_for(lambda: "connector" not in slots(old), "the old slot is dropped", every=0.2)
+    site.apply(ignore=["changes"])
+    new.sql("SELECT pg_drop_replication_slot('connector')")
+
+
 def test_a_release_leaves_no_slot_of_pgregents(site):
     primary, *standbys = site.wait_whole()
     primary.sql("SELECT pg_create_physical_replication_slot('stays', true)")

@@ -203,6 +203,91 @@ static void test_mode_off_takes_everything_back(void **state)
     assert_plan(PG2, "drop pgregent_pg1; drop pgregent_pg3");
 }
 
+/* pg2 replaces pg1, whose logical slot @name is at segment 100, and has a new slot of that name. */
+static struct slot *lose_and_create_again(struct site *site, const char *name, enum slot_kind kind)
+{
+    struct slot *old = site_slot(site, PG1, name);
+    *old = (struct slot){.kind = kind, .decoder = 7, .has_xmin = true, .lsn = old->lsn};
+    (void)snprintf(old->name, sizeof old->name, "%s", name);
+    site_remember(site);
+    site_promote(site, PG2);
+    site_end_timeline(site, SEGMENT(100) + 800);
+    struct slot *again = site_slot(site, PG2, name);
+    *again = *old;
+    again->lsn = SEGMENT(100) + 1600;
+    site_remember(site);
+    return again;
+}
+
+static bool drops(struct site *site, uint32_t node, const char *name)
+{
+    char words[80];
+    (void)snprintf(words, sizeof words, "drop %s", name);
+    return strstr(plan_for(site, node), words) != NULL;
+}
+
+static void test_a_slot_left_behind_stays_bounded_beside_its_namesake(void **state)
+{
+    struct site *site = *state;
+    (void)lose_and_create_again(site, "cdc", SLOT_LOGICAL);
+    assert_false(drops(site, PG1, "cdc"));
+    site_promote(site, PG3); /* pg1 is no longer the last primary, */
+    site_end_timeline(site, SEGMENT(100) + 2400);
+    site_remember(site);
+    site->world.wall_ms += 25 * HOUR_MS; /* and the loss is no longer reported. */
+    site->world.now_ms += HOUR_MS;
+    site_remember(site);
+    assert_true(drops(site, PG1, "cdc") && drops(site, PG2, "cdc"));
+    site_slot(site, PG2, "cdc")->lsn = SEGMENT(100) + 3200; /* Created again on the standby. */
+    assert_false(drops(site, PG2, "cdc"));
+}
+
+static void test_a_slot_left_behind_makes_way_only_for_its_own_consumer(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    struct slot *again = lose_and_create_again(site, "cdc", SLOT_FAILOVER);
+    assert_true(drops(site, PG1, "cdc"));
+    again->decoder++;
+    assert_false(drops(site, PG1, "cdc"));
+}
+
+static void test_a_copy_that_an_operator_has_replaced_is_left_alone(void **state)
+{
+    struct site *site = *state;
+    site->world.is_memo_current = true;
+    site_slot(site, PG1, "barman")->lsn = SEGMENT(99);
+    site_remember(site);
+    site_slot(site, PG2, "barman")->lsn = site_slot(site, PG3, "barman")->lsn = SEGMENT(97) + 40;
+    site_remember(site);
+    site_slot(site, PG2, "barman")->lsn = SEGMENT(98); /* By a leader that has died. */
+    site_slot(site, PG3, "barman")->lsn = SEGMENT(98) + 40;
+    assert_plan(PG2, "advance barman 99");
+    assert_plan(PG3, "");
+    site->world.now_ms += HOUR_MS;
+    site_remember(site);
+    site_drop(site, PG1, "barman");
+    site_remember(site);
+    assert_plan(PG2, "drop barman");
+    assert_plan(PG3, "");
+}
+
+static void test_a_copy_is_made_again_for_an_original_that_was(void **state)
+{
+    struct site *site = *state;
+    struct slot *original = site_slot(site, PG1, "barman");
+    site_remember(site);
+    (void)site_slot(site, PG2, "barman");
+    site_remember(site);
+    original->lsn = site->views[PG2].redo_lsn = SEGMENT(98) + 40;
+    assert_plan(PG2, "");
+    site_remember(site);
+    assert_plan(PG2, "drop barman; reserve barman");
+    original->kind = SLOT_LOGICAL;
+    site_remember(site);
+    assert_plan(PG2, "drop barman");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -219,6 +304,10 @@ int main(void)
         TEST(test_slot_synchronization_is_helped_along),
         TEST(test_a_pause_allows_only_the_slots_that_standbys_wait_for),
         TEST(test_mode_off_takes_everything_back),
+        TEST(test_a_slot_left_behind_stays_bounded_beside_its_namesake),
+        TEST(test_a_slot_left_behind_makes_way_only_for_its_own_consumer),
+        TEST(test_a_copy_that_an_operator_has_replaced_is_left_alone),
+        TEST(test_a_copy_is_made_again_for_an_original_that_was),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

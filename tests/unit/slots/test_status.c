@@ -86,6 +86,46 @@ static void test_copies_that_are_no_longer_synchronized_are_reported(void **stat
     assert_string_equal(problems(site), "pg2 has stopped synchronizing failover slots;");
 }
 
+static void test_a_namesake_on_the_new_primary_does_not_hide_a_loss(void **state)
+{
+    static const char *const names[] = {"copied", "early", "elsewhere", "late"};
+    struct site *site = *state;
+    site->world.wall_ms = HOUR_MS;
+    for (size_t i = 0; i < 4; i++) {
+        site_slot(site, PG1, names[i])->kind = SLOT_FAILOVER;
+        site_slot(site, PG1, names[i])->decoder = 7;
+        *site_slot(site, PG2, names[i]) = *site_slot(site, PG1, names[i]);
+    }
+    site_remember(site);
+    site_promote(site, PG2);
+    site_end_timeline(site, SEGMENT(100) + 800);
+    site_slot(site, PG2, "copied")->is_synced = site_slot(site, PG2, "elsewhere")->is_synced = true;
+    site_slot(site, PG2, "copied")->lsn = site_slot(site, PG2, "late")->lsn = SEGMENT(100) + 1600;
+    site_slot(site, PG2, "elsewhere")->decoder++;
+    for (unsigned hours = 0; hours <= 24; hours += 12, site->world.wall_ms += 12 * HOUR_MS) {
+        site_remember(site);
+        for (size_t i = 0; i < 4; i++) {
+            char words[80];
+            (void)snprintf(words, sizeof words, "\"%s\" was left behind", names[i]);
+            assert_int_equal(strstr(problems(site), words) != NULL, i >= 2 && hours < 24);
+        }
+    }
+}
+
+static void test_a_namesake_on_a_standby_is_no_copy(void **state)
+{
+    struct site *site = *state;
+    site_enable_cdc(site);
+    site_slot(site, PG1, "orders")->is_active = site_slot(site, PG2, "orders")->is_active = true;
+    assert_non_null(strstr(bar(site, PG2), "another slot of that name"));
+    site_slot(site, PG1, "orders")->kind = site_slot(site, PG2, "orders")->kind = SLOT_FAILOVER;
+    assert_non_null(strstr(bar(site, PG2), "another slot of that name"));
+    site_slot(site, PG2, "orders")->is_synced = true;
+    assert_string_equal(bar(site, PG2), "");
+    site_slot(site, PG1, "orders")->decoder++;
+    assert_non_null(strstr(bar(site, PG2), "no usable copy"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -93,6 +133,8 @@ int main(void)
         TEST(test_a_failover_slot_needs_a_synced_persistent_valid_copy),
         TEST(test_a_plain_logical_slot_is_reported_and_bars_nothing),
         TEST(test_copies_that_are_no_longer_synchronized_are_reported),
+        TEST(test_a_namesake_on_the_new_primary_does_not_hide_a_loss),
+        TEST(test_a_namesake_on_a_standby_is_no_copy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -103,3 +103,11 @@ void site_promote(struct site *site, uint32_t node)
     }
     site->world.streaming = 0;
 }
+
+void site_end_timeline(struct site *site, uint64_t lsn)
+{
+    struct record *record = &site->record;
+    record->timelines[record->n_timelines++] =
+        (struct timeline){.number = record->timeline + 1, .parent = record->timeline, .switch_lsn = lsn};
+    record->timeline++;
+}

@@ -41,4 +41,7 @@ void site_remember(struct site *site);
 
 void site_promote(struct site *site, uint32_t node);
 
+/* Records where that promotion was. */
+void site_end_timeline(struct site *site, uint64_t lsn);
+
 #endif
