@@ -4,26 +4,26 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <signal.h>
-#include <stdbool.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { LISTED_MAX = 256, SEGMENT_NAME_LENGTH = 24, STATUS_NAME_SIZE = 64 };
+enum { LISTED_MAX = 256, SEGMENT_NAME_LENGTH = 24, BACKUP_NAME_LENGTH = 40, STATUS_NAME_SIZE = 64 };
 
 enum state { STATE_NEW, STATE_WAITING, STATE_ARCHIVED, STATE_WITHDRAWN, STATE_REFUSED };
 static const char *const state_names[] = {"new", "waiting", "archived", "withdrawn", "refused"};
 
 static const char queued_once[] = "pgregent: queued\n", queued_twice[] = "pgregent: queued again\n";
 static const char withdrawn[] = "pgregent: withdrawn\n", refused[] = "pgregent: refused\n";
+static const char interrupted[] = "pgregent: interrupted\n", disowned[] = "pgregent: disowned\n";
 /* No suffix that PostgreSQL or pgBackRest looks for. */
 static const char draft[] = "pgregent.draft";
 
 static char *status_name(const char *file, const char *suffix, char *ret_name)
 {
-    (void)snprintf(ret_name, STATUS_NAME_SIZE, "%.24s%s", file, suffix);
+    (void)snprintf(ret_name, STATUS_NAME_SIZE, "%.48s%s", file, suffix);
     return ret_name;
 }
 
@@ -36,6 +36,11 @@ static bool read_text(int directory, const char *name, char *ret_text, size_t si
     return fd >= 0 && close(fd) == 0;
 }
 
+static bool is_queued_here(const char *text)
+{
+    return strcmp(text, queued_once) == 0 || strcmp(text, queued_twice) == 0;
+}
+
 static enum state read_state(int statuses, const char *file)
 {
     char name[STATUS_NAME_SIZE], text[32];
@@ -43,7 +48,7 @@ static enum state read_state(int statuses, const char *file)
         return STATE_WAITING; /* First, because the archiver may rename it at any moment. */
     }
     (void)read_text(statuses, status_name(file, ".done", name), text, sizeof text);
-    if (strcmp(text, queued_once) == 0 || strcmp(text, queued_twice) == 0) {
+    if (is_queued_here(text) || strcmp(text, interrupted) == 0) {
         return STATE_ARCHIVED;
     }
     return strcmp(text, withdrawn) == 0 ? STATE_WITHDRAWN
@@ -65,22 +70,56 @@ static bool change_status(int statuses, const char *file, const char *from, cons
            renameat(statuses, draft, statuses, status_name(file, to, name)) == 0;
 }
 
+/* In place, because the archiver may rename it at any moment. */
+static void rewrite_ready(int statuses, const char *file, const char *text)
+{
+    char name[STATUS_NAME_SIZE];
+    int fd = openat(statuses, status_name(file, ".ready", name), O_WRONLY | O_TRUNC | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)dprintf(fd, "%s", text);
+        (void)close(fd);
+    }
+}
+
+/* A file that was queued by PostgreSQL, or in an earlier role, counts as queued once. */
+static void adopt(int statuses, const char *file)
+{
+    char name[STATUS_NAME_SIZE], text[32];
+    if (read_text(statuses, status_name(file, ".ready", name), text, sizeof text) && !is_queued_here(text)) {
+        rewrite_ready(statuses, file, queued_once);
+    }
+}
+
 static bool withdraw(int statuses, const char *file)
 {
     char name[STATUS_NAME_SIZE], text[32];
-    if (!read_text(statuses, status_name(file, ".ready", name), text, sizeof text)) {
-        return true;
-    }
-    bool is_second = strcmp(text, queued_twice) == 0;
-    return (!is_second && strcmp(text, queued_once) != 0) || /* PostgreSQL queued it itself. */
-           change_status(statuses, file, ".ready", ".done", is_second ? refused : withdrawn);
+    return !read_text(statuses, status_name(file, ".ready", name), text, sizeof text) ||
+           change_status(statuses, file, ".ready", ".done",
+                         strcmp(text, queued_twice) == 0 ? refused : withdrawn);
+}
+
+/* A segment or a history file. Recovery needs no other. */
+static bool is_needed(const char *file)
+{
+    size_t digits = strspn(file, "0123456789ABCDEF");
+    return (digits == SEGMENT_NAME_LENGTH && file[digits] == '\0') ||
+           (digits == 8 && strcmp(file + digits, ".history") == 0);
+}
+
+/* 0 unless PostgreSQL archives such a file: these two, a .partial or a .backup. */
+static uint32_t timeline_of(const char *file)
+{
+    char digits[9] = "";
+    size_t length = strlen(file);
+    bool is_other = strspn(file, "0123456789ABCDEF") == SEGMENT_NAME_LENGTH && strchr(file, '/') == NULL &&
+                    (strcmp(file + SEGMENT_NAME_LENGTH, ".partial") == 0 ||
+                     (length == BACKUP_NAME_LENGTH && strcmp(file + length - 7, ".backup") == 0));
+    return is_other || is_needed(file) ? (uint32_t)strtoul(memcpy(digits, file, 8), NULL, 16) : 0;
 }
 
 static int is_wal_file(const struct dirent *entry)
 {
-    size_t digits = strspn(entry->d_name, "0123456789ABCDEF");
-    return (digits == SEGMENT_NAME_LENGTH && entry->d_name[digits] == '\0') ||
-           (digits == 8 && strcmp(entry->d_name + digits, ".history") == 0);
+    return is_needed(entry->d_name);
 }
 
 static int by_name(const struct dirent **a, const struct dirent **b)
@@ -120,29 +159,72 @@ static json_t *list_files(const char *wal_dir, const json_t *ranges)
     return files;
 }
 
-/* An idle archiver looks for work once a minute. SIGUSR1 wakes it on every version. */
-static void wake_archiver(const char *data_dir)
+static int open_statuses(const char *data_dir)
 {
-    char path[PATH_MAX], text[256];
-    (void)snprintf(path, sizeof path, "%s/postmaster.pid", data_dir);
-    long postmaster = read_text(AT_FDCWD, path, text, sizeof text) ? strtol(text, NULL, 10) : 0;
-    DIR *processes = postmaster > 1 ? opendir("/proc") : NULL;
-    for (const struct dirent *entry; processes != NULL && (entry = readdir(processes)) != NULL;) {
-        long pid = strtol(entry->d_name, NULL, 10);
-        (void)snprintf(path, sizeof path, "/proc/%ld/stat", pid);
-        const char *after_name =
-            pid > 1 && read_text(AT_FDCWD, path, text, sizeof text) ? strrchr(text, ')') : NULL;
-        if (after_name == NULL || strlen(after_name) < 4 || strtol(after_name + 4, NULL, 10) != postmaster) {
-            continue;
-        }
-        (void)snprintf(path, sizeof path, "/proc/%ld/cmdline", pid);
-        if (read_text(AT_FDCWD, path, text, sizeof text) && strstr(text, ": archiver ") != NULL) {
-            (void)kill((pid_t)pid, SIGUSR1); /* A backend of a role with that name takes no harm from it. */
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/pg_wal/archive_status", data_dir);
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* The files of timelines before @timeline, except those in @ranges. A checkpoint would queue one without a status. */
+static bool disown(const char *data_dir, int statuses, uint32_t timeline, const json_t *ranges)
+{
+    char path[PATH_MAX], name[STATUS_NAME_SIZE];
+    (void)snprintf(path, sizeof path, "%s/pg_wal", data_dir);
+    DIR *files = opendir(path);
+    bool is_done = files != NULL;
+    for (const struct dirent *entry; is_done && (entry = readdir(files)) != NULL;) {
+        const char *file = entry->d_name;
+        if (timeline_of(file) != 0 && timeline_of(file) < timeline && !is_in_ranges(ranges, file) &&
+            (faccessat(statuses, status_name(file, ".ready", name), F_OK, 0) == 0 ||
+             faccessat(statuses, status_name(file, ".done", name), F_OK, 0) != 0)) {
+            is_done = change_status(statuses, file, ".ready", ".done", disowned);
         }
     }
-    if (processes != NULL) {
-        (void)closedir(processes);
+    if (files != NULL) {
+        (void)closedir(files);
     }
+    return is_done && fsync(statuses) == 0;
+}
+
+bool archive_disown(const char *data_dir)
+{
+    int statuses = open_statuses(data_dir);
+    bool is_done = statuses >= 0 && disown(data_dir, statuses, UINT32_MAX, NULL);
+    return statuses >= 0 && close(statuses) == 0 && is_done;
+}
+
+void archive_note_interruption(const char *data_dir, const char *file)
+{
+    int statuses = open_statuses(data_dir);
+    if (statuses >= 0) {
+        rewrite_ready(statuses, file, interrupted);
+        (void)close(statuses);
+    }
+}
+
+/* For a failing file outside the ranges. Returns whether a status has changed, or -1. */
+static int clear_the_way(const char *data_dir, int statuses, const json_t *request, const char **ret_suspect)
+{
+    char name[STATUS_NAME_SIZE], text[32];
+    const char *file = json_string_value(json_object_get(request, "withdraw"));
+    const json_t *ranges = json_object_get(request, "ranges");
+    uint32_t timeline = (uint32_t)json_integer_value(json_object_get(request, "timeline"));
+    if (file == NULL || timeline_of(file) == 0 || is_in_ranges(ranges, file) ||
+        !read_text(statuses, status_name(file, ".ready", name), text, sizeof text)) {
+        return 0;
+    }
+    if (timeline_of(file) < timeline) {
+        return disown(data_dir, statuses, timeline, ranges) ? 1 : -1;
+    }
+    if (strcmp(text, interrupted) != 0) {
+        return 0;
+    }
+    if (is_needed(file)) {
+        *ret_suspect = file;
+        return 0;
+    }
+    return change_status(statuses, file, ".ready", ".done", refused) ? 1 : -1;
 }
 
 /* Returns how many status files were changed, or -1. */
@@ -153,6 +235,7 @@ static int update_statuses(int statuses, const json_t *files, const json_t *requ
     int changed = 0;
     for (size_t i = 0; i < json_array_size(files); i++) {
         const char *file = json_string_value(json_array_get(files, i));
+        adopt(statuses, file);
         enum state state = read_state(statuses, file);
         bool is_failing = state == STATE_WAITING && failing != NULL && strcmp(file, failing) == 0;
         if ((state == STATE_NEW && !change_status(statuses, file, ".done", ".ready", queued_once)) ||
@@ -201,16 +284,16 @@ json_t *archive_queue(const char *data_dir, const json_t *request, struct error 
     }
     (void)snprintf(path, sizeof path, "%s/pg_wal", data_dir);
     json_t *files = list_files(path, ranges), *answer = NULL;
-    (void)snprintf(path, sizeof path, "%s/pg_wal/archive_status", data_dir);
-    int statuses = files == NULL ? -1 : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int changed = statuses < 0 ? -1 : update_statuses(statuses, files, request);
+    const char *suspect = NULL;
+    int statuses = files == NULL ? -1 : open_statuses(data_dir);
+    int cleared = statuses < 0 ? -1 : clear_the_way(data_dir, statuses, request, &suspect);
+    int changed = cleared < 0 ? -1 : update_statuses(statuses, files, request);
     if (changed < 0) {
-        (void)error_set(err, ERR_IO, "cannot change %s: %s", path, strerror(errno));
+        (void)error_set(err, ERR_IO, "cannot change %s/archive_status: %s", path, strerror(errno));
     } else {
         answer = describe(statuses, files);
-    }
-    if (changed > 0) {
-        wake_archiver(data_dir);
+        (void)json_object_update_new(
+            answer, json_pack("{s:s?, s:b}", "suspect", suspect, "changed", cleared + changed > 0));
     }
     if (statuses >= 0) {
         (void)close(statuses);

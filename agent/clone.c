@@ -348,6 +348,7 @@ static void install(struct job *job, const struct primary *primary)
     if (!needs_archive) {
         close_archive(job);
     }
+    server_disown_wal(job);
     job_step(job, "clone.installed");
 }
 

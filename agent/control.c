@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "agent/agent.h"
+#include "agent/archiver.h"
 #include "agent/files.h"
 #include "agent/kept.h"
 #include "agent/lock.h"
@@ -71,6 +72,8 @@ static void answer_status(struct client *client)
                   PGREGENT_VERSION, "progress", lock_read_progress(client->agent->config.state_dir), "server",
                   restarter_describe(), "pooler", pooler_describe(), "disk", space_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "startup", restarter_describe_startup());
+    (void)json_object_set_new(json_object_get(answer, "result"), "suspect",
+                              archiver_describe_suspects(&client->agent->config));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

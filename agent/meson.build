@@ -11,7 +11,7 @@ agent_library = static_library('agent',
   'inventory.c', 'proof.c', 'source.c', 'target.c', 'unblock.c',
   'discard.c', 'fork.c', 'relations.c', 'tail.c', 'waldump.c',
   # Both.
-  'activity.c', 'backoff.c', 'files.c', 'kept.c', 'lock.c', 'planned_stop.c', 'postmaster.c', 'settings.c',
+  'activity.c', 'archiver.c', 'backoff.c', 'files.c', 'kept.c', 'lock.c', 'planned_stop.c', 'postmaster.c', 'settings.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
 agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)
 

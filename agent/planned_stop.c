@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "agent/archiver.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "base/clock.h"
@@ -77,12 +78,23 @@ static const char *await_answer(const struct agent_config *config, pid_t postmas
     return buffer + strlen(prefix);
 }
 
+/* Next, systemd kills whatever has outlived the postmaster. */
+static void await_archiver(const struct agent_config *config)
+{
+    char file[ARCHIVER_FILE_SIZE];
+    if (!archiver_await(config, config->data_dir, ARCHIVER_PATIENCE_MS) &&
+        archiver_suspect(config, config->data_dir, file) != 0) {
+        (void)printf("archive_command did not finish, so the archive may have only a part of %s\n", file);
+    }
+}
+
 void planned_stop_announce(const struct agent_config *config)
 {
     struct postmaster postmaster, still;
     char answer[512];
     /* systemd also runs this after a crash, and after the agent has ended the postmaster. */
     if (!postmaster_read(config->data_dir, &postmaster)) {
+        await_archiver(config);
         return;
     }
     if (!leave_file(config, postmaster.pid)) {

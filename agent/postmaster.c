@@ -54,6 +54,15 @@ bool process_runs_in(pid_t pid, const char *data)
     return pid > 0 && path_is_same(TEXT("/proc/%d/cwd", pid), data) && process_is_postgres(pid);
 }
 
+bool process_is_child(pid_t pid, const void *parent)
+{
+    char stat[512];
+    /* "PID (NAME) STATE PARENT …", where NAME can be anything. */
+    const char *end = strrchr(file_head(TEXT("/proc/%d/stat", pid), stat, sizeof stat), ')');
+    return end != NULL && strlen(end) > strlen(") S ") &&
+           strtol(end + strlen(") S "), NULL, 10) == *(const pid_t *)parent;
+}
+
 size_t processes_find(bool (*matches)(pid_t pid, const void *data), const void *data, struct processes *ret)
 {
     DIR *all = opendir("/proc");

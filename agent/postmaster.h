@@ -27,6 +27,9 @@ const char *postmaster_host(const struct postmaster *postmaster, const char *dat
 bool process_is_postgres(pid_t pid);
 bool process_runs_in(pid_t pid, const char *data); /* As part of a server: an operator's shell is not. */
 
+/* @parent points to a pid_t, as processes_find() needs it. */
+bool process_is_child(pid_t pid, const void *parent);
+
 enum { PROCESSES_MAX = 4096 };
 
 struct processes {

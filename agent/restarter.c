@@ -4,6 +4,7 @@
 
 #include "agent/activity.h"
 #include "agent/agent.h"
+#include "agent/archiver.h"
 #include "agent/backoff.h"
 #include "agent/crash.h"
 #include "agent/lock.h"
@@ -179,6 +180,7 @@ void restarter_tick(struct agent *agent)
     look_for_stop();
     look_for_crash();
     look_at_startup();
+    archiver_tick(&agent->config);
 }
 
 void restarter_hear_controller(struct agent *agent, const json_t *view)

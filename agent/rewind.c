@@ -474,6 +474,7 @@ void verb_rejoin(struct job *job)
         discard_after_stop(job);
         prepare(&rejoin);
         job->on_failure = NULL;
+        server_disown_wal(job);
     }
     if (planned_stop_read(job->config, NULL) != STOP_NONE) {
         job_say(job, "will be a standby when it is started; its unit was stopped on purpose");

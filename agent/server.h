@@ -5,7 +5,7 @@
 #include "agent/program.h"
 
 /* Shutdowns (shutdown.c). Both end every process of the server. A fast one becomes immediate if it does not end
- * in time. */
+ * in time. An archiver that is in the middle of a file may finish it (archiver.h). */
 void server_stop_fast(struct job *job, uint64_t budget_ms);
 void server_stop_immediately(struct job *job);
 
@@ -14,6 +14,9 @@ void server_stop_patiently(struct job *job, uint64_t budget_ms);
 
 /* Only by signals, without telling systemd. */
 void server_end_processes(struct job *job);
+
+/* For a stopped server that is about to start as a standby: see archive_disown(). */
+void server_disown_wal(struct job *job);
 
 void verb_demote(struct job *job);
 void verb_fence(struct job *job);

@@ -1,7 +1,10 @@
+#include <errno.h>
 #include <signal.h>
 #include <string.h>
 
 #include "agent/activity.h"
+#include "agent/archive.h"
+#include "agent/archiver.h"
 #include "agent/postmaster.h"
 #include "agent/server.h"
 #include "agent/settings.h"
@@ -31,13 +34,27 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-void server_end_processes(struct job *job)
+static size_t find_processes(const struct job *job, pid_t spared, struct processes *ret)
+{
+    for (size_t i = processes_of_server(job->data, ret); i > 0; i--) {
+        if (ret->pids[i - 1] == spared) {
+            ret->pids[i - 1] = ret->pids[--ret->n];
+        }
+    }
+    return ret->n;
+}
+
+/* @spared may be 0. */
+static void end_processes(struct job *job, pid_t spared)
 {
     struct processes left;
     struct postmaster postmaster;
     uint64_t begin = clock_now_ms();
-    (void)postmaster_read(job->data, &postmaster);
-    while (processes_of_server(job->data, &left) > 0) {
+    if (postmaster_read(job->data, &postmaster)) {
+        /* It would pass SIGQUIT on to the archiver's command. */
+        (void)kill(postmaster.pid, spared == 0 ? SIGQUIT : SIGKILL);
+    }
+    while (find_processes(job, spared, &left) > 0) {
         uint64_t waited = clock_now_ms() - begin;
         for (size_t i = 0; i < left.n; i++) {
             /* The postmaster removes its lock files once its children are gone. */
@@ -49,6 +66,37 @@ void server_end_processes(struct job *job)
         }
         uv_sleep(5);
     }
+}
+
+/* An immediate shutdown, whatever the archiver is doing. */
+static void end_all_processes(struct job *job)
+{
+    struct postmaster postmaster;
+    char file[ARCHIVER_FILE_SIZE];
+    pid_t archiver = archiver_suspect(job->config, job->data, file);
+    if (archiver != 0) {
+        job_say(job, "killing archive_command; the archive may have only a part of %s", file);
+        if (postmaster_read(job->data, &postmaster)) {
+            (void)kill(postmaster.pid, SIGQUIT); /* Or it would start another archiver. */
+        }
+        (void)kill(-archiver, SIGKILL);
+    }
+    end_processes(job, 0);
+}
+
+void server_end_processes(struct job *job)
+{
+    struct postmaster postmaster;
+    pid_t archiver = archiver_hold(job->data);
+    if (archiver == 0) {
+        end_processes(job, 0);
+        return;
+    }
+    if (!postmaster_read(job->data, &postmaster)) {
+        end_processes(job, archiver); /* Orphans may still have clients. */
+    }
+    (void)archiver_await(job->config, job->data, least(ARCHIVER_PATIENCE_MS, job_remaining_ms(job) / 2));
+    end_all_processes(job);
 }
 
 /* The title of a process that a shutdown waits for, without "postgres: " and the cluster's name; else NULL. */
@@ -124,6 +172,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
 {
     struct activity checkpointer = {0};
     uint64_t begin = clock_now_ms(), next = FIRST_LOOK_MS, checkpointed = 0;
+    bool has_held = false;
     for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
         uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
         if (waited < next) {
@@ -150,7 +199,13 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
             }
             limit = least(budget_ms / 4, 10000);
         }
-        if (waited >= limit) {
+        if (waited >= limit && !has_held && archiver_hold(job->data) != 0) {
+            uint64_t last = budget_ms / 4 * 3;
+            has_held = true;
+            bool has_finished = archiver_await(job->config, job->data, last - least(last, waited));
+            /* The shutdown may end by itself now. */
+            next = clock_now_ms() - begin + (has_finished ? FIRST_LOOK_MS : 0);
+        } else if (waited >= limit) {
             struct obstacles obstacles = find_obstacles(job);
             return process_runs_in(postmaster, job->data) ? obstacles : (struct obstacles){0};
         }
@@ -163,22 +218,18 @@ static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patien
 {
     struct obstacles obstacles = {0};
     struct postmaster postmaster;
-    if (postmaster_read(job->data, &postmaster)) {
-        if (budget_ms > 0) {
-            (void)kill(postmaster.pid, SIGINT);
-            job_step(job, "server.stopping");
-            obstacles =
-                await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)), is_patient);
-        }
-        if (*obstacles.titles != '\0') {
-            job_say(job, "the fast shutdown was waiting for %s; shutting down immediately", obstacles.titles);
-        }
-        if (process_runs_in(postmaster.pid, job->data)) {
-            (void)kill(postmaster.pid, SIGQUIT);
-        }
+    if (budget_ms > 0 && postmaster_read(job->data, &postmaster)) {
+        (void)kill(postmaster.pid, SIGINT);
+        job_step(job, "server.stopping");
+        obstacles = await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)), is_patient);
     }
-    server_end_processes(job);
-    unit_stop(job); /* So that systemd does not start it again. */
+    if (*obstacles.titles != '\0') {
+        job_say(job, "the fast shutdown was waiting for %s; shutting down immediately", obstacles.titles);
+        end_all_processes(job);
+    } else {
+        server_end_processes(job);
+    }
+    unit_stop(job, true); /* So that systemd does not start it again. */
     job_step(job, "server.stopped");
     return obstacles;
 }
@@ -190,12 +241,25 @@ void server_stop_fast(struct job *job, uint64_t budget_ms)
 
 void server_stop_patiently(struct job *job, uint64_t budget_ms)
 {
+    (void)archiver_hold(job->data); /* The rest is the new primary's to archive. */
     (void)stop(job, budget_ms, true);
 }
 
 void server_stop_immediately(struct job *job)
 {
     (void)stop(job, 0, false);
+}
+
+/* An older controller would take the marks for the word of a former primary that it has archived the files. */
+void server_disown_wal(struct job *job)
+{
+    struct program program;
+    if (json_is_true(json_object_get(job->arguments, "disown_wal"))) {
+        const char *mode = server_show(job, "archive_mode", &program);
+        if (mode != NULL && strcmp(mode, "on") == 0 && !archive_disown(job->data)) {
+            job_say(job, "could not clear pg_wal/archive_status: %s", strerror(errno));
+        }
+    }
 }
 
 /* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
@@ -227,6 +291,15 @@ static bool runs_as_standby(const struct job *job)
            control_read_state(job->data) == CONTROL_IN_ARCHIVE_RECOVERY;
 }
 
+/* A failover waits for this, so an archiver finishes its file alone. The next start or repair waits for it. */
+static void stop_at_once(struct job *job)
+{
+    pid_t archiver = archiver_hold(job->data);
+    end_processes(job, archiver);
+    unit_stop(job, archiver == 0);
+    job_step(job, "server.stopped");
+}
+
 /* A node that has become a standby since may hold the last copy of an acknowledged commit, and is spared. */
 void verb_fence(struct job *job)
 {
@@ -235,7 +308,7 @@ void verb_fence(struct job *job)
                                                 {.name = NULL}};
     const char *settings = TEXT("%s/" AUTO_CONF, job->data);
     if (!runs_as_standby(job)) {
-        server_stop_immediately(job);
+        stop_at_once(job);
         job_require(job, settings_edit(settings, settings, fence), "write", settings);
     }
 }

@@ -124,7 +124,7 @@ enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON
 {
     char text[4096];
     struct postmaster postmaster;
-    unit_stop(job); /* It may be about to try again. */
+    unit_stop(job, true); /* It may be about to try again. */
     run_pg_ctl(job, true,
                ARGUMENTS("-c", DIAGNOSIS_OPTION, "-c", "log_destination=stderr", "-c",
                          "logging_collector=off", "-c", "lc_messages=C"));

@@ -13,21 +13,12 @@
 
 enum { DEPTH_MAX = 8 }; /* Of the processes of one restore_command. */
 
-static bool is_child(pid_t pid, const void *parent)
-{
-    char stat[512];
-    /* "PID (NAME) STATE PARENT …", where NAME can be anything. */
-    const char *end = strrchr(file_head(TEXT("/proc/%d/stat", pid), stat, sizeof stat), ')');
-    return end != NULL && strlen(end) > strlen(") S ") &&
-           strtol(end + strlen(") S "), NULL, 10) == *(const pid_t *)parent;
-}
-
 /* 0 unless @json is the pid of one of this server's processes, other than the postmaster. */
 static pid_t find_process(const struct job *job, const json_t *json, pid_t postmaster)
 {
     const json_int_t number = json_integer_value(json);
     const pid_t pid = number > 1 && number < INT_MAX ? (pid_t)number : 0;
-    return process_runs_in(pid, job->data) && is_child(pid, &postmaster) ? pid : 0;
+    return process_runs_in(pid, job->data) && process_is_child(pid, &postmaster) ? pid : 0;
 }
 
 static bool is_tcp(int fd)
@@ -66,7 +57,7 @@ static void disconnect(struct job *job, pid_t pid)
 static bool interrupt_children(struct job *job, pid_t parent, bool kills, unsigned depth)
 {
     struct processes children;
-    (void)processes_find(is_child, &parent, &children);
+    (void)processes_find(process_is_child, &parent, &children);
     for (size_t i = 0; depth < DEPTH_MAX && i < children.n; i++) {
         const pid_t pid = children.pids[i];
         disconnect(job, pid);

@@ -140,9 +140,11 @@ void unit_check_permission(struct job *job)
     }
 }
 
-void unit_stop(struct job *job)
+void unit_stop(struct job *job, bool waits)
 {
-    struct program program = {.arguments = SYSTEMCTL("stop", job->config->service)};
+    const char *unit = job->config->service;
+    struct program program = {.arguments =
+                                  waits ? SYSTEMCTL("stop", unit) : SYSTEMCTL("stop", "--no-block", unit)};
     if (*job->config->service != '\0' && planned_stop_read(job->config, NULL) == STOP_NONE &&
         !manage(job, &program)) {
         job_try_later(job, "could not stop %s: %s", job->config->service, last_lines(program.output, 2));

@@ -11,7 +11,7 @@ bool unit_verify(struct job *job);
 void unit_check_permission(struct job *job);
 
 /* Unless somebody else is stopping it, or has (planned_stop.h). */
-void unit_stop(struct job *job);
+void unit_stop(struct job *job, bool waits);
 
 /* Gives a start by somebody else a moment to end. A stop would cancel it, which fails `systemctl restart` and dpkg. */
 void unit_await_start(struct job *job);

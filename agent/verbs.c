@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "agent/archive.h"
+#include "agent/archiver.h"
 #include "agent/clone.h"
 #include "agent/copy.h"
 #include "agent/crash.h"
@@ -55,6 +56,9 @@ static void verb_archive(struct job *job)
     if (job->result == NULL) {
         (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, "%s", err.message);
     }
+    if (json_is_true(json_object_get(job->result, "changed"))) {
+        archiver_wake(job->data);
+    }
 }
 
 static const struct verb {
@@ -69,8 +73,9 @@ static const struct verb {
     {"start", verb_start, CHANGES},
     {"rejoin", verb_rejoin, CHANGES},
     {"reclone", verb_reclone, CHANGES},
-    {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
-    {"unblock", verb_unblock, READS},           /* unblock.h */
+    {"archive", verb_archive, CHANGES_IF_IDLE},   /* archive.h */
+    {"hold_archiver", verb_hold_archiver, READS}, /* archiver.h */
+    {"unblock", verb_unblock, READS},             /* unblock.h */
 };
 
 static const struct verb *find_verb(const char *name)

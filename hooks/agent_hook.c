@@ -56,6 +56,9 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
     put_text(arguments, "rewind_passfile", context->settings->rewind_passfile);
     put_text(arguments, "take_over", context->settings->take_over);
     put_text(arguments, "checkpoint", context->checkpoint);
+    if (context->event == HOOK_REJOIN || context->event == HOOK_RECLONE) {
+        (void)json_object_set_new(arguments, "disown_wal", json_true());
+    }
     if (context->rolls_back) {
         (void)json_object_set_new(arguments, "rolls_back", json_true());
     }

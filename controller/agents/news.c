@@ -53,6 +53,22 @@ static void read_text(const json_t *object, const char *key, char *ret_text, siz
     json_decref(text);
 }
 
+static void read_suspects(const json_t *suspect, struct news *news)
+{
+    const json_t *files = json_object_get(suspect, "files");
+    size_t used = 0;
+    news->suspects[0] = '\0';
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const char *name = json_string_value(json_array_get(files, i));
+        if (name != NULL && name[strspn(name, "0123456789ABCDEF.abchikloprstuy")] == '\0' &&
+            used + strlen(name) + strlen(", ") < sizeof news->suspects) {
+            used += (size_t)snprintf(news->suspects + used, sizeof news->suspects - used, "%s%s",
+                                     used > 0 ? ", " : "", name);
+        }
+    }
+    read_text(suspect, "directory", news->suspect_directory, sizeof news->suspect_directory);
+}
+
 const char *const server_state_names[] = {"", "stopping", "stopped", "crashed", "starting", "failed", NULL};
 const char *const pooler_state_names[] = {"", "open", "closed", "down", NULL};
 
@@ -84,6 +100,7 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     news->pooler = state;
     read_text(pooler, "reason", news->pooler_reason, sizeof news->pooler_reason);
 
+    read_suspects(json_object_get(result, "suspect"), news);
     news->free_bytes = json_count_at(disk, "free_bytes");
     news->total_bytes = json_count_at(disk, "total_bytes");
     bool is_full = news->total_bytes != 0 && news->free_bytes < FULL_BYTES;

@@ -91,6 +91,21 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
     }
 }
 
+static void report_suspects(const struct contact *contact, struct reconciler_report *report)
+{
+    const struct news *news = &contact->news;
+    if (*news->suspects != '\0') {
+        report_problem(
+            report, REPORT_WARNING, contact->name,
+            SENTENCE("the WAL archive may have only a part of %s", news->suspects),
+            SENTENCE("archive_command did not finish in time at a shutdown of %s, and was killed.",
+                     contact->name),
+            SENTENCE("Compare the archived file with its copy in %s on that host, and replace it if they "
+                     "differ. Then delete the copy.",
+                     news->suspect_directory));
+    }
+}
+
 static json_t *show_state(const char *state, const char *reason)
 {
     return *state == '\0' ? NULL : json_pack("{s:s, s:o?}", "state", state, "reason", json_printable(reason));
@@ -123,6 +138,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
             report_server(contact, core, i, report);
             report_pooler(contact, report);
         }
+        report_suspects(contact, report);
         /* A host that is down is reported as such. */
         core_node_status(core, i, &status);
         if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&

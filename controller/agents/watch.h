@@ -37,6 +37,9 @@ struct news {
     char pooler_reason[REASON_SIZE];
     uint64_t free_bytes, total_bytes; /* Of the data directory's disk; both 0 if unknown. */
     uint64_t full_since_ms;           /* 0: it has room. */
+
+    /* The WAL files whose archive_command it has killed, or empty, and where it keeps their copies. */
+    char suspects[REASON_SIZE / 2], suspect_directory[REASON_SIZE / 2];
 };
 
 /* A planned stop of one node. */

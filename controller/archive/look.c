@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "controller/action/queue.h"
 #include "controller/archive/watch.h"
+#include "controller/steps/archiver.h"
 
 enum {
     LOOK_DEADLINE_MS = 5000,
@@ -44,10 +45,11 @@ enum {
 };
 
 /* The statistics lack the last segment, which is archived after they are saved. But a rewind or clone, which would replace
- * the status files, discards them. So does any start as a standby before PostgreSQL 15. */
+ * the status files, discards them. So does any start as a standby before PostgreSQL 15. A status file that
+ * is not empty was written by a rejoin (agent/archive.h). */
 static const char former_sql[] =
     "SELECT string_agg(name, ' ') FROM pg_ls_archive_statusdir(), pg_stat_archiver"
-    " WHERE name ~ '^[0-9A-F]+([.]history)?[.]done$' AND last_archived_wal IS NOT NULL";
+    " WHERE name ~ '^[0-9A-F]+([.]history)?[.]done$' AND size = 0 AND last_archived_wal IS NOT NULL";
 
 static uint64_t read_number(const struct action *action, int column)
 {
@@ -79,7 +81,7 @@ static bool read_archiver(const struct action *action, struct archiver *ret_arch
         archiver.next_segment = oldest;
     }
     const char *failed = action_text(action, 0, FAILED);
-    if (strlen(failed) < WAL_NAME_SIZE && failed[strspn(failed, "0123456789ABCDEF.history")] == '\0') {
+    if (strlen(failed) < FAILED_SIZE && failed[strspn(failed, "0123456789ABCDEF.abchikloprstuy")] == '\0') {
         (void)snprintf(archiver.failed, sizeof archiver.failed, "%s", failed);
     }
     *ret_archiver = archiver;
@@ -93,6 +95,9 @@ static void on_queued(struct agent_call *call)
     if (call->error == ERR_OK && call->code == AGENT_DONE) {
         watch->trouble[0] = '\0';
         progress_note_agent(&watch->progress, &action->record, call->result, clock_wall_ms());
+        if (watch->archiver.is_failing && watch->progress.suspect[0] == '\0') {
+            (void)memcpy(watch->examined, watch->archiver.failed, sizeof watch->examined);
+        }
     } else {
         (void)snprintf(watch->trouble, sizeof watch->trouble, "%.200s",
                        call->output[0] != '\0' ? call->output : error_text(call->error));
@@ -101,6 +106,7 @@ static void on_queued(struct agent_call *call)
     action_arrived(action, NULL);
 }
 
+/* Nothing is known about the files of earlier timelines until pgregent has promoted a node itself. */
 static void queue_inherited(struct action *action, int next)
 {
     struct watch *watch = action->data;
@@ -116,8 +122,9 @@ static void queue_inherited(struct action *action, int next)
                               record->rule_number, stamp, sizeof stamp),
         .system_identifier = record->system_identifier,
         .arguments = json_pack(
-            "{s:o, s:s?, s:b}", "ranges", progress_list_inherited(&watch->progress, record), "withdraw",
-            archiver->is_failing ? archiver->failed : NULL, "retry", archiver->has_succeeded),
+            "{s:o, s:s?, s:b, s:I}", "ranges", progress_list_inherited(&watch->progress, record), "withdraw",
+            archiver->is_failing ? archiver->failed : NULL, "retry", archiver->has_succeeded, "timeline",
+            (json_int_t)(record->recovery.id != 0 ? record->timeline : 0)),
         .timeout_ms = AGENT_TIMEOUT_MS};
     watch->call.data = action;
     action_expect(action, next);
@@ -133,10 +140,24 @@ static void give_up(struct action *action, const char *why)
     progress_give_up(&watch->progress, &action->record, reason, clock_wall_ms());
 }
 
+/* The old primary of a switchover normally leaves its last segment to the new one, which must not recycle it. */
 static bool awaits_confirmation(const struct watch *watch, const struct record *record)
 {
-    return record->recovery.kind == RECOVERY_SWITCHOVER && watch->former == NO_NODE &&
+    const struct archiver *archiver = &watch->archiver;
+    uint64_t kept = archiver->keep_bytes / archiver->segment_bytes;
+    bool is_urgent = watch->has_agent && kept >= HOLD_KEEP_SEGMENTS &&
+                     archiver->next_segment + archiver->waiting > watch->progress.segment + kept / 2;
+    return record->recovery.kind == RECOVERY_SWITCHOVER && watch->former == NO_NODE && !is_urgent &&
            uv_now(watch->host->loop) - watch->epoch_since_ms < CONFIRMATION_WAIT_MS;
+}
+
+/* Is archiving perhaps stalled by a file that a kill or an earlier role has left? */
+static bool has_question(const struct watch *watch)
+{
+    const struct archiver *archiver = &watch->archiver;
+    return watch->progress.suspect[0] != '\0' ||
+           (archiver->mode == ARCHIVE_ON && watch->has_agent && archiver->is_failing &&
+            strcmp(archiver->failed, watch->examined) != 0);
 }
 
 static void run_look(struct action *action, int step)
@@ -152,9 +173,10 @@ static void run_look(struct action *action, int step)
     case READ:
         if (!read_archiver(action, &watch->archiver)) {
             action_fail(action, ERR_INVALID, "%s reports no valid wal_segment_size", action->spec->name);
-        } else if (archiver->mode == ARCHIVE_ALWAYS || progress_count_inherited(progress, record) == 0) {
+        } else if (archiver->mode == ARCHIVE_ALWAYS) {
+            progress->suspect[0] = '\0';
             action_go(action, FINISH);
-        } else if (watch->former != NO_NODE) {
+        } else if (progress_count_inherited(progress, record) > 0 && watch->former != NO_NODE) {
             action_rescue(action, DECIDE);
             action_reach(action, watch->former, ASK_FORMER);
         } else {
@@ -171,7 +193,8 @@ static void run_look(struct action *action, int step)
         return;
     case DECIDE:
         action->error.code = ERR_OK; /* The old primary need not answer. */
-        if (progress_count_inherited(progress, record) == 0 || awaits_confirmation(watch, record)) {
+        if (progress_count_inherited(progress, record) > 0 ? awaits_confirmation(watch, record)
+                                                           : !has_question(watch)) {
             action_go(action, FINISH);
         } else if (archiver->mode == ARCHIVE_ON && watch->has_agent) {
             queue_inherited(action, FINISH);

@@ -6,9 +6,19 @@
 
 enum { SEGMENT_NAME_LENGTH = 24, SEGMENT_BYTES_MIN = 1 << 20, SEGMENT_BYTES_MAX = 1 << 30 };
 
+#define KILLED "archive_command was killed at a shutdown, and then failed for the same file"
+
 static uint64_t segments_per_id(uint64_t segment_bytes)
 {
     return (UINT64_C(1) << 32) / segment_bytes;
+}
+
+static void read_suspect(const json_t *object, char ret_name[WAL_NAME_SIZE])
+{
+    const char *name = json_string_value(json_object_get(object, "suspect"));
+    bool is_valid = name != NULL && strlen(name) < WAL_NAME_SIZE &&
+                    name[strspn(name, "0123456789ABCDEF.history")] == '\0';
+    (void)snprintf(ret_name, WAL_NAME_SIZE, "%s", is_valid ? name : "");
 }
 
 void progress_read(const json_t *memo, struct archive_progress *ret_progress)
@@ -19,6 +29,7 @@ void progress_read(const json_t *memo, struct archive_progress *ret_progress)
         ret_progress->segment_bytes = (uint64_t)bytes;
         ret_progress->segment = (uint64_t)json_integer_value(json_object_get(memo, "segment"));
         ret_progress->timeline = (uint32_t)json_integer_value(json_object_get(memo, "timeline"));
+        read_suspect(memo, ret_progress->suspect);
     }
     const char *first, *last, *reason;
     json_int_t files, time_ms;
@@ -39,8 +50,9 @@ json_t *progress_write(const struct archive_progress *progress)
     if (progress->segment_bytes == 0 && gap->files == 0) {
         return json_null();
     }
-    return json_pack("{s:I, s:I, s:I, s:o}", "segment_bytes", (json_int_t)progress->segment_bytes, "segment",
-                     (json_int_t)progress->segment, "timeline", (json_int_t)progress->timeline, "gap",
+    return json_pack("{s:I, s:I, s:I, s:s*, s:o}", "segment_bytes", (json_int_t)progress->segment_bytes,
+                     "segment", (json_int_t)progress->segment, "timeline", (json_int_t)progress->timeline,
+                     "suspect", progress->suspect[0] != '\0' ? progress->suspect : NULL, "gap",
                      gap->files == 0 ? json_null()
                                      : json_pack("{s:I, s:s, s:s, s:s, s:I}", "files", (json_int_t)gap->files,
                                                  "first", gap->first, "last", gap->last, "reason",
@@ -62,6 +74,14 @@ bool segment_parse(const char *name, uint64_t segment_bytes, uint32_t *ret_timel
     *ret_timeline = read_hex(name);
     *ret_segment = read_hex(name + 8) * segments_per_id(segment_bytes) + read_hex(name + 16);
     return true;
+}
+
+uint64_t progress_first_open(const struct archive_progress *progress)
+{
+    uint32_t timeline;
+    uint64_t segment;
+    bool is_segment = segment_parse(progress->suspect, progress->segment_bytes, &timeline, &segment);
+    return is_segment && segment < progress->segment ? segment : progress->segment;
 }
 
 /* The segment in which @timeline begins has that timeline's name, and starts with its parent's WAL. */
@@ -151,6 +171,9 @@ json_t *progress_list_inherited(const struct archive_progress *progress, const s
                                     json_pack("[s, s]", name_segment(progress, record, segment, first),
                                               name_segment(progress, record, end - 1, last)));
     }
+    if (progress->suspect[0] != '\0') {
+        (void)json_array_append_new(ranges, json_pack("[s, s]", progress->suspect, progress->suspect));
+    }
     return ranges;
 }
 
@@ -184,13 +207,15 @@ void progress_note_former(struct archive_progress *progress, const struct record
 static void widen_gap(struct archive_gap *gap, const char *first, const char *last, uint64_t files,
                       const char *reason, int64_t now_ms)
 {
+    /* The suspect file may be an inherited one too. */
+    bool is_known = gap->files > 0 && files == 1 && strcmp(last, gap->last) == 0;
     if (gap->files == 0 || strcmp(first, gap->first) < 0) {
         (void)snprintf(gap->first, sizeof gap->first, "%s", first);
     }
     if (gap->files == 0 || strcmp(last, gap->last) > 0) {
         (void)snprintf(gap->last, sizeof gap->last, "%s", last);
     }
-    gap->files += files;
+    gap->files += is_known ? 0 : files;
     gap->time_ms = now_ms;
     (void)snprintf(gap->reason, sizeof gap->reason, "%s", reason);
 }
@@ -206,10 +231,12 @@ static bool settle(struct archive_progress *progress, const json_t *answer, cons
             (listed_to != NULL && strcmp(name, listed_to) > 0)) {
             return false;
         }
-        reason = "the new primary had already recycled them";
+        reason = strcmp(name, progress->suspect) == 0 ? KILLED : "the new primary had already recycled them";
     } else if (strcmp(state, "refused") == 0) {
         reason =
-            "the archive accepts other files but refused these twice, perhaps because it already has them";
+            strcmp(name, progress->suspect) == 0
+                ? KILLED
+                : "the archive accepts other files but refused these twice, perhaps because it already has them";
     } else if (strcmp(state, "archived") != 0) {
         return false;
     }
@@ -219,11 +246,26 @@ static bool settle(struct archive_progress *progress, const json_t *answer, cons
     return true;
 }
 
+/* The agent names a new one only when the archiver has got past the previous one, which may not be settled yet. */
+static void note_suspect(struct archive_progress *progress, const json_t *answer, int64_t now_ms)
+{
+    char next[WAL_NAME_SIZE];
+    read_suspect(answer, next);
+    if (progress->suspect[0] != '\0' && !settle(progress, answer, progress->suspect, now_ms)) {
+        if (next[0] == '\0') {
+            return;
+        }
+        widen_gap(&progress->gap, progress->suspect, progress->suspect, 1, KILLED, now_ms);
+    }
+    (void)memcpy(progress->suspect, next, sizeof next);
+}
+
 void progress_note_agent(struct archive_progress *progress, const struct record *record, const json_t *answer,
                          int64_t now_ms)
 {
     char name[WAL_NAME_SIZE];
     uint32_t timeline;
+    note_suspect(progress, answer, now_ms);
     while ((timeline = next_history(record, progress->timeline)) != 0 &&
            settle(progress, answer, name_history(timeline, name), now_ms)) {
         progress->timeline = timeline;
@@ -242,6 +284,10 @@ void progress_give_up(struct archive_progress *progress, const struct record *re
         (void)name_history(timeline, first);
         widen_gap(&progress->gap, first, first, 1, reason, now_ms);
         progress->timeline = timeline;
+    }
+    if (progress->suspect[0] != '\0') {
+        widen_gap(&progress->gap, progress->suspect, progress->suspect, 1, KILLED, now_ms);
+        progress->suspect[0] = '\0';
     }
     uint64_t n = count_segments(progress, record);
     if (n > 0) {

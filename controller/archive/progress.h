@@ -25,6 +25,8 @@ struct archive_progress {
     uint64_t segment_bytes; /* 0: the cluster does not archive, and the next two say nothing. */
     uint64_t segment;       /* All earlier segments are archived or in the gap, */
     uint32_t timeline;      /* and so are the history files up to this timeline. */
+    /* Except this file, whose command was killed and then failed. It is settled like an inherited one. Or empty. */
+    char suspect[WAL_NAME_SIZE];
     struct archive_gap gap;
 };
 
@@ -35,9 +37,13 @@ json_t *progress_write(const struct archive_progress *progress);
 /* The number of the segment that @name is; false if it is no segment's name. */
 bool segment_parse(const char *name, uint64_t segment_bytes, uint32_t *ret_timeline, uint64_t *ret_segment);
 
+/* The first segment that is neither archived nor in the gap. */
+uint64_t progress_first_open(const struct archive_progress *progress);
+
 uint64_t progress_count_inherited(const struct archive_progress *progress, const struct record *record);
 
-/* The inherited files as an array of [first, last]: names of one timeline's segments, or one history file twice. */
+/* The inherited files as an array of [first, last]: names of one timeline's segments, or one history file twice.
+ * The suspect file comes last. */
 json_t *progress_list_inherited(const struct archive_progress *progress, const struct record *record);
 
 /* The primary has archived its own segments before @segment, and perhaps its history file. */

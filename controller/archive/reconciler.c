@@ -133,6 +133,9 @@ static void tick(void *self, const struct core *core)
         watch->epoch_since_ms = now;
         watch->due_ms = now;
     }
+    if (watch->examined[0] != '\0' && !can_look(core)) {
+        watch->examined[0] = '\0'; /* A shutdown may kill its command. */
+    }
     if (!core->leads) {
         watch->archiver.epoch = 0;
     } else if (!watch->is_busy && now >= watch->due_ms && can_look(core)) {

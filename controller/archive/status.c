@@ -61,10 +61,13 @@ static void report_stall(const char *primary, const struct archiver *archiver,
                          struct reconciler_report *report)
 {
     char message[LINE_SIZE], detail[LINE_SIZE];
+    const char *failed = archiver->is_failing ? archiver->failed : "";
     (void)snprintf(message, sizeof message, "WAL archiving is %s on %s",
                    archiver->is_failing ? "failing" : "behind", primary);
-    (void)snprintf(detail, sizeof detail, "Segments waiting: %llu; the oldest file for %llu s.",
-                   (unsigned long long)archiver->waiting, (unsigned long long)(archiver->waited_ms / 1000));
+    (void)snprintf(detail, sizeof detail, "Segments waiting: %llu; the oldest file for %llu s.%s%s%s",
+                   (unsigned long long)archiver->waiting, (unsigned long long)(archiver->waited_ms / 1000),
+                   *failed != '\0' ? " The last attempt failed for " : "", failed,
+                   *failed != '\0' ? "." : "");
     report_problem(report, REPORT_WARNING, primary, message, detail,
                    "Check archive_command and the server log on that node.");
 }
@@ -79,13 +82,13 @@ void archive_report(const struct core *core, const struct archive_progress *prog
     const char *primary = core->record.nodes[core->record.primary].spec.name;
     uint64_t inherited = progress_count_inherited(progress, &core->record);
     char lsn[LSN_TEXT_SIZE];
-    report_member(report, "archive",
-                  json_pack("{s:s, s:o, s:o, s:I, s:o}", "archived_before",
-                            lsn_format(progress->segment * progress->segment_bytes, lsn, sizeof lsn),
-                            "waiting",
-                            archiver == NULL ? json_null() : json_integer((json_int_t)archiver->waiting),
-                            "failing", archiver == NULL ? json_null() : json_boolean(archiver->is_failing),
-                            "inherited", (json_int_t)inherited, "gap", show_gap(&progress->gap)));
+    report_member(
+        report, "archive",
+        json_pack("{s:s, s:o, s:o, s:I, s:o}", "archived_before",
+                  lsn_format(progress_first_open(progress) * progress->segment_bytes, lsn, sizeof lsn),
+                  "waiting", archiver == NULL ? json_null() : json_integer((json_int_t)archiver->waiting),
+                  "failing", archiver == NULL ? json_null() : json_boolean(archiver->is_failing), "inherited",
+                  (json_int_t)inherited, "gap", show_gap(&progress->gap)));
     report_gauge(report, "pgregent_archive_gap_files",
                  "WAL files that the archive may lack after a promotion.", NULL, (double)progress->gap.files);
     report_gauge(report, "pgregent_archive_inherited_files",

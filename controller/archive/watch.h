@@ -9,6 +9,8 @@
 
 #define ARCHIVE_MEMO "archive"
 
+enum { FAILED_SIZE = 48 }; /* A .backup file has the longest name. */
+
 enum archive_mode { ARCHIVE_OFF, ARCHIVE_ON, ARCHIVE_ALWAYS };
 
 /* The primary's archiver, as the leader saw it last. */
@@ -23,7 +25,7 @@ struct archiver {
     bool has_archived_history;
     bool has_succeeded; /* The last attempt did. */
     bool is_failing;    /* The last attempt failed, and a file is waiting. */
-    char failed[WAL_NAME_SIZE];
+    char failed[FAILED_SIZE];
 };
 
 struct watch {
@@ -38,6 +40,7 @@ struct watch {
     char trouble[TEXT_SIZE];   /* Why the inherited files could not be queued; empty: they could. */
     void (*looked)(void *ctx); /* Waits for the end of a look. */
     void *looked_ctx;
+    char examined[FAILED_SIZE]; /* A failing file about which the primary's agent can do no more. */
 
     /* Of the look that is under way. */
     struct archive_progress progress;

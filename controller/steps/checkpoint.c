@@ -1,4 +1,5 @@
 /* Prepares the primary for a switchover, while clients still write. It may take minutes, so it claims nothing. */
+#include "controller/steps/archiver.h"
 #include "controller/steps/commands.h"
 #include "controller/steps/notes.h"
 
@@ -15,9 +16,17 @@ static bool is_worth_another(struct action *action)
            action_remaining_ms(action) > 4 * took_ms;
 }
 
+/* Then clients have dirtied more buffers meanwhile. Only once, because the next hold has nothing to wait for. */
+static bool has_waited_for_archiver(struct action *action)
+{
+    bool has_waited = action->notes->hold.is_held && action->count++ == 0 &&
+                      uv_now(action->executor->options.loop) - action->since > SHORT_CHECKPOINT_MS;
+    return has_waited && action_remaining_ms(action) > 4 * action->notes->checkpoint_ms;
+}
+
 void run_checkpoint(struct action *action, int step)
 {
-    enum { START, CHECKPOINT, WRITTEN, ASKED, DONE };
+    enum { START, CHECKPOINT, WRITTEN, HELD, ASKED, DONE };
     switch (step) {
     case START: action_open(action, action->spec, CHECKPOINT); return;
     case CHECKPOINT:
@@ -26,6 +35,14 @@ void run_checkpoint(struct action *action, int step)
         return;
     case WRITTEN:
         if (is_worth_another(action)) {
+            action_go(action, CHECKPOINT);
+        } else {
+            action->since = uv_now(action->executor->options.loop);
+            action_call(action, run_hold_archiver, HELD);
+        }
+        return;
+    case HELD:
+        if (has_waited_for_archiver(action)) {
             action_go(action, CHECKPOINT);
         } else {
             action_ask(action, action->look, ASKED,

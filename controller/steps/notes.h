@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "cluster/stamp.h"
+#include "controller/steps/archiver.h"
 #include "controller/steps/settings.h"
 #include "controller/steps/slot_view.h"
 #include "controller/steps/unblock.h"
@@ -32,6 +33,7 @@ struct notes {
     uint64_t started_us;    /* When the node's postmaster was started, by its own clock. */
     char reloaded[32];      /* The node's clock when it was last told to reload, in seconds. */
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
+    struct archiver_hold hold;
     uint64_t marker;
     bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */
     uint32_t timeline;        /* The source's; its ancestors are in record.timelines then. */

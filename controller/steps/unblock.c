@@ -62,7 +62,7 @@ void run_set_free(struct action *action, int step)
     }
 }
 
-static bool has_agent(const struct action *action)
+bool action_has_agent(const struct action *action)
 {
     const struct executor_options *options = &action->executor->options;
     bool has = false;
@@ -80,7 +80,7 @@ bool replay_needs_agent(struct action *action, uint64_t lsn)
         it->lsn = lsn;
         it->since_ms = it->escalated_ms = now;
     }
-    return now - it->escalated_ms >= ESCALATE_MS && has_agent(action);
+    return now - it->escalated_ms >= ESCALATE_MS && action_has_agent(action);
 }
 
 static void on_answer(struct agent_call *call)

@@ -16,6 +16,8 @@ struct standstill {
 /* Resumes replay and ends the ordinary sessions in its way, as few as possible: the others may read on. */
 void run_set_free(struct action *action, int step);
 
+bool action_has_agent(const struct action *action);
+
 /* Replay is at @lsn and has more to do. Has it stood still for so long that run_escalate() is due? */
 bool replay_needs_agent(struct action *action, uint64_t lsn);
 

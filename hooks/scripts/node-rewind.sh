@@ -110,6 +110,7 @@ prepare_rejoin() {
         # Its old primary, cut off, may have archived what it wrote alone. Once it has passed that, it gets its archive back.
         ((own_timeline == timeline)) || configure "$node_data" 'restore_command *=' restore_command ''
     fi
+    disown_wal
 }
 
 # pg_rewind wants a server that was shut down cleanly. It sees what a standby has too much only when that has a timeline's
@@ -207,6 +208,7 @@ rejoin() {
         # Without a new primary the old one may be the way back, and has to stay up.
         [[ ! -e $node_data/global/pg_control ]] || as_owner identify_primary
         [[ -z $was_standby ]] || as_owner require_own_tablespaces # An old primary must let go of its clients first.
+        hold_archiver # The rest is the new primary's to archive.
         stop_server fast
         (refuse_late) || { start_server; exit 2; } # It happened in this very moment.
         [[ -n $was_standby ]] || as_owner require_own_tablespaces

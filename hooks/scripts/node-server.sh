@@ -26,16 +26,59 @@ is_server() { # PROCESS
     is_postgres "$1" || [[ $(readlink "/proc/$1/exe") == */postgres?( \(deleted\)) ]]
 }
 
+# The archiver leads the process group of archive_command. After SIGTERM it finishes its file and begins no other.
+# Sets `archiver` to its process if it is in the middle of a file, and `archiving` to that file if its title has it.
+hold_archiver() {
+    local process title pattern=': archiver *((archiving|last was|failed on) ([0-9A-F]{8}[^ ]*) *)?$'
+    archiver='' archiving=''
+    while read -r process title; do
+        [[ ": $title" =~ $pattern ]] || continue # A session of a role called archiver has more words.
+        [[ ${BASH_REMATCH[2]} != archiving ]] || archiving=${BASH_REMATCH[3]}
+        kill -TERM "$process" 2>/dev/null || continue
+        [[ -z $archiving ]] && ! grep -qs . "/proc/$process/task/$process/children" || archiver=$process
+    done < <(list_children)
+}
+
+# Waits for that file. Afterwards `archiver` is empty if it is done.
+await_archiver() { # LIMIT_MS
+    local now begin
+    read_clock
+    begin=$now
+    while hold_archiver && [[ -n $archiver ]] && read_clock && ((now - begin < $1)); do
+        sleep 0.05
+    done
+}
+
+# Gives it a last chance, and kills its command otherwise.
+end_archiver() { # LIMIT_MS
+    local archiver archiving postmaster
+    await_archiver "$1"
+    [[ -n $archiver ]] || return 0
+    echo "$PGREGENT_NODE_NAME: killing archive_command; the archive may have only a part of ${archiving:-its file}"
+    read_postmaster
+    ! is_postmaster "${postmaster[0]:-none}" || kill -QUIT "${postmaster[0]}" 2>/dev/null || : # Or it starts another.
+    kill -KILL -- "-$archiver" 2>/dev/null || :
+}
+
+# Half of the time that is left, and at most 40 s.
+await_file_or_end_archiver() {
+    local now
+    read_clock
+    end_archiver $((node_deadline - now < 80000 ? (node_deadline - now) / 2 : 40000))
+}
+
 # A server that was started in the moment before its directory was moved away lives on there, and keeps the port.
 # SIGQUIT is an immediate shutdown. A process that is stopped or blocks signals gets SIGKILL a second later;
-# the postmaster has another second to remove its lock files.
+# the postmaster has another second to remove its lock files. The process `spared` is left alone.
 end_processes() { # [DIRECTORY]...
     local processes now begin signal=QUIT postmaster process
     read_postmaster
     read_clock
     begin=$now
-    while processes=$(list_processes "$node_beside/old" "$node_beside/rewinding" "$@") && [[ -n $processes ]]; do
+    while processes=$(list_processes "$node_beside/old" "$node_beside/rewinding" "$@") &&
+        [[ -n $processes && $processes != "${spared:-}" ]]; do
         for process in $processes; do
+            [[ $process != "${spared:-}" ]] || continue
             if [[ $signal == QUIT || $process != "${postmaster[0]:-}" ]] || ((now - begin >= 2000)); then
                 kill "-$signal" "$process" 2>/dev/null || : # It may be gone by now.
             fi
@@ -90,7 +133,7 @@ end_other_walsenders() {
 
 # Waits for a fast shutdown. If that takes too much of BUDGET, sets `held_by` to the processes that are left.
 await_shutdown() { # PROCESS BUDGET_MS
-    local now begin phase next=250 limit done_at=''
+    local now begin phase next=250 limit done_at='' has_held='' archiver archiving
     read_clock
     begin=$now
     while is_postmaster "$1"; do
@@ -105,7 +148,12 @@ await_shutdown() { # PROCESS BUDGET_MS
                 done_at=${done_at:-$((now - begin))}
                 limit=$((done_at + 1000 < limit ? done_at + 1000 : limit))
             fi
-            if ((now - begin >= limit)); then
+            if ((now - begin >= limit)) && [[ -z $has_held ]] && hold_archiver && [[ -n $archiver ]]; then
+                has_held=true
+                await_archiver $(($2 * 3 / 4 - (now - begin)))
+                read_clock
+                [[ -n $archiver ]] || next=$((now - begin + 250)) # The shutdown may end by itself now.
+            elif ((now - begin >= limit)); then
                 held_by=$(list_children | cut -d ' ' -f 2- | sed -E 's/^[^ ]*: //; s/ *$//' | paste -sd ,)
                 held_by=${held_by:-the postmaster}
                 is_postmaster "$1" || held_by=
@@ -129,8 +177,13 @@ stop_server() { # fast|immediate [BUDGET_MS]
             [[ -z $held_by ]] ||
                 echo "$PGREGENT_NODE_NAME: the fast shutdown was waiting for $held_by; shutting down immediately"
         fi
-        ! is_postmaster "${postmaster[0]}" || kill -QUIT "${postmaster[0]}" 2>/dev/null || :
     fi
+    if [[ -n $held_by ]]; then
+        end_archiver 0
+    elif [[ -e $node_data/postmaster.pid ]]; then
+        await_file_or_end_archiver
+    fi
+    ! is_postmaster "${postmaster[0]:-none}" || kill -QUIT "${postmaster[0]}" 2>/dev/null || :
     end_processes "$node_data"
     [[ -z $node_service ]] || systemctl stop "$node_service" # So that systemd does not start it again.
 }
@@ -219,6 +272,7 @@ start_server() { # [later]: nobody waits until it accepts connections
     if is_postmaster "${postmaster[0]:-none}" && [[ ${postmaster[7]:-} == stopping* ]]; then
         stop_server fast 4000
     elif [[ -n ${postmaster[0]:-} ]] && ! is_postmaster "${postmaster[0]}"; then
+        await_file_or_end_archiver
         end_processes "$node_data"
     fi
     if [[ -n $(list_processes "$node_data") ]]; then
@@ -248,10 +302,37 @@ fence_files() {
         synchronous_standby_names 'ANY 1 (pgregent_fenced)' default_transaction_read_only on
 }
 
+# A failover waits for this, so an archiver finishes its file alone. The next start or repair waits for it.
+stop_at_once() {
+    local archiver archiving postmaster spared
+    hold_archiver
+    if [[ -z $archiver ]]; then
+        stop_server immediate
+        return
+    fi
+    read_postmaster
+    # It would pass SIGQUIT on to the archiver's command.
+    ! is_postmaster "${postmaster[0]:-none}" || kill -KILL "${postmaster[0]}" 2>/dev/null || :
+    spared=$archiver
+    end_processes "$node_data"
+    [[ -z $node_service ]] || systemctl stop --no-block "$node_service"
+}
+
+# As archive_disown() in agent/archive.c: after a promotion, the node archives nothing that it has from an earlier role.
+disown_wal() {
+    local file statuses=$node_data/pg_wal/archive_status
+    [[ $(show_setting archive_mode) == on ]] || return 0
+    for file in "$node_data"/pg_wal/0[0-9A-F]*; do
+        file=$statuses/${file##*/}
+        [[ $file == *\* || (-e $file.done && ! -e $file.ready) ]] || echo 'pgregent: disowned' >"$file.done"
+    done
+    rm -f "$statuses"/*.ready
+}
+
 # Who was made a standby since may hold the last copy of what was acknowledged, and its readers see nothing else.
 fence() {
     if ! (as_owner runs_as_standby); then
-        stop_server immediate
+        stop_at_once
         [[ ! -e $node_data ]] || as_owner fence_files
     fi
 }

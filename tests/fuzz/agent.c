@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/activity.h"
+#include "agent/archiver.h"
 #include "agent/copy.h"
 #include "agent/fork.h"
 #include "agent/http.h"
@@ -99,6 +100,8 @@ static void read_postgres_files(const char *text)
     names_release(&options);
     (void)history_find_end(text, 1);
     (void)database_directory_parse(text, 18, &(struct database_directory){0});
+    char archiving[ARCHIVER_FILE_SIZE];
+    assert(archiver_parse_title(text, archiving) ? strchr(archiving, '/') == NULL : *archiving == '\0');
     struct activity activity = {0};
     activity_note(&activity, text, text, text, 1);
     assert(activity.moved_ms == 0); /* One look shows no progress. */

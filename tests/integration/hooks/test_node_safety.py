@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 
+import psycopg2
 import pytest
 
 from lab import postgres, sshd
@@ -333,9 +334,46 @@ def test_a_prepared_transaction_survives_rewind_and_clone(servers, lab):
 
 
 @pytest.mark.versions
+@both_in_ci
+def test_an_archiver_finishes_its_file_unless_it_hangs(servers, lab, capsys):
+    pg1, pg2, _ = servers
+    archive, gate = lab.directory / "archive", lab.directory / "gate"
+    archive.mkdir()
+    postgres.give(archive)
+    add_settings(pg1, f"archive_mode = on\narchive_command = 'exec >{archive}/%f;"
+                      f" until test -e {gate}; do sleep 0.05; done; cat %p'")
+    restart(pg1)
+
+    def begin_file():
+        pg1.sql("SELECT pg_logical_emit_message(false, '', 'x')")
+        name = pg1.value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
+        wait_for((archive / name).exists, "the command has begun")
+        return name
+
+    name = begin_file()
+    assert act(pg1, "fence", 2, pg2) == 0
+    with pytest.raises(psycopg2.OperationalError):
+        pg1.sql("SELECT 1")
+    gate.touch()
+    assert act(pg1, "demote", 2, pg2) == 0
+    assert (archive / name).stat().st_size == 16 << 20 and "killing" not in said(capsys)
+
+    gate.unlink()
+    pg1.start()
+    name = begin_file()
+    assert act(pg1, "demote", 2, pg2, PGREGENT_SWITCHOVER_DEADLINE_MS=2000) == 0
+    assert f"only a part of {name}" in said(capsys)
+    wait_for(lambda: not pg1.pids(), "the command has ended")
+
+    promote(pg2)
+    wait_for(lambda: act(pg1, "rejoin", 2, pg2) == 0, "the rejoin", every=0.2)
+    assert not list((pg1.data / "pg_wal/archive_status").glob("*.ready"))
+
+
+@pytest.mark.versions
 def test_demote_ends_whatever_holds_up_the_shutdown(servers, lab, capsys):
     pg1, pg2, _ = servers
-    add_settings(pg1, "wal_level = logical\narchive_mode = on\narchive_command = 'sleep 600'")
+    add_settings(pg1, "wal_level = logical")
     restart(pg1)
     pg1.sql("SELECT pg_create_logical_replication_slot('changes', 'test_decoding')", dbname="app")
     consumer = lab.host("consumer", "10.0.3.2")
@@ -352,8 +390,7 @@ def test_demote_ends_whatever_holds_up_the_shutdown(servers, lab, capsys):
 
     attach_consumer()
     assert act(pg1, "demote", 2, pg2, PGREGENT_ASYNCHRONOUS=1, PGREGENT_SWITCHOVER_DEADLINE_MS=30000) == 0
-    output = said(capsys)
-    assert "delays the shutdown" in output and "archiver" in output
+    assert "delays the shutdown" in said(capsys)
     assert not pg1.pids() and control(pg1, "Database cluster state") == "shut down"
 
     # Without a shutdown checkpoint only synchronous replication ensures that the standbys have every commit.

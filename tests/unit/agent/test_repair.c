@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/activity.h"
+#include "agent/archiver.h"
 #include "agent/backoff.h"
 #include "agent/places.h"
 #include "agent/proof.h"
@@ -104,6 +105,20 @@ static void test_work_is_told_from_waiting(void **state)
     assert_false(has_moved(stopped, stopped));
 }
 
+static void test_the_archiver_is_told_from_a_session_of_that_name(void **state)
+{
+    char file[ARCHIVER_FILE_SIZE];
+    (void)state;
+    assert_true(archiver_parse_title("postgres: archiver: archiver archiving 00000002.history  ", file));
+    assert_string_equal(file, "00000002.history");
+    assert_true(archiver_parse_title("postgres: 18/main: archiver last was 00000002.history", file));
+    assert_string_equal(file, "");
+    assert_true(archiver_parse_title("postgres: archiver ", file));
+    assert_false(archiver_parse_title("postgres: archiver app [local] idle", file));
+    assert_false(archiver_parse_title("postgres: archiver archiving 00000002.history [local] idle", file));
+    assert_false(archiver_parse_title("postgres: archiver: checkpointer ", file));
+}
+
 static void test_the_directories_of_databases_are_recognized(void **state)
 {
     (void)state;
@@ -140,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_only_a_proof_turns_a_failed_start_into_a_clone),
         cmocka_unit_test(test_the_pause_between_failed_copies_grows),
         cmocka_unit_test(test_work_is_told_from_waiting),
+        cmocka_unit_test(test_the_archiver_is_told_from_a_session_of_that_name),
         cmocka_unit_test(test_the_directories_of_databases_are_recognized),
         cmocka_unit_test(test_a_disk_in_fstab_has_to_be_mounted),
     };

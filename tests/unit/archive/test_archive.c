@@ -58,8 +58,9 @@ static void archive(const char *name)
 
 static void look(const char *failing, bool works)
 {
-    json_t *request = json_pack("{s:o, s:s?, s:b}", "ranges", progress_list_inherited(&progress, &record),
-                                "withdraw", failing, "retry", works);
+    json_t *request =
+        json_pack("{s:o, s:s?, s:b, s:i}", "ranges", progress_list_inherited(&progress, &record), "withdraw",
+                  failing, "retry", works, "timeline", (int)record.timeline);
     json_t *answer = archive_queue(directory, request, NULL);
     assert_non_null(answer);
     progress_note_agent(&progress, &record, answer, 1);
@@ -216,6 +217,68 @@ static void test_a_former_primary_confirms_only_its_own_timeline(void **state)
     assert_int_equal(progress.segment, 0x100);
 }
 
+static void complete(const char *name)
+{
+    touch(path("pg_wal/", name, ""));
+    touch(path("pg_wal/archive_status/", name, ".ready"));
+}
+
+static void test_what_an_earlier_role_has_left_does_not_block_the_archiver(void **state)
+{
+    const char *stale = "0000000100000000000000FB", *unmarked = "0000000100000000000000FC";
+    const char *partial = "0000000100000000000000FD.partial", *inherited = "0000000100000000000000FE";
+    const char *own = "0000000200000000000000FF";
+    (void)state;
+    promote(2, 0xFF * SEGMENT + 160);
+    complete(stale);
+    touch(path("pg_wal/", unmarked, ""));
+    complete(partial);
+    complete(inherited);
+    complete(own);
+    look(own, false);
+    assert_true(is_ready(stale) && is_ready(own));
+    look(partial, false);
+    assert_true(!is_ready(stale) && !is_ready(partial) && is_ready(inherited) && is_ready(own));
+    assert_int_equal(access(path("pg_wal/archive_status/", unmarked, ".done"), F_OK), 0);
+    archive(inherited);
+    look(NULL, true);
+    assert_int_equal(progress_count_inherited(&progress, &record) + progress.gap.files, 0);
+}
+
+static void test_a_disowned_file_is_still_queued_if_it_is_inherited(void **state)
+{
+    const char *name = "0000000100000000000000FE", *label = "0000000100000000000000FE.00000028.backup";
+    (void)state;
+    complete(name);
+    complete(label);
+    assert_true(archive_disown(directory));
+    assert_false(is_ready(name) || is_ready(label));
+    promote(2, 0xFF * SEGMENT);
+    look(NULL, true);
+    assert_true(is_ready(name));
+}
+
+static void test_a_file_whose_command_was_killed_neither_blocks_nor_counts(void **state)
+{
+    const char *name = "0000000100000000000000FE";
+    (void)state;
+    complete(name);
+    archive_note_interruption(directory, name);
+    look(name, false);
+    assert_true(is_ready(name)); /* Until the memo has it. */
+    look(name, false);
+    assert_false(is_ready(name));
+    progress_note_primary(&progress, &record, 0x100, true);
+    assert_int_equal(progress_first_open(&progress), 0xFE);
+    look(NULL, true);
+    assert_true(is_ready(name));
+    look(name, false);
+    assert_false(is_ready(name));
+    assert_int_equal(progress.gap.files, 1);
+    assert_string_equal(progress.gap.first, name);
+    assert_int_equal(progress_first_open(&progress), 0x100);
+}
+
 static void test_a_standby_queues_nothing(void **state)
 {
     struct error err;
@@ -238,6 +301,9 @@ int main(void)
         TEST(test_a_segment_that_failed_while_the_archive_was_down_is_queued_again),
         TEST(test_a_long_backlog_is_settled_over_several_looks),
         TEST(test_a_former_primary_confirms_only_its_own_timeline),
+        TEST(test_what_an_earlier_role_has_left_does_not_block_the_archiver),
+        TEST(test_a_disowned_file_is_still_queued_if_it_is_inherited),
+        TEST(test_a_file_whose_command_was_killed_neither_blocks_nor_counts),
         TEST(test_a_standby_queues_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
