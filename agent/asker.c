@@ -87,10 +87,10 @@ void asker_ask_local(struct asker *asker, const struct agent_config *config, con
 {
     struct postmaster postmaster;
     char host[PATH_MAX];
-    struct pg_target target = {
-        .dbname = database != NULL ? database : "postgres",
-        .application_name = ASKER_SESSION_NAME,
-        .dsn = database == NULL && *config->health_dsn != '\0' ? config->health_dsn : NULL};
+    struct pg_target target = {.dbname = database != NULL ? database : "postgres",
+                               .application_name = ASKER_SESSION_NAME,
+                               .dsn = database == NULL && *config->health_dsn != '\0' ? config->health_dsn
+                                                                                      : NULL};
     if (asker->session == NULL) {
         if (!postmaster_read(config->data_dir, &postmaster) || strcmp(postmaster.status, "ready") != 0) {
             cb(NULL, &(struct error){.code = ERR_NOT_LISTENING, .message = "the server is not running"});

@@ -1,8 +1,8 @@
 /* Drops the password lookup of release 0.2.0 (cluster/old_lookup.h) from every database, once no host's PgBouncer calls
  * it. Hosts are converted in any order, and only the primary's can drop it, so the agents tell each other.
  *
- * A comment on the role ends this for good: a later restore of an old dump must not lose its schema half-way. The role
- * stays, because PgBouncer keeps its auth_user until it is restarted. */
+ * The role stays, because dumps of that time have grants to it. Taking away its LOGIN ends this for good: the restore of
+ * such a dump must not lose its schema half-way. */
 #include "cluster/old_lookup.h"
 
 #include <errno.h>
@@ -13,19 +13,17 @@
 #include "agent/asker.h"
 #include "agent/files.h"
 #include "base/clock.h"
-#include "cluster/pool_lists.h"
 
 #define POOLER_INI "/etc/pgbouncer/pgbouncer.ini" /* The only one that init and join configure. */
 
 enum { TIMEOUT_MS = 10000, RETRY_MS = 60000, INI_SIZE = 256 * 1024 };
 
-static const char list_sql[] =
-    "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII;"
-    " SELECT datname FROM pg_database, pg_roles WHERE rolname = '" LOOKUP_ROLE "'"
-    " AND shobj_description(pg_roles.oid, 'pg_authid') IS NULL AND datallowconn AND datconnlimit <> -2";
+static const char list_sql[] = "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII;"
+                               " SELECT datname FROM pg_database, pg_roles WHERE rolname = '" LOOKUP_ROLE "'"
+                               " AND rolcanlogin AND datallowconn AND datconnlimit <> -2";
 static const char drop_sql[] = "SET statement_timeout = 5000; " LOOKUP_DROP_SQL;
-static const char finish_sql[] = "SET transaction_read_only = off; COMMENT ON ROLE " LOOKUP_ROLE
-                                 " IS 'Left from pgregent 0.2.0. Drop it once every PgBouncer has restarted.'";
+static const char finish_sql[] =
+    "SET transaction_read_only = off; ALTER ROLE " LOOKUP_ROLE " NOLOGIN PASSWORD NULL";
 
 static struct {
     const struct agent *agent;
@@ -52,7 +50,7 @@ static bool is_used_here(void)
             return true;
         }
     }
-    return path_exists(TEXT("%s/" RELOAD_DUE_FILE, lookup.agent->config.run_dir));
+    return false;
 }
 
 void old_lookup_report(json_t *report)

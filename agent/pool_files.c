@@ -122,7 +122,7 @@ static bool was_written_this_second(const struct file *file)
 
 /* The lock is held only for the writes: a failover must not wait for a merge or for the disk. */
 static int write_files(const struct agent_config *config, const struct file files[LISTS_NR],
-                       char *const texts[LISTS_NR], bool *ret_has_changed, struct error *err)
+                       char *const texts[LISTS_NR], bool *ret_is_reload_due, struct error *err)
 {
     bool differs[LISTS_NR] = {strcmp(files[DATABASES].text, texts[DATABASES]) != 0,
                               strcmp(files[USERS].text, texts[USERS]) != 0};
@@ -144,19 +144,21 @@ static int write_files(const struct agent_config *config, const struct file file
             rv = code != ERR_OK ? code : rv;
         }
     }
-    if (!was_due && !has_written) {
+    /* The first list takes a restart: PgBouncer 1.18 dies of a role that has moved there from auth_query. */
+    bool reloads = has_written && strstr(files[USERS].text, USERS_BEGIN) != NULL;
+    if (!was_due && !reloads) {
         (void)unlink(due);
     }
     let_hook_in(lock);
     for (int i = 0; has_written && i < LISTS_NR; i++) {
         rv = differs[i] && !path_sync(files[i].path) ? fail(err, "sync", files[i].path) : rv;
     }
-    *ret_has_changed |= has_written;
+    *ret_is_reload_due |= reloads;
     return rv;
 }
 
 int pool_files_update(const struct agent_config *config, json_t *roles, json_t *databases,
-                      bool *ret_has_changed, struct error *err)
+                      bool *ret_is_reload_due, struct error *err)
 {
     struct file files[LISTS_NR] = {{.path = config->pooler_routes}, {.path = config->pooler_users}};
     struct file settings = {.path = config->pooler_settings};
@@ -168,7 +170,7 @@ int pool_files_update(const struct agent_config *config, json_t *roles, json_t *
         texts[DATABASES] =
             database_list_merge(files[DATABASES].text, databases, settings.text != NULL ? settings.text : "");
         texts[USERS] = user_list_merge(files[USERS].text, roles, time(NULL));
-        rv = texts[DATABASES] != NULL ? write_files(config, files, texts, ret_has_changed, err)
+        rv = texts[DATABASES] != NULL ? write_files(config, files, texts, ret_is_reload_due, err)
                                       : error_set(err, ERR_INVALID, "%s has no entry with a host and a port",
                                                   config->pooler_routes);
     }

@@ -7,12 +7,15 @@
 #include "agent/config.h"
 #include "base/error.h"
 
+/* In run_dir, so that a restart of the agent loses no reload. */
+#define RELOAD_DUE_FILE "pooler-reload"
+
 /* Whether the hook runs, or has paused the clients. */
 bool pool_files_are_hooks(const struct agent_config *config);
 
-/* Blocks, and may run in a thread. Changes nothing while the files are the hook's. Before a change, it creates
- * RELOAD_DUE_FILE and sets @ret_has_changed, which it never clears. ERR_IO, ERR_INVALID. */
+/* Blocks, and may run in a thread. Changes nothing while the files are the hook's. If PgBouncer has to load a change,
+ * it leaves RELOAD_DUE_FILE and sets @ret_is_reload_due. ERR_IO, ERR_INVALID. */
 int pool_files_update(const struct agent_config *config, json_t *roles, json_t *databases,
-                      bool *ret_has_changed, struct error *err);
+                      bool *ret_is_reload_due, struct error *err);
 
 #endif

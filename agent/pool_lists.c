@@ -12,10 +12,7 @@
 #define BLANKS      " \t\r"
 #define PLAIN_NAME  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
 #define READ_SUFFIX "_ro"
-/* No password has this verifier. */
-#define ZERO_KEY "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
-#define BARRED   "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$" ZERO_KEY ":" ZERO_KEY
-#define UNTIL    "\"" BARRED "\" ; until "
+#define UNTIL       "\"" BARRED_VERIFIER "\" ; until "
 
 enum {
     NAME_LENGTH_MAX = 63,
@@ -166,7 +163,7 @@ char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
         const char *verifier = json_string_value(value);
         bool is_usable = fits_on_line(verifier, VERIFIER_LENGTH_MAX) && strchr(verifier, '"') == NULL;
         if (begin_user(before.stream, &users, name)) {
-            (void)fprintf(before.stream, "\"%s\"\n", is_usable ? verifier : BARRED);
+            (void)fprintf(before.stream, "\"%s\"\n", is_usable ? verifier : BARRED_VERIFIER);
         }
     }
     json_object_foreach(users.former, name, value)
@@ -191,15 +188,15 @@ struct entry {
 };
 
 struct pools {
-    json_t *operators;          /* The names of their entries, each with its database. */
+    json_t *operators;           /* The names of their entries, each with its database. */
     struct entry writer, reader; /* Whose routes are copied: the first of ours, or else of theirs. */
     bool is_in_other_section;
 };
 
-/* PgBouncer has no way to write a quote in the name of an entry. The last two are the hook's. */
+/* Whatever its manual says, PgBouncer 1.18 reads no name in quotes. The last two names are the hook's. */
 bool database_is_listable(const char *name)
 {
-    return fits_on_line(name, NAME_LENGTH_MAX) && strchr(name, '\'') == NULL && strcmp(name, "*") != 0 &&
+    return fits_on_line(name, NAME_LENGTH_MAX) && name[strspn(name, PLAIN_NAME)] == '\0' &&
            strcmp(name, "pgbouncer") != 0 && strcmp(name, "pgregent_reload_test") != 0 &&
            strcmp(name, "pgregent_wildcard_test") != 0;
 }
@@ -291,25 +288,19 @@ static bool read_pool(void *data, const char *line, bool is_in_block)
     return !entry.is_ours;
 }
 
-static const char *quote_for(const char *name)
-{
-    return name[strspn(name, PLAIN_NAME)] == '\0' ? "" : "'";
-}
-
 static void add_pools(FILE *stream, const struct pools *pools, json_t *databases, const char *name)
 {
     const struct entry *reader = *pools->reader.host != '\0' ? &pools->reader : &pools->writer;
-    const char *quote = quote_for(name), *read_name = TEXT("%s" READ_SUFFIX, name);
+    const char *read_name = TEXT("%s" READ_SUFFIX, name);
     const char *operators = json_string_value(json_object_get(pools->operators, name));
     if (operators == NULL) {
-        (void)fprintf(stream, "%s%s%s = host=%s port=%s\n", quote, name, quote, pools->writer.host,
-                      pools->writer.port);
+        (void)fprintf(stream, "%s = host=%s port=%s\n", name, pools->writer.host, pools->writer.port);
     }
     if ((operators == NULL || strcmp(operators, name) == 0) && database_is_listable(read_name) &&
         json_object_get(databases, read_name) == NULL &&
         json_object_get(pools->operators, read_name) == NULL) {
-        (void)fprintf(stream, "%s%s%s = host=%s port=%s dbname=%s%s%s\n", quote, read_name, quote,
-                      reader->host, reader->port, quote, name, quote);
+        (void)fprintf(stream, "%s = host=%s port=%s dbname=%s\n", read_name, reader->host, reader->port,
+                      name);
     }
 }
 
@@ -324,7 +315,8 @@ char *database_list_merge(const char *text, json_t *databases, const char *setti
     pools = (struct pools){.operators = pools.operators}; /* The hook does not route those. */
     take_apart(text, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
     bool lacks_block = strstr(text, DATABASES_BEGIN) == NULL;
-    (void)fprintf(before.stream, "%s" DATABASES_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n",
+    (void)fprintf(before.stream,
+                  "%s" DATABASES_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n",
                   lacks_block && pools.is_in_other_section ? "[databases]\n" : "");
     json_object_foreach(databases, name, value)
     {

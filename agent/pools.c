@@ -14,7 +14,6 @@
 #include "agent/pool_lists.h"
 #include "agent/routes.h"
 #include "base/clock.h"
-#include "cluster/pool_lists.h"
 #include "cluster/privileged_roles.h"
 
 enum {
@@ -57,7 +56,7 @@ static struct {
         uv_work_t work;
         struct agent_config config;
         json_t *roles, *databases;
-        bool has_changed;
+        bool is_reload_due;
         struct error err;
     } update;
 } pools;
@@ -155,7 +154,7 @@ static void update_files(uv_work_t *work)
 {
     (void)work;
     (void)pool_files_update(&pools.update.config, pools.update.roles, pools.update.databases,
-                            &pools.update.has_changed, &pools.update.err);
+                            &pools.update.is_reload_due, &pools.update.err);
 }
 
 static void on_updated(uv_work_t *work, int status)
@@ -164,7 +163,7 @@ static void on_updated(uv_work_t *work, int status)
     (void)status;
     json_decref(pools.update.roles);
     json_decref(pools.update.databases);
-    pools.is_reload_due |= pools.update.has_changed;
+    pools.is_reload_due |= pools.update.is_reload_due;
     if (pools.update.err.code != ERR_OK) {
         complain(pools.update.err.message);
     } else if (!pools.is_reload_due) {

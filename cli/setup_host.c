@@ -14,10 +14,10 @@
 enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
 
 static const struct step *const steps[] = {
-    &start_step,  &credentials_step, &aside_step,     &clone_step, &unpack_step, &settings_step,
-    &access_step, &restart_step,     &roles_step,     &probe_step, &login_step,  &refit_step,
-    &lookup_step, &pooler_step,      &pools_step,     &agent_step, &units_step,  &controller_step,
-    &member_step, &node_step,        &endpoints_step, &routes_step};
+    &start_step,  &credentials_step, &aside_step,  &clone_step, &unpack_step,    &settings_step,
+    &access_step, &restart_step,     &roles_step,  &probe_step, &login_step,     &refit_step,
+    &grant_step,  &pooler_step,      &pools_step,  &agent_step, &units_step,     &limits_step,
+    &lists_step,  &controller_step,  &member_step, &node_step,  &endpoints_step, &routes_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 /* --- The command line */

@@ -8,7 +8,8 @@
 #define DATABASES_BEGIN "# BEGIN pgregent databases"
 #define DATABASES_END   "# END pgregent databases"
 
-/* In the agent's run_dir while PgBouncer has yet to load its files. Whoever creates it gets a reload. */
-#define RELOAD_DUE_FILE "pooler-reload"
+/* No password has this verifier. */
+#define ZERO_KEY        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+#define BARRED_VERIFIER "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$" ZERO_KEY ":" ZERO_KEY
 
 #endif

@@ -21,7 +21,8 @@ struct bundle {
     /* How pg_hba.conf checks the roles that come through PgBouncer; "" if there is no PgBouncer. */
     const char *client_method;
     int verifies; /* Every server's certificate is from server-ca.crt. */
-    const char *controller_password, *replication_password, *pooler_password;
+    const char *controller_password, *replication_password;
+    const char *pooler_password; /* Only release 0.2.0 uses it, and refuses a bundle without it. */
 
     /* The server of the host that wrote the bundle. */
     const char *origin_address;

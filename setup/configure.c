@@ -60,10 +60,9 @@ static const char *list_rules(const struct setup *setup, const char *who, const 
 
 static const char *own_rules(const struct setup *setup)
 {
-    return text_printf(
-        "%s%s",
-        list_rules(setup, "all " CONTROLLER_ROLE "," REPLICATION_ROLE "," POOLER_ROLE, "scram-sha-256"),
-        list_rules(setup, "replication " REPLICATION_ROLE, "scram-sha-256"));
+    return text_printf("%s%s",
+                       list_rules(setup, "all " CONTROLLER_ROLE "," REPLICATION_ROLE, "scram-sha-256"),
+                       list_rules(setup, "replication " REPLICATION_ROLE, "scram-sha-256"));
 }
 
 static const char *client_rules(const struct setup *setup)

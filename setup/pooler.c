@@ -9,9 +9,11 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "cluster/pool_lists.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
 #include "setup/takeover.h"
+#include "setup/units.h"
 #include "setup/verifier.h"
 
 enum { DEFAULT_PORT = 6432, CONSOLE_WAIT_MS = 15000, POLL_US = 100000 };
@@ -33,6 +35,11 @@ int pooler_port(void)
 {
     long port = strtol(setting_of(read_ini(), "listen_port", ""), NULL, 10);
     return port > 0 ? (int)port : DEFAULT_PORT;
+}
+
+const char *pooler_auth_file(void)
+{
+    return setting_of(read_ini(), "auth_file", POOLER_USERS);
 }
 
 const char *pooler_socket(void)
@@ -82,6 +89,13 @@ int pooler_survey(struct setup *setup, struct error *err)
                          "readable only by PgBouncer's user, " SKIP_HINT,
                          users);
     }
+    if (setup->host.pooler == POOLER_NEW && !units_guard_pooler(setup)) {
+        return error_set(
+            err, ERR_REFUSED,
+            "the agent could not give PgBouncer its users and databases\nHINT: Let PgBouncer run as "
+            "%s, with a unix_socket_dir and without so_reuseport, " SKIP_HINT,
+            setup->host.owner);
+    }
     return setup->host.pooler == POOLER_OWN ? takeover_survey(setup, ini, err) : ERR_OK;
 }
 
@@ -100,8 +114,6 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"max_client_conn", "800", false},                          /* Within systemd's 1024 files. */
         {"ignore_startup_parameters", "extra_float_digits", false}, /* JDBC sends it. */
         {"auth_type", setup->bundle.client_method, false},
-        {"auth_user", POOLER_ROLE, false},
-        {"auth_query", "SELECT usename, passwd FROM " LOOKUP_FUNCTION "($1)", false},
         {"client_tls_sslmode", "require", false},
         {"client_tls_cert_file", TLS_DIR "/server.crt", false},
         {"client_tls_key_file", TLS_DIR "/server.key", false},
@@ -113,11 +125,10 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
          true},
         {"server_tls_ca_file", verifies ? SERVER_CA_FILE : NULL, false},
         {"server_login_retry", "1", true}, /* The default of 15 s would prolong an outage. */
-        {"server_connect_timeout", "5", false},
         {"listen_backlog", "4096", false},
-        {"tcp_user_timeout", "2000", true},
-        {"tcp_keepidle", "1", true},
-        {"tcp_keepintvl", "1", true},
+        /* No tcp_user_timeout: it would also cut a client that pauses in reading. */
+        {"tcp_keepidle", "10", false},
+        {"tcp_keepintvl", "10", false},
     };
     json_t *settings = keep_json(json_object());
     for (size_t i = 0; i < sizeof wanted / sizeof wanted[0]; i++) {
@@ -150,14 +161,15 @@ static bool plan_pooler(struct setup *setup)
         plan_add(
             setup,
             "Configure and restart PgBouncer, which serves no database yet: port %d on all addresses, TLS, "
-            "transaction pooling. It admits every role that has a password, except superusers and "
-            "replication roles.",
+            "transaction pooling. It admits every role that has a password, except superusers, "
+            "replication roles and their members.",
             pooler_port());
     } else if (setup->host.pooler == POOLER_OWN) {
         plan_add(setup,
                  "Move PgBouncer's entries %s to " POOLER_ROUTES
                  ", where they follow the primary. Add the user " CONTROLLER_ROLE ", and reload it with:\n%s",
-                 list_keys(takeover_entries(setup, ini)), text_trim(pools_format(choose_settings(setup, ini))));
+                 list_keys(takeover_entries(setup, ini)),
+                 text_trim(pools_format(choose_settings(setup, ini))));
     }
     return setup->host.pooler != POOLER_NONE;
 }
@@ -185,27 +197,25 @@ static int add_users(const struct setup *setup, const char *path, struct error *
     }
     text_begin(&text);
     for (char **line = text_split(old, '\n'); *line != NULL; line++) {
-        if (!text_starts_with(*line, "\"" CONTROLLER_ROLE "\"") &&
-            !text_starts_with(*line, "\"" POOLER_ROLE "\"")) {
+        if (!text_starts_with(*line, "\"" CONTROLLER_ROLE "\"")) {
             text_add(&text, "%s\n", *line);
         }
     }
     text_add(&text, "\"" CONTROLLER_ROLE "\" \"%s\"\n", find_controller_verifier(setup));
-    if (setup->host.pooler == POOLER_NEW) {
-        text_add(&text, "\"" POOLER_ROLE "\" \"%s\"\n", setup->bundle.pooler_password);
-    }
     return file_edit(path, text_end(&text), err);
 }
 
-/* The hook replaces the file. An entry can hold a password, so only PgBouncer's group may read it. */
+/* The hook replaces the file. An entry can hold a password, so only PgBouncer's group may read it. The
+ * agent writes to it as a member of that group. */
 static int write_routes(const struct setup *setup, const char *text, struct error *err)
 {
     struct account controller;
     if (!account_find(CONTROLLER_USER, &controller)) {
         return error_set(err, ERR_REFUSED, "the user " CONTROLLER_USER " does not exist");
     }
+    mode_t mode = setup->host.pooler == POOLER_NEW ? 0660 : 0640;
     int rv = directory_make(path_parent(POOLER_ROUTES), controller.uid, setup->postgres.gid, 02750, err);
-    return rv == ERR_OK ? file_put(POOLER_ROUTES, text, controller.uid, setup->postgres.gid, 0640, err) : rv;
+    return rv == ERR_OK ? file_put(POOLER_ROUTES, text, controller.uid, setup->postgres.gid, mode, err) : rv;
 }
 
 static int wait_for_console(const struct setup *setup, struct error *err)
@@ -231,6 +241,15 @@ static int wait_for_console(const struct setup *setup, struct error *err)
     }
 }
 
+/* The agent adds the other databases, with these routes. */
+static const char *first_entries(const struct setup *setup)
+{
+    const char *route = entry_reroute("", setup->primary_host, setup->primary_port);
+    return text_printf(DATABASES_BEGIN "\npostgres = %s\npostgres" READ_SUFFIX
+                                       " = %s dbname=postgres\n" DATABASES_END "\n",
+                       route, route);
+}
+
 static int run_pooler(struct setup *setup, struct error *err)
 {
     const char *ini;
@@ -240,16 +259,16 @@ static int run_pooler(struct setup *setup, struct error *err)
         return rv;
     }
     ini = ini_restore(ini);
-    json_t *moved = takeover_entries(setup, ini);
-    const char *edited = ini_edit(ini, choose_settings(setup, ini), moved, POOLER_ROUTES);
+    json_t *moved = takeover_entries(setup, ini), *settings = choose_settings(setup, ini);
+    rv = is_new ? pooler_add_limits(setup, ini, settings, err) : ERR_OK;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    const char *edited = ini_edit(ini, settings, moved, POOLER_ROUTES);
     if (edited == NULL) {
         return error_set(err, ERR_REFUSED, POOLER_INI " has no [pgbouncer] section");
     }
-    rv = write_routes(
-        setup,
-        is_new ? text_printf("* = %s\n", entry_reroute("", setup->primary_host, setup->primary_port))
-               : pools_format(moved),
-        err);
+    rv = write_routes(setup, is_new ? first_entries(setup) : pools_format(moved), err);
     rv = rv == ERR_OK ? add_users(setup, setting_of(ini, "auth_file", POOLER_USERS), err) : rv;
     rv = rv == ERR_OK ? file_edit(POOLER_INI, edited, err) : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "enable", "pgbouncer") : rv;
@@ -259,7 +278,34 @@ static int run_pooler(struct setup *setup, struct error *err)
 
 const struct step pooler_step = {"pooler", plan_pooler, run_pooler, false};
 
-/* --- A write pool and a read pool for each database. The hook routes the read pools. */
+/* As the hook and the agent do, until @ret_lock is closed. */
+static int lock_routes(int *ret_lock, struct error *err)
+{
+    *ret_lock = open(path_parent(POOLER_ROUTES), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*ret_lock >= 0 && flock(*ret_lock, LOCK_EX) == 0) {
+        return ERR_OK;
+    }
+    int rv = path_error(err, "lock", path_parent(POOLER_ROUTES));
+    if (*ret_lock >= 0) {
+        (void)close(*ret_lock);
+    }
+    return rv;
+}
+
+int pooler_edit_routes(const struct setup *setup, const char *(*edit)(const char *), struct error *err)
+{
+    const char *routes = "";
+    int lock, rv = lock_routes(&lock, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    rv = file_get(POOLER_ROUTES, &routes, err);
+    rv = rv == ERR_OK ? write_routes(setup, edit(routes), err) : rv;
+    (void)close(lock);
+    return rv;
+}
+
+/* --- A read pool for each entry of the operator's PgBouncer. The hook routes them. */
 
 static int find_missing_pools(const struct setup *setup, const char **ret_routes, json_t **ret_missing,
                               struct error *err)
@@ -279,12 +325,12 @@ static bool plan_pools(struct setup *setup)
 {
     const char *routes;
     json_t *missing;
-    if (setup->host.pooler == POOLER_NONE) {
+    if (setup->host.pooler != POOLER_OWN) {
         return false;
     }
     if (!setup_has_done(setup, pools_step.name)) {
-        plan_add(setup, "Give each %s NAME a read pool NAME" READ_SUFFIX ", which leads to the standbys.",
-                 setup->host.pooler == POOLER_NEW ? "database" : "of those entries");
+        plan_add(setup, "Give each of those entries NAME a read pool NAME" READ_SUFFIX
+                        ", which leads to the standbys.");
         return true;
     }
     (void)find_missing_pools(setup, &routes, &missing, NULL);
@@ -298,12 +344,11 @@ static int run_pools(struct setup *setup, struct error *err)
 {
     const char *routes = "";
     json_t *missing = NULL;
-    int lock = open(path_parent(POOLER_ROUTES), O_RDONLY | O_DIRECTORY | O_CLOEXEC); /* As the hook does. */
-    if (lock < 0) {
-        return path_error(err, "open", path_parent(POOLER_ROUTES));
+    int lock, rv = lock_routes(&lock, err);
+    if (rv != ERR_OK) {
+        return rv;
     }
-    int rv = flock(lock, LOCK_EX) == 0 ? find_missing_pools(setup, &routes, &missing, err)
-                                       : path_error(err, "lock", path_parent(POOLER_ROUTES));
+    rv = find_missing_pools(setup, &routes, &missing, err);
     rv = rv == ERR_OK
              ? write_routes(setup, text_printf("%s\n%s", text_trim(routes), pools_format(missing)), err)
              : rv;

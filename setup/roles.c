@@ -1,7 +1,4 @@
-/* The steps that run SQL on the primary: pgregent's roles, and PgBouncer's password lookup. */
-#include <string.h>
-
-#include "setup/pooler.h"
+/* The steps that run SQL on the primary: pgregent's roles and their privileges. */
 #include "setup/server.h"
 #include "setup/verifier.h"
 
@@ -29,29 +26,17 @@ static const char common_grants[] =
     "GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),"
     " pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO " REPLICATION_ROLE;
 
-/* Superusers and replication roles do not get through PgBouncer, and its role cannot read their verifiers. The
- * owner of a database must not supply the schema or the function: it would answer for other roles. */
-static const char lookup_sql[] =
-    "CREATE SCHEMA " LOOKUP_SCHEMA ";"
-    "CREATE FUNCTION " LOOKUP_FUNCTION "(name) RETURNS TABLE (usename name, passwd text)"
-    " LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS"
-    " 'SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin AND NOT rolsuper"
-    " AND NOT rolreplication AND (rolvaliduntil > now()) IS NOT false';"
-    "REVOKE ALL ON FUNCTION " LOOKUP_FUNCTION " FROM PUBLIC;"
-    "GRANT USAGE ON SCHEMA " LOOKUP_SCHEMA " TO " POOLER_ROLE ";"
-    "GRANT EXECUTE ON FUNCTION " LOOKUP_FUNCTION " TO " POOLER_ROLE ";"
-    "DO $$BEGIN EXECUTE format('GRANT CONNECT ON DATABASE %I TO " POOLER_ROLE "', current_database()); END$$";
+/* An agent whose server is down or behind reads the primary's roles for PgBouncer. This role can read the files anyway. */
+static const char catalog_grant[] = "GRANT SELECT ON pg_authid TO " REPLICATION_ROLE;
 
 static bool plan_roles(struct setup *setup)
 {
     if (setup->host.is_founder) {
-        plan_add(setup,
-                 "Create the roles " CONTROLLER_ROLE "%s, " REPLICATION_ROLE " and " POOLER_ROLE
-                 ", with random passwords.",
-                 setup->bundle.version < 15 ? " (a superuser, as this version requires)"
-                 : setup->host.has_archive
-                     ? " (which may set restore_command, and so run programs as the server)"
-                     : "");
+        plan_add(
+            setup, "Create the roles " CONTROLLER_ROLE "%s and " REPLICATION_ROLE ", with random passwords.",
+            setup->bundle.version < 15 ? " (a superuser, as this version requires)"
+            : setup->host.has_archive  ? " (which may set restore_command, and so run programs as the server)"
+                                       : "");
     }
     return setup->host.is_founder;
 }
@@ -72,8 +57,10 @@ static int run_roles(struct setup *setup, struct error *err)
     create_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
                 bundle->controller_password);
     create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
-    create_role(&session, POOLER_ROLE, "", bundle->pooler_password);
     (void)session_run(&session, "%s", common_grants);
+    if (*bundle->client_method != '\0') {
+        (void)session_run(&session, "%s", catalog_grant);
+    }
     if (bundle->version >= 14) {
         (void)session_run(&session, "ALTER ROLE " CONTROLLER_ROLE " SET idle_session_timeout = 0");
     }
@@ -92,62 +79,29 @@ static int run_roles(struct setup *setup, struct error *err)
 
 const struct step roles_step = {"roles", plan_roles, run_roles, false};
 
-/* --- PgBouncer before 1.20 runs auth_query in the client's database, so each one needs the function. */
+/* --- For a cluster of release 0.2.0, on the primary's host */
 
-#define SCHEMA_OWNER_SQL                                                                                         \
-    "SELECT rolsuper FROM pg_namespace JOIN pg_roles ON pg_roles.oid = nspowner WHERE nspname = '" LOOKUP_SCHEMA \
-    "'"
-
-/* Names the databases that lack it in @ret_names, and creates it there if @creates. */
-static int visit_databases(struct setup *setup, bool creates, const char **ret_names, struct error *err)
+static bool plan_grant(struct setup *setup)
 {
-    struct session session = session_open(setup, "postgres", err);
-    const char **database =
-        session_column(&session, "SELECT datname FROM pg_database WHERE datallowconn"
-                                 " AND datconnlimit <> -2 AND NOT pg_is_in_recovery() ORDER BY 1");
-    int rv = session_close(&session);
-    *ret_names = "";
-    for (; rv == ERR_OK && *database != NULL; database++) {
-        session = session_open(setup, *database, err);
-        const char *is_superusers = session_run(&session, SCHEMA_OWNER_SQL);
-        if (*is_superusers == 'f' && !creates) {
-            plan_warn(setup,
-                      "The schema " LOOKUP_SCHEMA
-                      " in database %s does not belong to a superuser, so its owner "
-                      "decides who passes PgBouncer. Drop it, and run this command again.",
-                      *database);
-        }
-        if (*is_superusers == '\0' && session.code == ERR_OK) {
-            *ret_names = text_printf("%s%s%s", *ret_names, **ret_names == '\0' ? "" : ", ", *database);
-            if (creates) {
-                (void)session_run(&session, "%s", lookup_sql);
-            }
-        }
-        rv = session_close(&session);
-    }
-    return rv;
-}
-
-static bool plan_lookup(struct setup *setup)
-{
-    const char *names = "";
-    bool is_first = setup->host.is_founder && !setup_has_done(setup, lookup_step.name);
-    if (*setup->bundle.client_method == '\0' || (!is_first && !setup_has_done(setup, restart_step.name))) {
+    if (*setup->bundle.client_method == '\0' || !setup_has_done(setup, agent_step.name)) {
         return false;
     }
-    (void)visit_databases(setup, false, &names, NULL);
-    if (is_first || *names != '\0') {
-        plan_add(setup,
-                 "Create the function " LOOKUP_FUNCTION ", with which PgBouncer checks passwords, in %s.",
-                 *names == '\0' ? "each database" : names);
+    struct session session = session_open(setup, "postgres", NULL);
+    bool is_needed =
+        session_holds(&session, "NOT pg_is_in_recovery() AND NOT has_table_privilege('" REPLICATION_ROLE
+                                "', 'pg_authid', 'SELECT')");
+    (void)session_close(&session);
+    if (is_needed) {
+        plan_add(setup, "Let " REPLICATION_ROLE " read pg_authid, for the PgBouncer of a standby that lags.");
     }
-    return is_first || *names != '\0';
+    return is_needed;
 }
 
-static int run_lookup(struct setup *setup, struct error *err)
+static int run_grant(struct setup *setup, struct error *err)
 {
-    const char *names;
-    return visit_databases(setup, true, &names, err);
+    struct session session = session_open(setup, "postgres", err);
+    (void)session_run(&session, "%s", catalog_grant);
+    return session_close(&session);
 }
 
-const struct step lookup_step = {"lookup", plan_lookup, run_lookup, true};
+const struct step grant_step = {"grant", plan_grant, run_grant, true};

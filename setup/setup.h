@@ -34,7 +34,6 @@
 #define CONTROLLER_USER  "pgregent" /* The system user. */
 #define CONTROLLER_ROLE  "pgregent"
 #define REPLICATION_ROLE "pgregent_replicator"
-#define POOLER_ROLE      "pgregent_pooler"
 #define POOLER_HOOK      "pgbouncer"
 
 enum { PEER_PORT = 7431, API_PORT = 7432, HEALTH_PORT = 8008 };
@@ -140,7 +139,7 @@ const char *first_specification(const struct setup *setup);
 
 /* The steps, in their order. */
 extern const struct step start_step, credentials_step, aside_step, clone_step, unpack_step, settings_step,
-    access_step, restart_step, roles_step, probe_step, login_step, lookup_step, refit_step, pooler_step,
-    pools_step, agent_step, units_step, controller_step;
+    access_step, restart_step, roles_step, probe_step, login_step, grant_step, refit_step, pooler_step,
+    pools_step, agent_step, units_step, limits_step, lists_step, controller_step;
 
 #endif

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/old_lookup.h"
 #include "setup/hba.h"
 #include "setup/network.h"
 #include "setup/pooler.h"
@@ -133,8 +134,8 @@ static void check_primary(struct session *session)
               "forget CLUSTER --release\" on that group.");
     refuse_if(session,
               "EXISTS (SELECT FROM pg_roles WHERE rolname IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE
-              "', '" POOLER_ROLE "'))",
-              "one of the roles " CONTROLLER_ROLE ", " REPLICATION_ROLE " and " POOLER_ROLE
+              "'))",
+              "one of the roles " CONTROLLER_ROLE " and " REPLICATION_ROLE
               " exists, and its password would be replaced\nHINT: Rename or drop it.");
 }
 
@@ -397,7 +398,7 @@ int survey_origin(struct setup *setup, struct error *err)
     bundle->specification = first_specification(setup);
     credentials_reread(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &bundle->controller_password);
     credentials_reread(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &bundle->replication_password);
-    credentials_reread(POOLER_USERS, "\"" POOLER_ROLE "\" \"", "\"", &bundle->pooler_password);
+    credentials_reread(POOLER_USERS, "\"" LOOKUP_ROLE "\" \"", "\"", &bundle->pooler_password);
     const char *hba_file = session_setting(&session, "hba_file");
     const char *ident_file = session_setting(&session, "ident_file");
     int rv = session_close(&session);

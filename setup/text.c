@@ -109,6 +109,14 @@ bool text_starts_with(const char *text, const char *start)
     return strncmp(text, start, strlen(start)) == 0;
 }
 
+const char *text_replace(const char *text, const char *part, const char *replacement)
+{
+    const char *found = strstr(text, part);
+    return found == NULL
+               ? text
+               : text_printf("%.*s%s%s", (int)(found - text), text, replacement, found + strlen(part));
+}
+
 bool text_lists(const char *list, const char *word)
 {
     char **item = text_split(list, ',');

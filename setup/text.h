@@ -28,6 +28,8 @@ char *text_end(struct text *text);
 char **text_split(const char *text, char separator);
 char *text_trim(const char *text);
 bool text_starts_with(const char *text, const char *start);
+/* With @replacement for the first @part, if it has one. */
+const char *text_replace(const char *text, const char *part, const char *replacement);
 /* Whether @word is an item of a comma-separated @list. */
 bool text_lists(const char *list, const char *word);
 /* "a, b" */

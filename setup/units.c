@@ -197,7 +197,7 @@ static bool plan_units(struct setup *setup)
         plan_add(setup, "Include the routes before the settings in " POOLER_INI ".");
     }
     if (is_new && setup_has_done(setup, agent_step.name)) {
-        plan_add(setup, "Restart pgregent-agent%s. PostgreSQL and PgBouncer keep running.",
+        plan_add(setup, "Restart pgregent-agent%s. PostgreSQL keeps running.",
                  setup->host.is_controller ? " and pgregentd" : "");
     }
     return is_new || guards || changes[SERVER_UNIT].path != NULL;

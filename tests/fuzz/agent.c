@@ -9,6 +9,7 @@
 #include "agent/fork.h"
 #include "agent/http.h"
 #include "agent/patroni.h"
+#include "agent/pool_lists.h"
 #include "agent/postmaster.h"
 #include "agent/program.h"
 #include "agent/routes.h"
@@ -146,6 +147,25 @@ static void read_waldump(char *text)
     waldump_release(&dump);
 }
 
+/* The first line also serves as a name. Lists that changed in every round would have PgBouncer reload for ever. */
+static void merge_lists(const char *text)
+{
+    char *name = strndup(text, strcspn(text, "\n"));
+    json_t *names = json_pack("{s:s}", "postgres", "md5x");
+    (void)json_object_set_new_nocheck(names, name, json_string_nocheck(name));
+    char *users = user_list_merge(text, names, 1), *users_again = user_list_merge(users, names, 1);
+    char *pools = database_list_merge(text, names, "");
+    char *pools_again = pools == NULL ? NULL : database_list_merge(pools, names, "");
+    assert(strcmp(users, users_again) == 0);
+    assert(pools_again == NULL || strcmp(pools, pools_again) == 0);
+    free(users);
+    free(users_again);
+    free(pools);
+    free(pools_again);
+    json_decref(names);
+    free(name);
+}
+
 void fuzz_agent(const uint8_t *bytes, size_t length)
 {
     static struct agent_config parsed;
@@ -159,6 +179,7 @@ void fuzz_agent(const uint8_t *bytes, size_t length)
     assert(text != NULL);
     switch (bytes[0]) {
     case 'h': read_http(rest, length - 1); break;
+    case 'l': merge_lists(text); break;
     case 'm': read_messages(rest, length - 1); break;
     case 'r': read_pooler_files(text); break;
     case 'u': assert(!unit_find_directory(text, directory) || *directory == '/'); break;

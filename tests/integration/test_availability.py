@@ -6,6 +6,7 @@ import contextlib
 import psycopg2
 import pytest
 
+import pools
 from lab.hosts import Lab
 from lab.installation import DSN, Installation, ask
 from lab.waits import wait_for
@@ -50,11 +51,19 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
     site.make_primary(db3)
     assert "pooler" not in agent_of(db1, db1)
 
-    running = [pids(machine) for machine in site.machines]
-    for machine, command in zip(site.machines, ("init", "join", "join")):
-        assert "PostgreSQL and PgBouncer keep running" in machine.run(f"pgregent {command} --yes")
+    running = [pids(machine)[0] for machine in site.machines]
+    for machine, command in ((db1, "init"), (db3, "join"), (db2, "join")):  # The primary's host is not the last.
+        assert db3.sql("SELECT 1 FROM pg_proc WHERE proname = 'get_auth'", "app")
+        assert "RESTART PgBouncer" in machine.run(f"pgregent {command} --yes")
         site.wait_healthy()
-    assert [pids(machine) for machine in site.machines] == running
+    assert [pids(machine)[0] for machine in site.machines] == running
+    pools.check_nothing_is_in_the_databases(db3)
+    pools.wait_login(site, "no such database: template1", "app", "template1")
+    pools.wait_login(site, "authentication failed", "nobody")
+    db3.sql("CREATE DATABASE later TEMPLATE template0")
+    pools.wait_login(site, ("app", "later", "true"), "app", "later_ro")
+    db1.run(f"psql -X '{DSN}' -c \"COPY (SELECT repeat('x', 999) FROM generate_series(1, 30000)) TO STDOUT\""
+            " | (sleep 4; wc -l) | grep -x 30000")  # The old timeout is gone.
     for machine, command in zip(site.machines, ("init", "join", "join")):
         assert "nothing to do" in machine.run(f"pgregent {command}")
         wait_for(lambda it=machine: agent_of(db1, it).get("pooler") == {"state": "open", "reason": None},

@@ -219,9 +219,10 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
     site.make_primary(db3)  # Needs the new passwords of the controllers and of replication.
     wait_tested_as(db1, "pgregent_probe")
 
-    # Only ordinary roles need the lookup.
-    db3.sql("ALTER ROLE pgregent_pooler PASSWORD 'forgotten'")
-    db3.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'pgregent_pooler'")
+    # A fault that only ordinary roles meet.
+    db3.run("sed -i '1i host all app,pgregent_probe all reject' /etc/postgresql/*/main/pg_hba.conf")
+    db3.sql("SELECT pg_reload_conf()")
+    db3.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename IN ('app', 'pgregent_probe')")
     with pytest.raises(psycopg2.OperationalError):
         ask(site.application, DSN, "SELECT 1")
     wait_for(lambda: db1.status()["path"]["state"] == "broken", "a broken path", every=0.5)

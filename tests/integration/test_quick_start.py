@@ -2,6 +2,7 @@
 import psycopg2
 import pytest
 
+import pools
 from lab import postgres
 from lab.installation import DSN, PASSWORD, Installation, ask, commands
 from lab.installation import PAGE, TOKEN, follow  # noqa: F401  Other scripts import them from here.
@@ -30,7 +31,7 @@ def check_security(client, machines, dsn):
     db1 = machines[0]
     assert db1.value("SELECT count(*) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)"
                      " WHERE client_addr IS NOT NULL AND NOT ssl") == 0
-    assert db1.value("SELECT count(*) FROM pg_authid WHERE rolname ~ '^pgregent' AND rolpassword ~ '^SCRAM'") == 4
+    assert db1.value("SELECT count(*) FROM pg_authid WHERE rolname ~ '^pgregent' AND rolpassword ~ '^SCRAM'") == 3
     if int(postgres.version()) >= 14:  # Before, createuser makes an MD5 password, and init says so.
         methods = db1.sql("SELECT DISTINCT auth_method FROM pg_hba_file_rules WHERE type = 'hostssl'")
         assert methods == [("scram-sha-256",)]
@@ -64,11 +65,11 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
 
     check_poolers(site.application, machines, DSN)
     check_security(site.application, machines, DSN)
-    db1.sql(f"CREATE ROLE later LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE later OWNER later")
-    later = f"{DSN} host={db2.address} user=later dbname=later"
-    assert ask(site.application, later, "SELECT current_user") == "later"
+    pools.check_nothing_is_in_the_databases(db1)
 
     client = site.client()
+    pools.check_changes_reach_every_pooler(site, db1)
+    assert client.failures() == []
     assert site.wait_healthy(can_fail_over=True) is db1
     with site.without_power(db1):
         client.wait_write(other_than=db1.address)

@@ -232,9 +232,6 @@ def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
     wait_for(lambda: ask(client, f"{dsn} dbname=app_ro", "SELECT pg_is_in_recovery()"), "a read pool", every=0.2)
 
     new.sql("CREATE DATABASE shop TEMPLATE template0")
-    assert "in shop." in new.run(f"pgregent {'init' if new is db1 else 'join'} --yes")
-    wait_for(lambda: db3.sql("SELECT 1 FROM pg_database WHERE datname = 'shop'"), "db3 has the database", every=0.2)
-    assert "Add the pools shop, shop_ro" in db3.run("pgregent join --yes")
     wait_for(lambda: ask(client, f"{dsn} host=10.0.0.13 port=6432 dbname=shop_ro", "SELECT pg_is_in_recovery()"),
              "a read pool for the new database", every=0.2)
 

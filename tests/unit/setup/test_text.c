@@ -12,6 +12,7 @@
 
 #include "controller/config/specification.h"
 #include "setup/network.h"
+#include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/spec_edit.h"
 #include "setup/system.h"
@@ -114,6 +115,22 @@ static void test_rerouting_keeps_other_options(void **state)
     assert_null(entry_option("password='host=x'", "host"));
 }
 
+static long limit_of(json_t *limits, const char *name)
+{
+    return strtol(json_string_value(json_object_get(limits, name)), NULL, 10);
+}
+
+static void test_three_poolers_fit_the_server(void **state)
+{
+    (void)state;
+    for (long connections = 17; connections < 2000; connections++) {
+        json_t *limits = pooler_limits(connections);
+        assert_in_range(limit_of(limits, "default_pool_size") * 2 * 3, 1, connections - 10);
+        assert_in_range(limit_of(limits, "max_db_connections") * 3, 1, connections - 10);
+        assert_in_range(limit_of(limits, "max_user_connections") * 3, 1, connections - 10);
+    }
+}
+
 static void test_pools_take_no_name_that_is_in_use(void **state)
 {
     static const char *const databases[] = {"app", "shop", "shop_ro", "odd name", "pgbouncer", "far", NULL};
@@ -199,6 +216,7 @@ int main(void)
         cmocka_unit_test(test_routes_advance_unless_entries_follow_them),
         cmocka_unit_test(test_ini_edit_comments_out_what_it_replaces),
         cmocka_unit_test(test_rerouting_keeps_other_options),
+        cmocka_unit_test(test_three_poolers_fit_the_server),
         cmocka_unit_test(test_pools_take_no_name_that_is_in_use),
         cmocka_unit_test(test_spec_edits_fit_what_the_controllers_print),
     };

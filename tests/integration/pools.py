@@ -1,0 +1,73 @@
+"""Checks of the users and databases that the agents keep for PgBouncer. They share the labs of other tests."""
+import psycopg2
+
+from lab.installation import DSN, PASSWORD, ask
+from lab.waits import NotYet, wait_for
+
+LONG = "x" * 63
+ODD = 'café "1"; a=b'
+
+
+def login(site, machine, user="app", database="app", password=PASSWORD):
+    """(user, database, whether it is a standby), or the error."""
+    dsn = psycopg2.extensions.make_dsn(DSN, host=machine.address, user=user, dbname=database, password=password)
+    try:
+        return tuple(ask(site.application, dsn,
+                         "SELECT ARRAY[current_user::text, current_database(), pg_is_in_recovery()::text]"))
+    except psycopg2.OperationalError as error:
+        return str(error)
+
+
+def wait_login(site, wanted, *arguments):
+    """Through every pooler. @wanted is the result of login(), or a part of its error."""
+    def look():
+        for machine in site.machines:
+            found = login(site, machine, *arguments)
+            if found != wanted and not (isinstance(wanted, str) and wanted in found):
+                raise NotYet(f"{machine.name}: {found}")
+        return True
+    wait_for(look, f"a login with {arguments} gives {wanted}", every=0.2)
+
+
+def run_each(primary, *statements):
+    primary.sql("SET password_encryption = 'scram-sha-256'; " + "; ".join(statements))
+
+
+def check_changes_reach_every_pooler(site, primary):
+    """Also that of a standby whose replay stands still."""
+    lagging = site.others(primary)[0]
+    lagging.run("""echo '"own" "secret"' >>/etc/pgbouncer/userlist.txt""")
+    leaving = ["dropped", "expired", "renamed", "locked", "member"]
+    odd_role = ODD.replace('"', '""')
+    run_each(primary, *(f"CREATE ROLE \"{name}\" LOGIN PASSWORD '{PASSWORD}'"
+                        for name in (*leaving, odd_role, "line\nbreak", "changed")),
+             *(f'CREATE DATABASE "{name}"'
+               for name in ("it's", "a\nb", "pgbouncer", "*", odd_role, LONG, "shop", "shop_ro")))
+    wait_login(site, ("changed", "shop_ro", "false"), "changed", "shop_ro")
+    wait_login(site, ("changed", "shop_ro", "true"), "changed", "shop_ro_ro")
+    wait_login(site, (ODD, "app", "true"), ODD, "app_ro")
+    wait_login(site, ("member", LONG, "false"), "member", LONG)
+    for name in ("template1", "mistyped"):
+        wait_login(site, f"no such database: {name}", "app", name)
+
+    lagging.sql("SELECT pg_wal_replay_pause()")
+    run_each(primary, "DROP ROLE dropped", "ALTER ROLE expired VALID UNTIL '2000-01-01'",
+             "ALTER ROLE renamed RENAME TO new_name", "ALTER ROLE locked NOLOGIN", "CREATE ROLE admins IN ROLE postgres",
+             "GRANT admins TO member", "ALTER ROLE changed PASSWORD 'other'")
+    wait_login(site, ("changed", "app", "false"), "changed", "app", "other")
+    for name in (*leaving, "changed"):
+        wait_login(site, "authentication failed", name)
+    lagging.sql("SELECT pg_wal_replay_resume()")
+    assert '"own" "secret"' in lagging.path("/etc/pgbouncer/userlist.txt").read_text()
+
+    wait_login(site, ("app", "shop", "false"), "app", "shop")  # Each pooler now has an idle connection to it.
+    run_each(primary, *(f'DROP DATABASE "{name}"' for name in ("shop", "it's", "a\nb", "pgbouncer", "*", odd_role, LONG)))
+    wait_login(site, "no such database: shop", "app", "shop")
+
+
+def check_nothing_is_in_the_databases(primary):
+    def look():
+        return not any(primary.sql("SELECT 1 FROM pg_namespace WHERE nspname ~ 'pgregent'", database)
+                       for database in ("app", "postgres", "template1"))
+    wait_for(look, "no schema of pgregent's", every=0.5)
+    primary.run("cd /; runuser -u postgres -- pg_dump --create app >/tmp/dump; ! grep -i pgregent /tmp/dump")

@@ -1,0 +1,188 @@
+/* PgBouncer's lists of users and databases, and how the agent writes them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "agent/files.h"
+#include "agent/pool_files.h"
+#include "agent/pool_lists.h"
+#include "cluster/pool_lists.h"
+
+#define NOTE         ", kept by pgregent-agent. Put your own lines outside.\n"
+#define USERS(lines) USERS_BEGIN NOTE lines USERS_END "\n"
+#define POOLS(lines) DATABASES_BEGIN NOTE lines DATABASES_END "\n"
+#define BARRED       "\"" BARRED_VERIFIER "\""
+#define WRITE        " = host=a port=1\n"
+#define READ         " = host=b,c port=2 dbname="
+#define APP          "app" WRITE "app_ro" READ "app\n"
+#define SIXTY        "012345678901234567890123456789012345678901234567890123456789"
+
+/* Each of @names with @value. */
+static json_t *catalog(const char *value, const char *const *names)
+{
+    json_t *object = json_object();
+    for (; *names != NULL; names++) {
+        (void)json_object_set_new_nocheck(object, *names, json_string(value));
+    }
+    return object;
+}
+#define CATALOG(value, ...) catalog(value, (const char *const[]){__VA_ARGS__, NULL})
+
+static void check_users(const char *text, json_t *roles, int64_t now_s, const char *wanted)
+{
+    char *merged = user_list_merge(text, roles, now_s), *again = user_list_merge(merged, roles, now_s);
+    assert_string_equal(merged, wanted);
+    assert_string_equal(again, wanted);
+    free(merged);
+    free(again);
+    json_decref(roles);
+}
+
+static void check_pools(const char *text, json_t *databases, const char *settings, const char *wanted)
+{
+    char *merged = database_list_merge(text, databases, settings);
+    assert_string_equal(merged, wanted);
+    char *again = database_list_merge(merged, databases, settings);
+    assert_string_equal(again, wanted);
+    free(merged);
+    free(again);
+    json_decref(databases);
+}
+
+static void test_the_operators_users_stay_and_win(void **state)
+{
+    (void)state;
+    check_users("; mine\n\"own\" \"secret\"", CATALOG("md5x", "app", "own"), 0,
+                "; mine\n\"own\" \"secret\"\n" USERS("\"app\" \"md5x\"\n"));
+    check_users(USERS("\"app\" \"md5x\"\n") "\"app\" \"secret\"\n", CATALOG("md5x", "app"), 0,
+                USERS("") "\"app\" \"secret\"\n");
+}
+
+static void test_a_role_that_has_left_is_barred_for_a_day(void **state)
+{
+    const char *barred = USERS("\"a\"\"b\" " BARRED " ; until 86405\n");
+    (void)state;
+    check_users(USERS("\"a\"\"b\" \"md5x\"\n"), json_object(), 5, barred);
+    check_users(barred, json_object(), 86404, barred);
+    check_users(barred, json_object(), 86405, USERS(""));
+    check_users(barred, CATALOG("md5y", "a\"b"), 6, USERS("\"a\"\"b\" \"md5y\"\n"));
+    check_users(barred, CATALOG("", "a\"b"), 86405, USERS("\"a\"\"b\" " BARRED "\n"));
+}
+
+static void test_no_role_breaks_the_list(void **state)
+{
+    char huge[3000] = "";
+    (void)state;
+    check_users("", CATALOG("md5x", "a\n" USERS_END, "\" \"", "caf\xe9"), 0,
+                USERS("\"\"\" \"\"\" \"md5x\"\n\"caf\xe9\" \"md5x\"\n"));
+    check_users("", CATALOG(memset(huge, 'x', sizeof huge - 1), "app"), 0, USERS("\"app\" " BARRED "\n"));
+}
+
+static void test_pools_come_and_go_with_the_present_routes(void **state)
+{
+    (void)state;
+    check_pools(POOLS(APP), CATALOG("", "shop"), "", POOLS("shop" WRITE "shop_ro" READ "shop\n"));
+    check_pools("* = host=a port=1\n", CATALOG("", "app"), "",
+                "* = host=a port=1\n" POOLS("app" WRITE "app_ro = host=a port=1 dbname=app\n"));
+    json_t *databases = CATALOG("", "app");
+    assert_null(database_list_merge(POOLS(""), databases, "old = host=z port=9\n"));
+    json_decref(databases);
+}
+
+static void test_the_operators_entries_stay_and_win(void **state)
+{
+    (void)state;
+    check_pools("far = host=z port=9\n" POOLS(APP) "[users]\napp = pool_mode=session\n", CATALOG("", "app"),
+                "", "far = host=z port=9\n" POOLS(APP) "[users]\napp = pool_mode=session\n");
+    check_pools(
+        POOLS("app = host=a port=1 pool_size=3\napp_ro" READ "app\nalias = host=a port=1 dbname=app\n"),
+        CATALOG("", "app", "alias"), "",
+        POOLS("app_ro" READ "app\n") "app = host=a port=1 pool_size=3\nalias = host=a port=1 dbname=app\n");
+    check_pools(POOLS(APP), CATALOG("", "app", "shop"),
+                "[databases]\nshop = host=z dbname=old\n[pgbouncer]\napp = 1\n", POOLS(APP));
+}
+
+static void test_no_database_breaks_the_list(void **state)
+{
+    (void)state;
+    check_pools(
+        POOLS(APP),
+        CATALOG("", "app", "*", "pgbouncer", "it's", "a b", "caf\xe9", "[a]", "a\nb", "pgregent_reload_test"),
+        "", POOLS(APP));
+    check_pools(POOLS(APP), CATALOG("", "app", "app_ro", SIXTY "x"), "",
+                POOLS("app" WRITE "app_ro" WRITE "app_ro_ro" READ "app_ro\n" SIXTY "x" WRITE));
+}
+
+static void write_at_time(const char *path, const char *text, time_t when)
+{
+    assert_true(file_replace(path, text, false));
+    assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){{when, 0}, {when, 0}}, 0), 0);
+}
+
+static bool update(const struct agent_config *config)
+{
+    json_t *roles = CATALOG("md5x", "app"), *databases = CATALOG("", "app");
+    bool is_reload_due = false;
+    assert_int_equal(pool_files_update(config, roles, databases, &is_reload_due, NULL), ERR_OK);
+    json_decref(roles);
+    json_decref(databases);
+    return is_reload_due;
+}
+
+static void test_the_files_wait_for_the_hook(void **state)
+{
+    static struct agent_config config = {.cluster = "main", .run_dir = "/tmp/pgregent-pools-XXXXXX"};
+    char text[1024];
+    (void)state;
+    assert_non_null(mkdtemp(config.run_dir));
+    const char *routes = text_format(config.pooler_routes, PATH_SIZE_MAX, "%s/routes", config.run_dir);
+    const char *users = text_format(config.pooler_users, PATH_SIZE_MAX, "%s/users", config.run_dir);
+    const char *lease = TEXT("%s.main.lease", routes), *due = TEXT("%s/" RELOAD_DUE_FILE, config.run_dir);
+    write_at_time(routes, POOLS(APP "dropped" WRITE), 1);
+    write_at_time(users, USERS(""), 1);
+
+    int lock = open(config.run_dir, O_RDONLY | O_CLOEXEC);
+    assert_int_equal(flock(lock, LOCK_EX), 0);
+    assert_false(update(&config));
+    assert_int_equal(close(lock), 0);
+    write_at_time(lease, "token", time(NULL));
+    assert_false(update(&config));
+    assert_false(path_exists(due));
+
+    write_at_time(lease, "token", 1); /* From before a power failure. */
+    assert_true(update(&config));
+    assert_true(path_exists(due));
+    assert_string_equal(file_head(routes, text, sizeof text), POOLS(APP));
+    assert_string_equal(file_head(users, text, sizeof text), USERS("\"app\" \"md5x\"\n"));
+    assert_false(update(&config));
+
+    assert_int_equal(unlink(due), 0);
+    write_at_time(users, "", 1); /* The first list is left to a restart. */
+    assert_false(update(&config));
+    assert_false(path_exists(due));
+    assert_string_equal(file_head(users, text, sizeof text), USERS("\"app\" \"md5x\"\n"));
+    assert_true(tree_remove(config.run_dir));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_operators_users_stay_and_win),
+        cmocka_unit_test(test_a_role_that_has_left_is_barred_for_a_day),
+        cmocka_unit_test(test_no_role_breaks_the_list),
+        cmocka_unit_test(test_pools_come_and_go_with_the_present_routes),
+        cmocka_unit_test(test_the_operators_entries_stay_and_win),
+        cmocka_unit_test(test_no_database_breaks_the_list),
+        cmocka_unit_test(test_the_files_wait_for_the_hook),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
