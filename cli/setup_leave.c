@@ -182,8 +182,8 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
             "one first, or pass --force.");
     }
     plan_warn(setup,
-              "Commits will be on fewer standbys than now%s. The command waits for durability.degrade_after.",
-              n_able == 0 ? ": on none" : "");
+              "Commits will wait for %s. That takes durability.degrade_after, and so does this command.",
+              n_able == 0 ? "no standby" : "fewer standbys");
     return ERR_OK;
 }
 

@@ -113,6 +113,7 @@ static bool leads_to_primary(const struct leave *leave, const char *restored, co
 {
     struct setup setup = leave->setup;
     setup.primary_host = "";
+    setup.host.keeps_local_pools = false;
     bool is_local = json_object_get(takeover_entries(&setup, restored), name) != NULL;
     if (leave->outcome == OUTCOME_ALONE || entry_option(route, "host") == NULL) {
         return is_local;

@@ -117,7 +117,7 @@ static bool plan_settings(struct leave *leave)
             ? "RESTART PostgreSQL as a read-only standby that follows no primary, since another node may be the primary."
         : leave_owns_upstream(leave)
             ? "PostgreSQL keeps its data as a read-only standby, and STOPS FOLLOWING the primary."
-            : "PostgreSQL stays a standby, with your primary_conninfo.";
+            : "PostgreSQL stays a standby, and primary_conninfo stays as it is.";
     plan_add(
         setup,
         "Remove pgregent's settings from %s and postgresql.auto.conf. Your changes stay, and so do settings "

@@ -12,10 +12,11 @@ struct pair {
     const char *cert, *key;
 };
 
+/* standalone.crt is pgregent's, as `leave` has kept it. */
 bool has_own_certificate(struct session *session)
 {
     return session_holds(session, "current_setting('ssl')::bool"
-                                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|^" TLS_DIR "/)'");
+                                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|/standalone[.]crt$|^" TLS_DIR "/)'");
 }
 
 static int refuse_passphrase(char *buffer, int size, int is_writing, void *data)

@@ -102,13 +102,13 @@ const char *undo_settings(const char *text, const json_t *written, bool is_copy)
 /* As the controllers do in a release (controller/steps/release.c). */
 static bool is_own_auto_setting(const char *line, const void *data)
 {
-    static const char frozen_or_fenced[] =
+    static const char ours[] =
         "wal_receiver_status_interval=0,recovery_min_apply_delay=0,max_standby_streaming_delay=0,restore_command=,"
-        "default_transaction_read_only=on,session_preload_libraries=pgregent_fenced";
+        "default_transaction_read_only=on,session_preload_libraries=pgregent_fenced,synchronized_standby_slots=";
     const char *name = name_of(line), *value = value_of(line);
     (void)data;
     return text_lists("pgregent.stamp,wal_receiver_timeout,wal_retrieve_retry_interval", name) ||
-           text_lists(frozen_or_fenced, text_printf("%s=%s", name, value)) ||
+           text_lists(ours, text_printf("%s=%s", name, value)) ||
            (text_lists("primary_slot_name,synchronized_standby_slots", name) &&
             strstr(value, "pgregent_") != NULL);
 }
