@@ -22,7 +22,7 @@ find_read_route() {
 #                        keeps it, or else a space; the name
 #   writers              the WORDs of those that lead to the primary, without `*`
 #   wildcard             w or r if the hook routes `*`
-#   has_readers          true or false
+#   has_readers          true or false, as is has_test_entry
 #   read_route           where readers should go
 #   file_problem         why some clients would not be moved; empty if all are
 #   file_warning         what `check` should mention
@@ -30,7 +30,10 @@ read_databases() {
     local text parts IFS=$IFS
     [[ -r $PGBOUNCER_INI ]] || try_later "$(id -un) cannot read $PGBOUNCER_INI on $HOSTNAME. Check PGBOUNCER_INI."
     find_read_route
-    old_text=$(sed '/^pgregent_reload_test = /d' <"$PGBOUNCER_INI") # Left by a `pause` that was killed.
+    old_text=$(<"$PGBOUNCER_INI") has_test_entry=false
+    if [[ $old_text == 'pgregent_reload_test = '* ]]; then # Left by a `pause` that was killed.
+        old_text=${old_text#*$'\n'} has_test_entry=true
+    fi
     text=$(printf '%s\n' "$old_text" |
         WRITE_ROUTE="$PGREGENT_PRIMARY_HOST $PGREGENT_PRIMARY_PORT" READ_ROUTE=$read_route FILE=$PGBOUNCER_INI \
             WRITERS=${PGBOUNCER_DATABASES:-} READERS=${PGBOUNCER_READONLY:-} SUFFIX=${PGBOUNCER_READONLY_SUFFIX:-} \
@@ -47,6 +50,7 @@ read_databases() {
         # Sets `options` to the connection string without host and port, and `dbname`. Returns 0 for a syntax error.
         function read_options(rest,    key, value) {
             options = dbname = ""
+            if (match(rest, /^ host=[0-9A-Za-z.:,-]+ port=[0-9]+( |$)/)) rest = substr(rest, RLENGTH + 1) # For speed.
             for (; match(rest, /^[ \t\r]*[a-z_]+[ \t]*=[ \t]*/); rest = substr(rest, RLENGTH + 1)) {
                 key = substr(rest, 1, RLENGTH)
                 rest = substr(rest, RLENGTH + 1)
@@ -91,9 +95,9 @@ read_databases() {
             next
         }
         {
-            name = key = substr($0, 1, RLENGTH)
-            gsub(/^[ \t]+|[ \t]*=$/, "", name)
-            if (index(name, q)) name = substr(name, 2, length(name) - 2)
+            key = substr($0, 1, RLENGTH)
+            if (index(key, q) && split(key, parts, q)) name = parts[2]
+            else if (match(key, /[^ \t=]+/)) name = substr(key, RSTART, RLENGTH)
             is_valid = read_options(substr($0, length(key) + 1))
             kind = kinds[name] = kind_of(name)
             count[kind]++

@@ -56,38 +56,43 @@ survey() {
             }
             return n
         }
-        function cell(title) { return (table, title) in column ? field[column[table, title]] "" : "" }
-        function note(name) { if (!(name in is_noted)) { is_noted[name]; names[++n_names] = name } }
+        function cell(title) { return field[column[title]] "" }
         # A database of `*` that SHOW DATABASES hides still has its pools, and may even have clients.
         function kind_of(name) {
             if (name in kind && name != "*") return kind[name]
             return wildcard_route != "" && (!(name in route) || route[name] == wildcard_route) ? kind["*"] : "o"
         }
-        function add(list, name) { if (word(name) != "") lists[list] = lists[list] "\037" word(name) }
+        function add(list, name) { if ((name = word(name)) != "") lists[list] = lists[list] "\037" name }
 
         !has_entries {
             if ($0 == "@") { has_entries = 1; next }
             name = entry[++n_entries] = substr($0, 3)
             kind[name] = substr($0, 1, 1)
-            is_kept[name] = substr($0, 2, 1) == "+"
+            if (/^.\+/) kept[name]
             next
         }
         /^@[A-Z]+$/ { table = substr($0, 2); width = 0; next }
         table == "" { next }
-        !width { for (i = width = read_record(); i > 0; i--) column[table, field[i]] = i; next }
+        !width {
+            split("", column)
+            for (i = width = read_record(); i > 0; i--) column[field[i]] = i
+            has_pools += table == "POOLS"
+            next
+        }
         read_record() != width { next }
         table == "CONFIG" { config[cell("key")] = cell("value") }
         table == "CLIENTS" { client_id[cell("ptr")] = cell("id") }
         table == "DATABASES" {
-            name = cell("name")
-            if (name == "pgregent_wildcard_test") { wildcard_route = cell("host") " " cell("port"); next }
-            note(name)
-            route[name] = cell("host") " " cell("port")
-            mode[name] = cell("pool_mode")
-            is_paused[name] = cell("paused") == "1"
+            actual = field[column["host"]] " " field[column["port"]]
+            if ((name = cell("name")) == "pgregent_wildcard_test") { wildcard_route = actual; next }
+            if (!(name in route)) names[++n_names] = name
+            route[name] = actual
+            if (field[column["pool_mode"]] != "") mode[name] = cell("pool_mode")
+            if (field[column["paused"]] == 1) paused[name]
+            next
         }
         table == "POOLS" {
-            note(name = cell("database"))
+            if (!((name = cell("database")) in route || name in pool_modes)) names[++n_names] = name
             pool_modes[name] = pool_modes[name] " " cell("pool_mode")
             clients[name] += cell("cl_active") + cell("cl_waiting")
             active[name] += cell("sv_active")
@@ -106,24 +111,24 @@ survey() {
             for (i = 1; i <= n_entries; i++) {
                 if (kind[name = entry[i]] == "o") continue
                 actual = name == "*" ? wildcard_route : name in route ? route[name] : ""
-                wanted = ENVIRON[kind[name] == "w" ? "WRITE_ROUTE" : "READ_ROUTE"]
+                wanted = ENVIRON[kind[name] == "w" ? "WRITE_ROUTE" : "READ_ROUTE"] ""
                 if (actual != wanted && !n_misrouted++) print "misrouted", escape(name), wanted
                 # The agent adds and removes its entries at any time, and reloads a moment later.
-                if (actual == "" && (missing == "" || is_kept[missing])) missing = name
+                if (actual == "" && (missing == "" || missing in kept)) missing = name
                 n_present += actual != ""
                 if (actual != "" && kind[name] == "w" && !is_seen[actual]++) print "route", escape(actual " " name)
             }
-            if (missing != "" && !(is_kept[missing] && n_present)) print "missing", escape(missing)
-            for (i = 1; i <= n_names; i++) {
+            if (missing != "" && !(missing in kept && n_present)) print "missing", escape(missing)
+            for (name in paused) if (kind_of(name) == "w") add("paused", name)
+            for (i = 1; has_pools && i <= n_names; i++) {
                 if ((name = names[i]) == "pgbouncer" || name == "pgregent_reload_test") continue
                 if (kind_of(name) != "w") { n_others++; continue }
-                if (is_paused[name]) add("paused", name)
                 use = servers[name] ? 2 : clients[name] ? 1 : 0
                 if (!(name in kind) || name == "*") {
                     if (use) add("created", name)
                     else if (++n_unused > 1000) continue # Each refused login can leave one behind.
                 }
-                modes = name in pool_modes ? pool_modes[name] : mode[name] != "" ? mode[name] : config["pool_mode"]
+                modes = name in pool_modes ? pool_modes[name] : name in mode ? mode[name] : config["pool_mode"]
                 add((modes ~ /session/ ? "sessions" : "transactions") use, name)
                 n_connected += use == 2
                 n_active += active[name] > 0
