@@ -41,6 +41,12 @@ static bool stands_alone(const struct leave *leave)
            strstr(read_file(POOLER_INI), "# BEGIN pgregent") != NULL;
 }
 
+/* Entries that the operator has added to pgregent's PgBouncer rely on its settings and roles. */
+static bool has_added_entries(const struct leave *leave, const char *ini)
+{
+    return leave->setup.host.pooler == POOLER_NEW && json_object_size(ini_section(ini, "databases")) > 0;
+}
+
 static void put(json_t *object, const char *key, const char *value)
 {
     (void)json_object_set_new_nocheck(object, key, json_string_nocheck(value));
@@ -155,9 +161,7 @@ static int restore_ini(const struct leave *leave, const char *ini, struct error 
     const char *restored = ini_restore(ini);
     bool is_new = leave->setup.host.pooler == POOLER_NEW;
     json_t *entries = is_new ? NULL : find_changed_entries(leave, restored);
-    /* Entries that the operator has added since rely on all of the settings. */
-    bool keeps_settings =
-        is_new && strcmp(ini, restored) != 0 && json_object_size(ini_section(restored, "databases")) > 0;
+    bool keeps_settings = strcmp(ini, restored) != 0 && has_added_entries(leave, restored);
     json_t *settings = undo_pooler_settings(ini, !keeps_settings);
     int rv = keeps_settings ? move_certificate(leave, settings, err) : ERR_OK;
     if (rv == ERR_OK && leave->outcome == OUTCOME_ALONE && json_object_size(entries) > 0) {
@@ -213,8 +217,9 @@ static int add_roles(const struct setup *setup, const char **users, struct error
 }
 
 /* A running PgBouncer gives a user who leaves its auth_file the empty password. So it is down while that changes. */
-static int restart_with_users(const struct leave *leave, bool keeps_roles, struct error *err)
+static int restart_with_users(const struct leave *leave, bool is_alone, struct error *err)
 {
+    bool keeps_roles = is_alone || has_added_entries(leave, read_file(POOLER_INI));
     const struct account user = account_choosing(POOLER_INI, &leave->setup.postgres);
     const char *path =
         json_string_value(json_object_get(ini_section(read_file(POOLER_INI), "pgbouncer"), "auth_file"));
@@ -222,7 +227,7 @@ static int restart_with_users(const struct leave *leave, bool keeps_roles, struc
     int rv = path == NULL ? ERR_NOT_FOUND : file_get_as(&user, path, &users, err);
     bool has_file = rv == ERR_OK;
     rv = rv == ERR_NOT_FOUND ? ERR_OK : rv;
-    if (rv == ERR_OK && keeps_roles && strstr(users, USERS_BEGIN) == NULL) {
+    if (rv == ERR_OK && is_alone && strstr(users, USERS_BEGIN) == NULL) {
         rv = add_roles(&leave->setup, &users, err);
     }
     rv = rv == ERR_OK ? SYSTEMCTL(err, "stop", "pgbouncer") : rv;
