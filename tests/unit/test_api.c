@@ -701,6 +701,20 @@ static void test_controllers_are_added_and_removed(void **state)
 
 /* --- Followers */
 
+static void test_only_a_name_that_is_not_in_use_is_revoked(void **state)
+{
+    struct world *world = *state;
+    expect(world, "operator", "POST /v1/revocations/pg2/add", NULL, 409, "pg2 is still a node of main");
+    expect(world, "operator", "POST /v1/revocations/c2/add", NULL, 409, "c2 is still a controller");
+    expect(world, "operator", "POST /v1/revocations/A.B/add", NULL, 400, "expected a host's name");
+    expect(world, "viewer", "POST /v1/revocations/pg9/add", NULL, 403, "");
+    expect(world, "operator", "POST /v1/revocations/pg9/restore?issued_since=100", NULL, 200, "[]");
+    expect(world, "operator", "POST /v1/revocations/pg9/add", NULL, 200, "pg9");
+    expect(world, "operator", "POST /v1/revocations/pg9/restore", NULL, 400, "issued_since");
+    expect(world, "operator", "POST /v1/revocations/pg9/restore?issued_since=100", NULL, 200, "");
+    expect(world, "viewer", "GET /v1/revocations", NULL, 200, "{\"name\":\"pg9\",\"issued_until\":99}");
+}
+
 static void test_a_follower_asks_the_leader(void **state)
 {
     struct world *world = *state;
@@ -797,6 +811,7 @@ int main(void)
         TEST(test_planned_work_reaches_the_core_in_its_words),
         TEST(test_check_shows_what_was_found),
         TEST(test_controllers_are_added_and_removed),
+        TEST(test_only_a_name_that_is_not_in_use_is_revoked),
         TEST(test_a_follower_asks_the_leader),
         TEST(test_without_a_leader_reading_goes_on),
         TEST(test_the_description_has_every_path),

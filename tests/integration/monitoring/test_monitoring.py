@@ -348,6 +348,8 @@ def test_real_answers_are_as_described(watched):
     api.post(f"{MAIN}/switchover/cancel")
     api.post(f"{MAIN}/nodes/{standby.name}/drain")
     api.post(f"{MAIN}/nodes/{standby.name}/drain", {"undo": True})
+    api.post("/v1/revocations/gone/add")
+    assert api.get("/v1/revocations")["revocations"]
     api.post("/v1/controllers/transfer")
     watched.wait_whole()
 
