@@ -5,17 +5,21 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "agent/files.h"
 #include "agent/pool_lists.h"
+#include "agent/routes.h"
 #include "base/memory.h"
 #include "cluster/pool_lists.h"
+#include "cluster/pooler_trial.h"
 
 enum { LEASE_S = 60 }; /* No pause lasts longer by default. A power failure can leave the lease behind. */
 
@@ -180,4 +184,38 @@ int pool_files_update(const struct agent_config *config, json_t *roles, json_t *
     }
     free(settings.text);
     return rv;
+}
+
+/* --- The test before a reload */
+
+/* Without an environment, so that it writes to @output and not to the journal. */
+static bool run_pgbouncer(char *settings, const char *output)
+{
+    posix_spawn_file_actions_t actions;
+    char program[] = "pgbouncer";
+    pid_t pid;
+    int status = 0;
+    (void)posix_spawn_file_actions_init(&actions);
+    (void)posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, output, O_WRONLY | O_CREAT | O_TRUNC,
+                                           0600);
+    bool has_run = posix_spawnp(&pid, program, &actions, NULL, (char *[]){program, settings, NULL},
+                                (char *[]){NULL}) == 0;
+    while (has_run && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    (void)posix_spawn_file_actions_destroy(&actions);
+    return has_run;
+}
+
+int pool_files_test(const struct agent_config *config, struct error *err)
+{
+    char *trial = TEXT("%s/pooler-trial.ini", config->run_dir), log[4096], reason[300];
+    const char *output = TEXT("%s/pooler-trial.log", config->run_dir);
+    if (*config->pooler_settings == '\0' ||
+        !file_replace(trial, TEXT(TRIAL_FORMAT, config->pooler_settings), false) ||
+        !run_pgbouncer(trial, output) || *file_tail(output, log, sizeof log) == '\0' ||
+        strstr(log, TRIAL_PASSED) != NULL) {
+        return ERR_OK;
+    }
+    return error_set(err, ERR_INVALID, "PgBouncer is not reloaded until you correct %s: %s",
+                     config->pooler_settings, pooler_log_find_error(log, reason, sizeof reason));
 }

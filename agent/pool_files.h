@@ -18,4 +18,8 @@ bool pool_files_are_hooks(const struct agent_config *config);
 int pool_files_update(const struct agent_config *config, json_t *roles, json_t *databases,
                       bool *ret_is_reload_due, struct error *err);
 
+/* Blocks, and may run in a thread. ERR_INVALID if PgBouncer finds an error in pooler.settings or what that includes. A
+ * test that cannot be made passes. */
+int pool_files_test(const struct agent_config *config, struct error *err);
+
 #endif

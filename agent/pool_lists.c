@@ -45,24 +45,27 @@ static char *text_close(struct text *text)
     return text->bytes;
 }
 
+enum place { BEFORE, INSIDE, BEHIND };
+
 /* Returns whether the line stays. One that stays in the block moves behind it. */
-typedef bool (*line_cb)(void *data, const char *line, bool is_in_block);
+typedef bool (*line_cb)(void *data, const char *line, enum place place);
 
 /* @ret_before and @ret_after are left open, so that the new block can be added to the first. */
 static void take_apart(const char *text, const char *begin, const char *end, line_cb on_line, void *data,
                        struct text *ret_before, struct text *ret_after)
 {
     char *copy = allocate_copy(text, strlen(text) + 1), *rest = copy;
-    bool is_in_block = false, has_begun = false;
+    enum place place = BEFORE;
     text_open(ret_before);
     text_open(ret_after);
     while (rest != NULL && *rest != '\0') {
         const char *line = strsep(&rest, "\n"), *start = line + strspn(line, BLANKS);
-        if (starts_with(start, begin) || starts_with(start, end)) {
-            is_in_block = starts_with(start, begin);
-            has_begun |= is_in_block;
-        } else if (on_line(data, start, is_in_block)) {
-            (void)fprintf(has_begun ? ret_after->stream : ret_before->stream, "%s\n", line);
+        if (starts_with(start, begin)) {
+            place = INSIDE;
+        } else if (starts_with(start, end)) {
+            place = place == INSIDE ? BEHIND : place;
+        } else if (on_line(data, start, place)) {
+            (void)fprintf(place == BEFORE ? ret_before->stream : ret_after->stream, "%s\n", line);
         }
     }
     free(copy);
@@ -121,19 +124,19 @@ bool role_is_listable(const char *name)
     return fits_on_line(name, NAME_LENGTH_MAX);
 }
 
-static bool read_user(void *data, const char *line, bool is_in_block)
+static bool read_user(void *data, const char *line, enum place place)
 {
     struct users *users = data;
     char name[WORD_SIZE];
     const char *rest = *line == '"' ? unquote(line, '"', name) : NULL;
-    if (rest != NULL && !is_in_block) {
+    if (rest != NULL && place != INSIDE) {
         add_key(users->operators, name);
     } else if (rest != NULL) {
         int64_t until_s = starts_with(rest, " " UNTIL) ? strtoll(rest + strlen(" " UNTIL), NULL, 10)
                                                        : users->now_s + BARRED_S;
         (void)json_object_set_new_nocheck(users->former, name, json_integer(until_s));
     }
-    return !is_in_block;
+    return place != INSIDE;
 }
 
 /* False: it gets no line. */
@@ -190,7 +193,7 @@ struct entry {
 struct pools {
     json_t *operators;           /* The names of their entries, each with its database. */
     struct entry writer, reader; /* Whose routes are copied: the first of ours, or else of theirs. */
-    bool is_in_other_section;
+    bool is_in_other_section, block_needs_heading, had_wildcard;
 };
 
 /* Whatever its manual says, PgBouncer 1.18 reads no name in quotes. The last two names are the hook's. */
@@ -256,26 +259,32 @@ static bool is_reader(const struct entry *entry)
 static bool is_as_written(const struct entry *entry)
 {
     size_t length = strlen(entry->dbname);
-    return !entry->has_other_options && strcmp(entry->name, "*") != 0 &&
-           (length == 0 || (strncmp(entry->name, entry->dbname, length) == 0 &&
-                            strcmp(entry->name + length, READ_SUFFIX) == 0));
+    return !entry->has_other_options && (length == 0 || (strncmp(entry->name, entry->dbname, length) == 0 &&
+                                                         strcmp(entry->name + length, READ_SUFFIX) == 0));
 }
 
-static bool read_pool(void *data, const char *line, bool is_in_block)
+static bool read_pool(void *data, const char *line, enum place place)
 {
     struct pools *pools = data;
     struct entry entry;
     if (*line == '[') {
         pools->is_in_other_section = !starts_with(line, "[databases]");
+        pools->block_needs_heading =
+            place == BEFORE ? pools->is_in_other_section : pools->block_needs_heading;
     }
     if (pools->is_in_other_section || strchr("[;#%", *line) != NULL) {
         return true;
     }
+    if (place == INSIDE && strcmp(TEXT("%s\n", line), NO_WILDCARD) == 0) {
+        pools->had_wildcard = true;
+        return false;
+    }
     if (!read_entry(line, &entry)) {
-        return !is_in_block;
+        return place != INSIDE;
     }
     struct entry *model = is_reader(&entry) ? &pools->reader : &pools->writer;
-    entry.is_ours = is_in_block && is_as_written(&entry);
+    entry.is_ours = place == INSIDE && is_as_written(&entry);
+    pools->had_wildcard |= entry.is_ours && strcmp(entry.name, "*") == 0;
     bool is_better = *model->host == '\0' || (entry.is_ours && !model->is_ours);
     if (is_better && is_address(entry.host) && is_address(entry.port)) {
         *model = entry;
@@ -304,6 +313,24 @@ static void add_pools(FILE *stream, const struct pools *pools, json_t *databases
     }
 }
 
+/* Only for a name that cannot be listed: `*` also serves templates and mistyped names. */
+static void add_wildcard(FILE *stream, const struct pools *pools, json_t *databases)
+{
+    const char *name;
+    json_t *value;
+    if (json_object_get(pools->operators, "*") != NULL) {
+        return;
+    }
+    json_object_foreach(databases, name, value)
+    {
+        if (name[strspn(name, PLAIN_NAME)] != '\0' && strcmp(name, "*") != 0) {
+            (void)fprintf(stream, "* = host=%s port=%s\n", pools->writer.host, pools->writer.port);
+            return;
+        }
+    }
+    (void)fputs(pools->had_wildcard ? NO_WILDCARD : "", stream);
+}
+
 char *database_list_merge(const char *text, json_t *databases, const char *settings)
 {
     struct pools pools = {.operators = json_object()};
@@ -314,16 +341,16 @@ char *database_list_merge(const char *text, json_t *databases, const char *setti
     free(put_together(&before, &after));
     pools = (struct pools){.operators = pools.operators}; /* The hook does not route those. */
     take_apart(text, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
-    bool lacks_block = strstr(text, DATABASES_BEGIN) == NULL;
     (void)fprintf(before.stream,
                   "%s" DATABASES_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n",
-                  lacks_block && pools.is_in_other_section ? "[databases]\n" : "");
+                  pools.block_needs_heading ? "[databases]\n" : "");
     json_object_foreach(databases, name, value)
     {
         if (database_is_listable(name)) {
             add_pools(before.stream, &pools, databases, name);
         }
     }
+    add_wildcard(before.stream, &pools, databases);
     (void)fputs(DATABASES_END "\n", before.stream);
     json_decref(pools.operators);
     char *merged = put_together(&before, &after);

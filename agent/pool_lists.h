@@ -17,7 +17,8 @@ bool database_is_listable(const char *name);
 char *user_list_merge(const char *text, json_t *roles, int64_t now_s);
 
 /* The keys of @databases each get a write pool and a read pool, unless @text or @settings, which is pgbouncer.ini, has
- * an entry of that name. They lead where the present entries do: routing is the hook's. NULL: there is none. */
+ * an entry of that name. They lead where the present entries do: routing is the hook's. NULL: there is none.
+ * `*` serves those that cannot be listed. */
 char *database_list_merge(const char *text, json_t *databases, const char *settings);
 
 #endif

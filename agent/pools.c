@@ -20,6 +20,7 @@ enum {
     TIMEOUT_MS = 2500,
     LOGINS_PATIENCE_MS = 1000, /* A login to a host that is gone takes longer. */
     LOGINS_POLL_MS = 10,
+    RETEST_MS = 5000, /* A test that fails writes to PgBouncer's log. */
     ROUTES_SIZE = 64 * 1024,
 };
 
@@ -51,7 +52,7 @@ static struct {
     char complaint[sizeof((struct error *)0)->message];
     unsigned n_skipped;
     uv_timer_t timer;
-    uint64_t patient_until_ms;
+    uint64_t patient_until_ms, retest_ms;
     struct { /* The thread's, while it runs. */
         uv_work_t work;
         struct agent_config config;
@@ -137,12 +138,33 @@ static void look_at_logins(uv_timer_t *timer)
     ask_console("SHOW POOLS", on_pools);
 }
 
+static void test_files(uv_work_t *work)
+{
+    (void)work;
+    (void)pool_files_test(&pools.update.config, &pools.update.err);
+}
+
+static void on_tested(uv_work_t *work, int status)
+{
+    (void)work;
+    (void)status;
+    if (pools.update.err.code != ERR_OK) {
+        complain(pools.update.err.message);
+        pools.retest_ms = clock_now_ms() + RETEST_MS;
+        end_round();
+    } else {
+        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
+        look_at_logins(NULL);
+    }
+}
+
 static void reload_if_due(void)
 {
     pools.is_reload_due |= path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
-    if (pools.is_reload_due) {
-        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
-        look_at_logins(NULL);
+    if (pools.is_reload_due && clock_now_ms() >= pools.retest_ms) {
+        pools.update.config = pools.agent->config;
+        pools.update.err.code = ERR_OK;
+        (void)uv_queue_work(pools.agent->loop, &pools.update.work, test_files, on_tested);
     } else {
         end_round();
     }
@@ -191,9 +213,10 @@ static void begin_update(const PGresult *result)
         }
     }
     if (n_skipped > pools.n_skipped) {
-        log_warning("pools.skipped",
-                    "count=%u name=%s msg=\"PgBouncer cannot list the name of this role or database\"",
-                    n_skipped, skipped);
+        log_warning(
+            "pools.skipped",
+            "count=%u name=%s msg=\"PgBouncer cannot list the name of this role or database; see docs/pools.md\"",
+            n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
     (void)uv_queue_work(pools.agent->loop, &pools.update.work, update_files, on_updated);

@@ -12,4 +12,7 @@
 #define ZERO_KEY        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 #define BARRED_VERIFIER "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$" ZERO_KEY ":" ZERO_KEY
 
+/* A reload keeps a `*` that has left the file. One with an unknown option serves nothing. The hook skips this line. */
+#define NO_WILDCARD "* = no_such_database=1\n"
+
 #endif

@@ -12,12 +12,14 @@
 
 #include "base/clock.h"
 #include "cluster/old_lookup.h"
+#include "cluster/pooler_trial.h"
 #include "cluster/privileged_roles.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
 #include "setup/units.h"
 
+#define TRIAL_FILE     "/run/pgregent-pgbouncer-trial.ini"
 #define POOLER_SECTION "\npooler:\n"
 #define OLD_USER       "\nauth_user = " LOOKUP_ROLE "\n"
 #define OLD_QUERY      "\nauth_query = SELECT usename, passwd FROM " LOOKUP_FUNCTION "($1)\n"
@@ -79,8 +81,11 @@ static bool plan_lists(struct setup *setup)
               " is dropped from all databases."
             : "");
     if (*unlistable != '\0') {
-        plan_warn(setup, "PgBouncer cannot list these databases: %.300s. %s", unlistable,
-                  converts ? "So the entry * stays." : "Give them entries of your own: see docs/pools.md.");
+        plan_warn(
+            setup,
+            "PgBouncer cannot list these databases: %.300s. They get no read pool, and the entry * serves "
+            "them, as it does templates and mistyped names.",
+            unlistable);
     }
     if (*members != '\0') {
         plan_warn(
@@ -138,19 +143,9 @@ static const char *mark_entries(const char *routes)
                : text_printf(DATABASES_BEGIN "\n%s\n" DATABASES_END "\n", text_trim(routes));
 }
 
-/* One with further options is the operator's. */
 static const char *remove_wildcard(const char *routes)
 {
-    struct text text;
-    text_begin(&text);
-    for (char **line = text_split(routes, '\n'); *line != NULL; line++) {
-        int length = 0;
-        (void)sscanf(*line, "* = host=%*s port=%*[0-9] %n", &length);
-        if (length == 0 || (*line)[length] != '\0') {
-            text_add(&text, "%s\n", *line);
-        }
-    }
-    return text_end(&text);
+    return text_replace(routes, NO_WILDCARD, "");
 }
 
 static int remove_lookup(const struct setup *setup, struct error *err)
@@ -158,7 +153,7 @@ static int remove_lookup(const struct setup *setup, struct error *err)
     struct account user = account_choosing(POOLER_INI, &setup->postgres);
     const char *ini = text_replace(text_replace(read_file(POOLER_INI), OLD_USER, "\n"), OLD_QUERY, "\n"),
                *users;
-    int rv = *find_unlistable(setup) == '\0' ? pooler_edit_routes(setup, remove_wildcard, err) : ERR_OK;
+    int rv = pooler_edit_routes(setup, remove_wildcard, err);
     rv = rv == ERR_OK ? file_edit(POOLER_INI, ini, err) : rv;
     rv = rv == ERR_OK ? file_get_as(&user, pooler_auth_file(), &users, err) : rv;
     if (rv != ERR_OK || strstr(ini, LOOKUP_ROLE) != NULL) { /* The operator has edited those lines. */
@@ -172,6 +167,23 @@ static int remove_lookup(const struct setup *setup, struct error *err)
         }
     }
     return file_edit_as(&user, pooler_auth_file(), text_end(&text), err);
+}
+
+/* The running PgBouncer may be older than a mistake in its file. Its messages can quote a password. */
+static int test_settings(const struct setup *setup, struct error *err)
+{
+    const char *output = "";
+    int rv = file_put(TRIAL_FILE, text_printf(TRIAL_FORMAT, POOLER_INI), 0, 0, 0644, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    (void)account_run(&setup->postgres, ARGUMENTS("pgbouncer", TRIAL_FILE), &output, NULL);
+    (void)unlink(TRIAL_FILE);
+    return strstr(output, TRIAL_PASSED) != NULL
+               ? ERR_OK
+               : error_set(err, ERR_REFUSED,
+                           "PgBouncer could not start again, because of an error in " POOLER_INI
+                           "\nDETAIL: PgBouncer's log names the line.");
 }
 
 static pid_t find_process(void)
@@ -202,7 +214,8 @@ static int restart_pooler(struct error *err)
 
 static int run_lists(struct setup *setup, struct error *err)
 {
-    int rv = pooler_edit_routes(setup, mark_entries, err);
+    int rv = test_settings(setup, err);
+    rv = rv == ERR_OK ? pooler_edit_routes(setup, mark_entries, err) : rv;
     rv = rv == ERR_OK ? configure_agent(setup, err) : rv;
     rv = rv == ERR_OK ? await_lists(setup, err) : rv;
     rv = rv == ERR_OK && pooler_is_of_old_release(setup) ? remove_lookup(setup, err) : rv;

@@ -88,6 +88,7 @@ read_databases() {
         /^# (BEGIN|END) pgregent databases/ { is_kept = $2 == "BEGIN" }
         /^[ \t]*\[[a-z]+\][ \t\r]*([;#].*)?$/ { is_databases = $0 ~ /^[ \t]*\[databases\]/; next }
         !is_databases || /^[ \t\r]*([;#].*)?$/ { next }
+        $0 == "* = no_such_database=1" { next } # How the agent takes `*` from a running PgBouncer.
         !match($0, entry) {
             # With a list, a name that hides here is reported as missing.
             if (n_listed) next

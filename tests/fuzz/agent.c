@@ -154,14 +154,17 @@ static void merge_lists(const char *text)
     json_t *names = json_pack("{s:s}", "postgres", "md5x");
     (void)json_object_set_new_nocheck(names, name, json_string_nocheck(name));
     char *users = user_list_merge(text, names, 1), *users_again = user_list_merge(users, names, 1);
-    char *pools = database_list_merge(text, names, "");
-    char *pools_again = pools == NULL ? NULL : database_list_merge(pools, names, "");
     assert(strcmp(users, users_again) == 0);
-    assert(pools_again == NULL || strcmp(pools, pools_again) == 0);
     free(users);
     free(users_again);
-    free(pools);
-    free(pools_again);
+    char *pools[3] = {database_list_merge(text, names, "")};
+    for (int i = 1; i < 3 && pools[i - 1] != NULL; i++) {
+        pools[i] = database_list_merge(pools[i - 1], names, "");
+    }
+    assert(pools[2] == NULL || strcmp(pools[1], pools[2]) == 0);
+    for (int i = 0; i < 3; i++) {
+        free(pools[i]);
+    }
     json_decref(names);
     free(name);
 }

@@ -47,8 +47,8 @@ def check_changes_reach_every_pooler(site, primary):
     wait_login(site, ("changed", "shop_ro", "true"), "changed", "shop_ro_ro")
     wait_login(site, (ODD, "app", "true"), ODD, "app_ro")
     wait_login(site, ("member", LONG, "false"), "member", LONG)
-    for name in ("template1", "mistyped"):
-        wait_login(site, f"no such database: {name}", "app", name)
+    for name in (ODD, "it's"):
+        wait_login(site, ("app", name, "false"), "app", name)
 
     lagging.sql("SELECT pg_wal_replay_pause()")
     run_each(primary, "DROP ROLE dropped", "ALTER ROLE expired VALID UNTIL '2000-01-01'",
@@ -62,7 +62,18 @@ def check_changes_reach_every_pooler(site, primary):
 
     wait_login(site, ("app", "shop", "false"), "app", "shop")  # Each pooler now has an idle connection to it.
     run_each(primary, *(f'DROP DATABASE "{name}"' for name in ("shop", "it's", "a\nb", "pgbouncer", "*", odd_role, LONG)))
-    wait_login(site, "no such database: shop", "app", "shop")
+    for name in ("shop", "template1", "mistyped"):
+        wait_login(site, f"no such database: {name}", "app", name)
+
+
+def check_a_misspelt_setting_is_not_loaded(site, primary):
+    """A reload would reset all settings behind it, TLS among them."""
+    primary.run("sed -i '/^# BEGIN pgregent settings/a max_client_con = 500' /etc/pgbouncer/pgbouncer.ini")
+    run_each(primary, f"CREATE ROLE patient LOGIN PASSWORD '{PASSWORD}'")
+    wait_for(lambda: "max_client_con" in primary.run("journalctl -u pgregent-agent"), "the agent names it", every=0.3)
+    assert ask(site.application, f"{DSN} host={primary.address} sslmode=require", "SELECT 1") == 1
+    primary.run("sed -i '/^max_client_con =/d' /etc/pgbouncer/pgbouncer.ini")
+    wait_login(site, ("patient", "app", "false"), "patient")
 
 
 def check_nothing_is_in_the_databases(primary):

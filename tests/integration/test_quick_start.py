@@ -68,6 +68,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     pools.check_nothing_is_in_the_databases(db1)
 
     client = site.client()
+    pools.check_a_misspelt_setting_is_not_loaded(site, db1)
     pools.check_changes_reach_every_pooler(site, db1)
     assert client.failures() == []
     assert site.wait_healthy(can_fail_over=True) is db1

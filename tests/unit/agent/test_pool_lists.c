@@ -111,13 +111,20 @@ static void test_the_operators_entries_stay_and_win(void **state)
                 "[databases]\nshop = host=z dbname=old\n[pgbouncer]\napp = 1\n", POOLS(APP));
 }
 
+static void test_the_wildcard_lasts_while_a_name_needs_it(void **state)
+{
+    (void)state;
+    check_pools(POOLS(APP), CATALOG("", "app", "it's", "a b", "caf\xe9", "[a]", "a\nb"), "",
+                POOLS(APP "*" WRITE));
+    check_pools(POOLS(APP "*" WRITE), CATALOG("", "app"), "", POOLS(APP NO_WILDCARD));
+    check_pools(POOLS(APP NO_WILDCARD), CATALOG("", "app", "a b"), "", POOLS(APP "*" WRITE));
+    check_pools(POOLS(APP) "*" WRITE, CATALOG("", "app", "a b"), "", POOLS(APP) "*" WRITE);
+}
+
 static void test_no_database_breaks_the_list(void **state)
 {
     (void)state;
-    check_pools(
-        POOLS(APP),
-        CATALOG("", "app", "*", "pgbouncer", "it's", "a b", "caf\xe9", "[a]", "a\nb", "pgregent_reload_test"),
-        "", POOLS(APP));
+    check_pools(POOLS(APP), CATALOG("", "app", "*", "pgbouncer", "pgregent_reload_test"), "", POOLS(APP));
     check_pools(POOLS(APP), CATALOG("", "app", "app_ro", SIXTY "x"), "",
                 POOLS("app" WRITE "app_ro" WRITE "app_ro_ro" READ "app_ro\n" SIXTY "x" WRITE));
 }
@@ -181,6 +188,7 @@ int main(void)
         cmocka_unit_test(test_no_role_breaks_the_list),
         cmocka_unit_test(test_pools_come_and_go_with_the_present_routes),
         cmocka_unit_test(test_the_operators_entries_stay_and_win),
+        cmocka_unit_test(test_the_wildcard_lasts_while_a_name_needs_it),
         cmocka_unit_test(test_no_database_breaks_the_list),
         cmocka_unit_test(test_the_files_wait_for_the_hook),
     };
