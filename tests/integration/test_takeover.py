@@ -27,9 +27,8 @@ auth_file = /etc/pgbouncer/userlist.txt
 pool_mode = transaction
 {setting}
 END
-systemctl reset-failed pgbouncer
-systemctl restart pgbouncer
 """
+LOCAL_POOLER = POOLER.format(entry="host=127.0.0.1", setting="") + "systemctl restart pgbouncer"
 DATA = """
 SET password_encryption = 'scram-sha-256';
 CREATE ROLE shipper LOGIN REPLICATION PASSWORD 'secret';
@@ -44,8 +43,8 @@ runuser -u postgres -- pg_basebackup -d 'host=10.0.0.11 user=shipper password=se
 systemctl start {unit}
 """
 OWN_CERTIFICATE = """
-printf "ssl_cert_file = '/etc/own.crt'\\nssl_key_file = '/etc/own.key'\\n" >>{etc}/postgresql.conf
-systemctl restart {unit}
+printf "ssl = on\\nssl_cert_file = '/etc/own.crt'\\nssl_key_file = '/etc/own.key'\\n" >>{etc}/postgresql.conf
+systemctl reload {unit}
 """
 GIVEN = "--server-cert /etc/own.crt --server-key /etc/own.key"
 
@@ -82,8 +81,7 @@ def ask(client, dsn, query):
 
 
 def plan_with(machine, entry, setting="", expect=0):
-    machine.run(POOLER.format(entry=entry, setting=setting))
-    return machine.run("pgregent init --dry-run", expect=expect)
+    return machine.run(POOLER.format(entry=entry, setting=setting) + "pgregent init --dry-run", expect=expect)
 
 
 def check_logins(db1):
@@ -133,7 +131,7 @@ def test_survey_finds_the_clients_that_would_break(lab):
     db2.run(STANDBY.format(**vars(db2)))
     wait_for(lambda: db1.sql("SELECT 1 FROM pg_stat_replication WHERE replay_lsn > '0/0'"), "a standby", every=0.2)
     check_consumer_is_no_standby(db1)
-    db2.run(POOLER.format(entry="host=127.0.0.1", setting=""))
+    db2.run(LOCAL_POOLER)
     plan = db1.run("pgregent init --dry-run")
     assert "keep leading to this host's server" in plan and "Move PgBouncer" not in plan, plan
 
@@ -151,7 +149,7 @@ def test_balancer_over_poolers_and_own_certificates_outlast_switchover_and_failo
     machines = db1, db2, db3 = boot(lab, 3)
     db2.run(STANDBY.format(**vars(db2)) + OWN_CERTIFICATE.format(**vars(db2)))
     for machine in machines:
-        machine.run(POOLER.format(entry="host=127.0.0.1", setting=""))
+        machine.run(LOCAL_POOLER)
     client, balancer = lab.host("client", "10.0.3.1"), lab.host("balancer", "10.0.2.1")
     config = "defaults\n mode tcp\n timeout connect 2s\n timeout client 1h\n timeout server 1h\n"
     for path, port in (("primary", 5000), ("replica", 5001)):
