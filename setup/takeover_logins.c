@@ -28,7 +28,7 @@ struct comparison {
     const char *user;      /* The system user that it runs as. */
     json_t *rules, *roles; /* A role also has "held": the enum secret of auth_file, if it is in there. */
     const char **databases;
-    bool has_tls;
+    bool has_tls, has_host_names;
     json_t *admitted; /* Roles that gain access, as keys. */
     /* The entry at hand, with the rules for its connections now and afterwards. */
     const char *name, *forced_user, *password, *auth_user, *auth_database;
@@ -66,6 +66,8 @@ static int read_facts(struct comparison *it, struct error *err)
     it->roles = read_rows(&session, ROLES_SQL);
     it->databases = session_column(&session, "SELECT datname FROM pg_database WHERE datallowconn ORDER BY 1");
     it->has_tls = session_holds(&session, "current_setting('ssl')::bool");
+    it->has_host_names = session_holds(&session, "EXISTS (SELECT FROM pg_hba_file_rules WHERE netmask IS NULL"
+                                                 " AND address NOT IN ('all', 'samehost', 'samenet'))");
     (void)account_run(&root_account,
                       ARGUMENTS("systemctl", "show", "--property=User", "--value", "pgbouncer"), &unit_user,
                       NULL);
@@ -84,12 +86,13 @@ static int read_facts(struct comparison *it, struct error *err)
     return session_close(&session);
 }
 
-/* NULL: it has none. */
-static const char *find_host_name(const char *address)
+/* NULL: it has none, or no rule needs it. Without a name server, the lookup takes many seconds. */
+static const char *find_host_name(const struct comparison *it, const char *address)
 {
     struct addrinfo *found = NULL;
     char name[NI_MAXHOST];
-    if (getaddrinfo(address, NULL, &(struct addrinfo){.ai_flags = AI_NUMERICHOST}, &found) != 0) {
+    if (!it->has_host_names ||
+        getaddrinfo(address, NULL, &(struct addrinfo){.ai_flags = AI_NUMERICHOST}, &found) != 0) {
         return NULL;
     }
     int rv = getnameinfo(found->ai_addr, found->ai_addrlen, name, sizeof name, NULL, 0, NI_NAMEREQD);
@@ -100,7 +103,7 @@ static const char *find_host_name(const char *address)
 static json_t *rules_before(const struct comparison *it, const char *source)
 {
     const struct hba_client client = {.address = *source == '\0' ? NULL : source,
-                                      .host_name = *source == '\0' ? NULL : find_host_name(source),
+                                      .host_name = *source == '\0' ? NULL : find_host_name(it, source),
                                       .has_tls = it->has_tls && strcmp(it->sslmode, "disable") != 0,
                                       .is_same_host = true};
     struct hba_client plain = client;
@@ -117,7 +120,7 @@ static json_t *rules_after(const struct comparison *it, bool is_same_host)
 {
     const struct bundle *bundle = &it->setup->bundle;
     const struct hba_client client = {.address = bundle->address,
-                                      .host_name = find_host_name(bundle->address),
+                                      .host_name = find_host_name(it, bundle->address),
                                       .has_tls = strcmp(it->sslmode, "disable") != 0,
                                       .is_same_host = is_same_host};
     json_t *rules = hba_filter(it->rules, &client);
