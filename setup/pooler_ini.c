@@ -180,8 +180,7 @@ static bool is_free(const char *name, json_t *all, json_t *reserved)
            json_object_get(reserved, name) == NULL;
 }
 
-/* As the pgbouncer hook sees it with PGBOUNCER_READONLY_SUFFIX. */
-static bool is_read_pool(const char *name, const char *entry)
+bool entry_is_read_pool(const char *name, const char *entry)
 {
     const char *database = entry_option(entry, "dbname");
     size_t length = strlen(name), suffix = strlen(READ_SUFFIX);
@@ -202,7 +201,7 @@ json_t *pools_missing(json_t *entries, const char *const *databases, json_t *res
     json_object_foreach(all, name, value)
     {
         const char *entry = json_string_value(value), *reader = text_printf("%s" READ_SUFFIX, name);
-        if (!is_read_pool(name, entry) && is_free(reader, all, reserved)) {
+        if (!entry_is_read_pool(name, entry) && is_free(reader, all, reserved)) {
             put(missing, reader,
                 entry_option(entry, "dbname") != NULL ? entry : text_printf("%s dbname=%s", entry, name));
         }

@@ -22,6 +22,8 @@ const char *ini_restore(const char *text);
 
 /* An option of an entry in [databases], without quotes; NULL if it has none. */
 const char *entry_option(const char *entry, const char *name);
+/* As the pgbouncer hook sees it with PGBOUNCER_READONLY_SUFFIX. */
+bool entry_is_read_pool(const char *name, const char *entry);
 /* The entry with another host and port. */
 const char *entry_reroute(const char *entry, const char *host, int port);
 

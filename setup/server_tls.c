@@ -15,8 +15,9 @@ struct pair {
 /* standalone.crt is pgregent's, as `leave` has kept it. */
 bool has_own_certificate(struct session *session)
 {
-    return session_holds(session, "current_setting('ssl')::bool"
-                                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|/standalone[.]crt$|^" TLS_DIR "/)'");
+    return session_holds(
+        session, "current_setting('ssl')::bool"
+                 " AND current_setting('ssl_cert_file') !~ '(snakeoil|/standalone[.]crt$|^" TLS_DIR "/)'");
 }
 
 static int refuse_passphrase(char *buffer, int size, int is_writing, void *data)

@@ -150,6 +150,30 @@ static int check_verification(const struct setup *setup, const char *ini, struct
                      "by their addresses\nHINT: Set it to verify-ca, " SKIP_HINT);
 }
 
+/* The hook logs in with a password from auth_file, over TCP if PgBouncer listens on an address. */
+static int check_console(struct setup *setup, const char *ini, struct error *err)
+{
+    json_t *settings = ini_section(ini, "pgbouncer");
+    const char *type = json_text_at(settings, "auth_type"),
+               *mode = json_text_at(settings, "client_tls_sslmode");
+    bool needs_certificate =
+        text_starts_with(mode, "verify-") && *json_text_at(settings, "listen_addr") != '\0';
+    if (needs_certificate || text_lists("cert,pam,ldap", type)) {
+        return error_set(err, ERR_REFUSED,
+                         "PgBouncer has %s = %.20s, so pgregent could not log in to its console with a "
+                         "password\nHINT: Change that setting, " SKIP_HINT,
+                         needs_certificate ? "client_tls_sslmode" : "auth_type",
+                         needs_certificate ? mode : type);
+    }
+    if (strcmp(type, "hba") == 0) {
+        plan_warn(
+            setup,
+            "PgBouncer's auth_hba_file must admit the console's new user to the database pgbouncer, from this "
+            "host and by scram-sha-256. Otherwise this command stops there, until you add that line.");
+    }
+    return ERR_OK;
+}
+
 int takeover_survey(struct setup *setup, const char *ini, struct error *err)
 {
     json_t *moved = takeover_entries(setup, ini), *entries = ini_section(ini, "databases"), *value;
@@ -167,12 +191,20 @@ int takeover_survey(struct setup *setup, const char *ini, struct error *err)
     }
     json_object_foreach(moved, name, value)
     {
+        if (entry_is_read_pool(name, json_string_value(value))) {
+            plan_warn(
+                setup,
+                "PgBouncer's entry %.64s will lead to the standbys, because its name ends in " READ_SUFFIX
+                ". If its clients write, rename it first.",
+                name);
+        }
         (void)find_destination(setup, json_text_at(entries, name), &source);
         if (source != NULL && setup->host.fate == DATA_KEPT) { /* Other data has no clients to keep. */
             (void)json_object_set_new_nocheck(sources, name, json_string(source));
         }
     }
     int rv = check_verification(setup, ini, err);
+    rv = rv == ERR_OK ? check_console(setup, ini, err) : rv;
     return rv == ERR_OK && json_object_size(sources) > 0 ? takeover_check_logins(setup, ini, sources, err)
                                                          : rv;
 }

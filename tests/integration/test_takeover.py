@@ -85,8 +85,10 @@ def plan_with(machine, entry, setting="", expect=0):
 
 
 def check_logins(db1):
+    assert "console with a password" in plan_with(db1, "host=127.0.0.1", "auth_type = cert", expect=3)
+    assert "app_ro will lead to the standbys" in plan_with(db1, "host=127.0.0.1\napp_ro = host=127.0.0.1 dbname=app")
     assert "no line would apply" in plan_with(db1, "host=127.0.0.1", "server_tls_sslmode = disable", expect=3)
-    db1.run(f"sed -i '1i host app +app localhost trust' {db1.etc}/pg_hba.conf")
+    db1.run(f"sed -i '1i host app +app 127.0.0.1/32 trust' {db1.etc}/pg_hba.conf")
     assert "Line 1 of pg_hba.conf admits it by trust" in plan_with(db1, "host=localhost user=app password=x", expect=3)
     assert "Move PgBouncer's entries app" in plan_with(db1, "host=localhost user=app password=secret")
     db1.run(f"sed -i '1c host all app 10.0.0.0/24 reject' {db1.etc}/pg_hba.conf")
