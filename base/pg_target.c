@@ -56,6 +56,7 @@ int pg_target_parse(const struct pg_target *target, PQconninfoOption **ret_optio
         {"dbname", target->dbname},
         {"passfile", target->passfile},
         {"sslmode", target->sslmode},
+        {"channel_binding", target->requires_binding ? "require" : NULL},
         {"application_name", target->application_name},
         {"replication", target->replication ? "database" : NULL},
         {"options", target->dsn == NULL ? SERVER_OPTIONS : NULL}, /* Poolers do not take them. */

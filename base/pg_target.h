@@ -18,6 +18,8 @@ struct pg_target {
     const char *passfile;
     const char *sslmode; /* "prefer": without TLS only where the server says that it has none. */
     const char *application_name;
+    /* Only SCRAM over TLS. Before libpq 16, nothing else keeps a server from asking for the clear password. */
+    bool requires_binding;
     bool replication; /* A walsender that also takes SQL: of max_wal_senders, not max_connections. */
     const char *dsn;  /* For front doors; what it says precedes the rest. */
 };

@@ -8,4 +8,7 @@
  * survives an operator's rewrite of that one. */
 #define PROBE_PASSFILE_FORMAT "probe-%s.pgpass"
 
+/* In a specification, it shows that `init` has set the cluster up. */
+#define INIT_REPLICATION_ROLE "pgregent_replicator"
+
 #endif

@@ -97,6 +97,7 @@ struct health {
     char application_name[64];
     char passfile[PATH_SIZE_MAX];
     char sslmode[16];
+    bool requires_binding;
     uint64_t login_every_ms;
     unsigned n_alerts; /* Clusters that had one at the last tick. */
     void (*observed)(void *data, const struct observation *observation);
@@ -247,6 +248,7 @@ static void open_link(struct watched *node, struct link **slot, pg_session_cb on
                                      .dbname = settings->login_dbname,
                                      .passfile = health->passfile,
                                      .sslmode = health->sslmode,
+                                     .requires_binding = health->requires_binding,
                                      .application_name = health->application_name};
     struct link *link = allocate(sizeof *link);
     link->node = node;
@@ -795,6 +797,7 @@ int health_new(const struct health_options *options, struct health **ret_health)
                    options->controller);
     (void)snprintf(health->passfile, sizeof health->passfile, "%s", options->passfile);
     (void)snprintf(health->sslmode, sizeof health->sslmode, "%s", options->sslmode);
+    health->requires_binding = options->requires_binding;
     (void)uv_timer_init(health->loop, &health->timer);
     *ret_health = health;
     return 0;

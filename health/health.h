@@ -19,6 +19,7 @@ struct health_options {
     const char *controller; /* Its name: the sessions are called "pgregent-probe/<controller>". */
     const char *passfile;   /* Empty: libpq's own. */
     const char *sslmode;
+    bool requires_binding;
     uint64_t login_every_ms; /* While all is well: a login costs both sides milliseconds. 0: 30 s. */
     /* After each answer and each change of verdict, and about once per detection.interval where nothing
      * comes; at most about 20 times a second for each node. The observation is valid during the call. */

@@ -309,6 +309,7 @@ struct pg_target action_target(const struct action *action, const struct node_sp
         .dbname = action->record.settings.login_dbname,
         .passfile = options->passfile,
         .sslmode = options->sslmode,
+        .requires_binding = options->requires_binding,
         .application_name = name,
         .replication = true, /* Gets in when max_connections are taken, and past the fence (R11). */
     };

@@ -14,6 +14,7 @@ struct executor_options {
     const char *group;      /* Id of the Raft group; stands in stamps. */
     const char *passfile;   /* "": libpq's own. */
     const char *sslmode;
+    bool requires_binding;
     const struct hook_config *hooks;
     unsigned n_hooks;
     void *data;

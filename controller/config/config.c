@@ -14,6 +14,7 @@
 
 /* Not "disable" and "allow": no password goes over the network in the clear where the server offers TLS. */
 static const char *const sslmodes[] = {"prefer", "require", "verify-ca", "verify-full", NULL};
+static const char *const bindings[] = {"prefer", "require", NULL};
 static const char *const run_ons[] = {"leader", "every", NULL};
 static const char *const log_levels[] = {"debug", "info", "warning", "error", NULL};
 static const char *const log_formats[] = {"text", "json", NULL};
@@ -179,6 +180,7 @@ static const struct key postgres_keys[] = {
     /* libpq passes over one that its group can read. */
     KEY("passfile", struct config, postgres_passfile, PATH, "", .barred_mode = S_IRWXG | S_IRWXO),
     KEY("sslmode", struct config, postgres_sslmode, CHOICE, "prefer", .words = sslmodes),
+    KEY("channel_binding", struct config, postgres_channel_binding, CHOICE, "prefer", .words = bindings),
     KEYS_END,
 };
 static const struct key raft_keys[] = {

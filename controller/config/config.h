@@ -36,6 +36,7 @@ struct config {
     char tls_key[PATH_SIZE_MAX];
     char postgres_passfile[PATH_SIZE_MAX]; /* Empty: libpq's own. */
     char postgres_sslmode[16];
+    char postgres_channel_binding[16];
     uint64_t election_timeout_ms;
     uint64_t heartbeat_ms;
     unsigned n_hooks;

@@ -467,10 +467,12 @@ int daemon_open_parts(struct daemon *daemon)
 static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct error *err)
 {
     const struct config *config = &daemon->config;
+    bool requires_binding = strcmp(config->postgres_channel_binding, "require") == 0;
     const struct health_options health = {.loop = daemon->loop,
                                           .controller = config->name,
                                           .passfile = config->postgres_passfile,
                                           .sslmode = config->postgres_sslmode,
+                                          .requires_binding = requires_binding,
                                           .observed = on_observed,
                                           .data = daemon};
     int rv = health_new(&health, &daemon->health);
@@ -494,6 +496,7 @@ static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct 
                                               .group = daemon->group,
                                               .passfile = config->postgres_passfile,
                                               .sslmode = config->postgres_sslmode,
+                                              .requires_binding = requires_binding,
                                               .hooks = config->hooks,
                                               .n_hooks = config->n_hooks,
                                               .data = daemon,

@@ -8,12 +8,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/memory.h"
-#include "base/pg_conninfo.h"
 #include "base/pg_session.h"
 #include "cluster/probe_role.h"
+#include "controller/action/frontend_login.h"
 
 enum { TIMEOUT_MS = 2000 }; /* For the login, and again for the query. The documented connect_timeout. */
 
@@ -31,9 +30,10 @@ struct attempt {
     struct pg_session *session; /* One callback is pending on it. */
     struct pg_query query;
     struct stamp primary; /* Only the names. */
-    bool uses_probe_role;
+    struct frontend_login login;
     /* For the login at the primary itself. */
-    char host[HOST_SIZE], sslmode[16], passfile[PATH_SIZE_MAX + 2 * NAME_SIZE];
+    char host[HOST_SIZE], sslmode[16];
+    bool requires_binding;
     uint32_t port;
     struct path_outcome outcome;
     attempt_cb cb; /* NULL: cancelled. */
@@ -72,14 +72,21 @@ static void fail(struct attempt *attempt, const struct error *err, const char *d
     }
     outcome->state = path_classify(err, pg_session_reached(attempt->session));
     (void)snprintf(outcome->detail, sizeof outcome->detail, "%s%s", doing, err->message);
+    if (attempt->login.is_from_init && attempt->login.is_own_role && frontend_login_was_denied(err)) {
+        outcome->state = PATH_UNTESTABLE;
+        COPY(outcome->detail, "this controller has no working password of " PROBE_ROLE
+                              "; run \"pgregent init\" or \"pgregent join\" again on each host");
+    }
     const struct pg_target target = {.host = attempt->host,
                                      .port = attempt->port,
                                      .user = PROBE_ROLE,
                                      .dbname = PROBE_DATABASE,
-                                     .passfile = attempt->passfile,
-                                     .sslmode = attempt->sslmode};
+                                     .passfile = attempt->login.passfile,
+                                     .sslmode = attempt->sslmode,
+                                     .requires_binding = attempt->requires_binding};
     struct pg_session *direct;
-    if (attempt->uses_probe_role && (outcome->state == PATH_REFUSING || outcome->state == PATH_UNTESTABLE) &&
+    if (attempt->login.is_probe_role &&
+        (outcome->state == PATH_REFUSING || outcome->state == PATH_UNTESTABLE) &&
         pg_session_open(attempt->loop, &target, TIMEOUT_MS, on_primary_login, attempt, &direct) == ERR_OK) {
         pg_session_close(attempt->session);
         attempt->session = direct;
@@ -134,21 +141,6 @@ static void on_login(struct pg_session *session, void *data, const struct error 
     }
 }
 
-/* PgBouncer has pgregent's own role in its auth_file, so that role would pass even if no other did. */
-static bool find_probe_passfile(struct attempt *attempt, const char *own_passfile,
-                                const struct settings *settings, const struct pg_conninfo *dsn)
-{
-    const char *user = pg_conninfo_get(dsn, "user"), *dbname = pg_conninfo_get(dsn, "dbname");
-    const char *slash = strrchr(own_passfile, '/');
-    if (slash == NULL || user == NULL || strcmp(user, settings->login_user) != 0 || dbname == NULL ||
-        strcmp(dbname, PROBE_DATABASE) != 0) {
-        return false;
-    }
-    (void)snprintf(attempt->passfile, sizeof attempt->passfile, "%.*s/" PROBE_PASSFILE_FORMAT,
-                   (int)(slash - own_passfile), own_passfile, settings->cluster);
-    return access(attempt->passfile, F_OK) == 0;
-}
-
 struct attempt *attempt_start(const struct executor_options *options, const struct record *record,
                               const struct frontend_spec *frontend, bool may_use_probe_role, attempt_cb cb,
                               void *data, struct path_outcome *ret_outcome)
@@ -162,18 +154,11 @@ struct attempt *attempt_start(const struct executor_options *options, const stru
     COPY(attempt->primary.node, primary->name);
     COPY(attempt->host, primary->host);
     COPY(attempt->sslmode, options->sslmode);
+    attempt->requires_binding = options->requires_binding;
 
-    struct pg_conninfo dsn;
-    char changed[PG_CONNINFO_TEXT_SIZE];
-    attempt->uses_probe_role = pg_conninfo_parse(frontend->dsn, &dsn) && may_use_probe_role &&
-                               find_probe_passfile(attempt, options->passfile, &record->settings, &dsn) &&
-                               pg_conninfo_set(&dsn, "user", PROBE_ROLE) &&
-                               pg_conninfo_set(&dsn, "passfile", attempt->passfile) &&
-                               pg_conninfo_format(&dsn, changed, sizeof changed);
-    const char *user = pg_conninfo_get(&dsn, "user");
-    COPY(attempt->outcome.user, user == NULL ? "" : user);
-    const struct pg_target target = {.dsn = attempt->uses_probe_role ? changed : frontend->dsn,
-                                     .passfile = options->passfile};
+    const struct pg_target target =
+        frontend_login_choose(options, &record->settings, frontend, may_use_probe_role, &attempt->login);
+    COPY(attempt->outcome.user, attempt->login.user);
     int code = pg_session_open(options->loop, &target, TIMEOUT_MS, on_login, attempt, &attempt->session);
     if (code == ERR_OK) {
         return attempt;

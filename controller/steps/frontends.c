@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "controller/action/frontend_login.h"
 #include "controller/steps/ledger.h"
 
 /* A hook may say that it moved the clients, and be wrong. So the leader goes in through each front door
@@ -45,6 +46,28 @@ static bool is_harmlessly_closed(const struct action *action)
     return is_guarded && action->error.code != ERR_REJECTED && action->error.code != ERR_INVALID;
 }
 
+static struct pg_target choose_login(const struct action *action, struct frontend_login *ret_login)
+{
+    const struct settings *settings = &action->record.settings;
+    return frontend_login_choose(&action->executor->options, settings, &settings->frontends[action->count],
+                                 true, ret_login);
+}
+
+static void log_in(struct action *action, int next)
+{
+    struct frontend_login login;
+    const struct pg_target target = choose_login(action, &login);
+    action_open_target(action, &target, DOOR_TIMEOUT_MS, next);
+}
+
+/* While hosts are converted or get new passwords, this controller may have no way in. `status` reports that. */
+static bool lacks_probe_role(const struct action *action)
+{
+    struct frontend_login login;
+    (void)choose_login(action, &login);
+    return login.is_from_init && frontend_login_was_denied(&action->error);
+}
+
 void run_frontends(struct action *action, int step)
 {
     enum { START, ASK, SEEN, NO_LOGIN, FAILED };
@@ -60,10 +83,7 @@ void run_frontends(struct action *action, int step)
             return;
         }
         action_rescue(action, NO_LOGIN);
-        action_open_target(action,
-                           &(struct pg_target){.dsn = record->settings.frontends[action->count].dsn,
-                                               .passfile = action->executor->options.passfile},
-                           DOOR_TIMEOUT_MS, ASK);
+        log_in(action, ASK);
         return;
     case ASK:
         action_rescue(action, FAILED);
@@ -88,7 +108,7 @@ void run_frontends(struct action *action, int step)
     }
     case NO_LOGIN:
     case FAILED:
-        if (step == NO_LOGIN && is_harmlessly_closed(action)) {
+        if (step == NO_LOGIN && (is_harmlessly_closed(action) || lacks_probe_role(action))) {
             report(action, OUTCOME_DONE, "");
             action_go(action, START);
             return;

@@ -59,12 +59,22 @@ static bool needs_checkpoint(const struct action *action)
            !MUTANT("r11-no-checkpoint");
 }
 
+static void require_binding(char conninfo[CONNINFO_SIZE])
+{
+    size_t used = strlen(conninfo);
+    (void)snprintf(conninfo + used, CONNINFO_SIZE - used, " channel_binding='require'");
+}
+
 static void start_repair(struct action *action, bool is_spread, int next)
 {
     char name[64], conninfo[CONNINFO_SIZE], route[CONNINFO_SIZE];
     (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
     (void)conninfo_format(&action->record, action->command.upstream, name, conninfo, sizeof conninfo);
     (void)conninfo_route(&action->record, action->command.upstream, name, route, sizeof route);
+    if (action->executor->options.requires_binding) { /* Whichever login the node chooses. */
+        require_binding(conninfo);
+        require_binding(route);
+    }
     hooks_repair(action, &(struct repair){.conninfo = conninfo, .route = route, .is_spread = is_spread},
                  next);
 }
