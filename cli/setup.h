@@ -78,6 +78,7 @@ int api_restore(struct cli *cli, const char *name, int64_t issued_s, struct erro
 /* --- setup_group.c: the steps that need the controllers. setup->data is the struct cli. */
 
 extern const struct step member_step, node_step, endpoints_step, routes_step;
+void survey_peers(struct setup *setup);
 /* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
 json_t *await_readiness(struct cli *cli, const struct setup *setup);
 

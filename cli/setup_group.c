@@ -5,7 +5,7 @@
 #include "cli/setup.h"
 #include "setup/pooler.h"
 
-enum { PATIENCE_MS = 60000, READINESS_MS = 30000 };
+enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
 
 static const char *status_target(const struct setup *setup)
 {
@@ -13,6 +13,25 @@ static const char *status_target(const struct setup *setup)
 }
 
 /* --- The Raft group */
+
+void survey_peers(struct setup *setup)
+{
+    json_t *group, *controller;
+    size_t i;
+    if ((setup->host.is_founder && !setup_has_done(setup, controller_step.name)) ||
+        api_ask(setup->data, "/v1/controllers", NULL, &group, NULL) != ERR_OK) {
+        return;
+    }
+    setup->peers = PEERS_CURRENT;
+    json_array_foreach(json_object_get(group, "controllers"), i, controller)
+    {
+        if (number_of(group, "format") <= FORMAT_OF_0_2_0 &&
+            number_of(controller, "format") <= FORMAT_OF_0_2_0 &&
+            strcmp(text_of(controller, "name"), setup->bundle.name) != 0) {
+            setup->peers = PEERS_OLD;
+        }
+    }
+}
 
 static bool plan_member(struct setup *setup)
 {

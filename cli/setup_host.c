@@ -14,10 +14,11 @@
 enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
 
 static const struct step *const steps[] = {
-    &start_step,  &credentials_step, &aside_step,  &clone_step, &unpack_step,    &settings_step,
-    &access_step, &restart_step,     &roles_step,  &probe_step, &login_step,     &refit_step,
-    &grant_step,  &pooler_step,      &pools_step,  &agent_step, &units_step,     &limits_step,
-    &lists_step,  &controller_step,  &member_step, &node_step,  &endpoints_step, &routes_step};
+    &start_step,     &credentials_step, &aside_step, &clone_step,      &unpack_step,  &settings_step,
+    &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,   &refit_step,
+    &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step, &agent_step,
+    &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,  &node_step,
+    &endpoints_step, &routes_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 /* --- The command line */
@@ -389,6 +390,7 @@ static int run_setup(struct cli *cli, bool is_init)
     if (prepare(cli, &setup, is_init, &err) != ERR_OK) {
         return setup_complain(&err);
     }
+    survey_peers(&setup);
     bool has_work = !setup_has_done(&setup, "invitation");
     for (int i = 0; i < STEPS_NR; i++) {
         ends[i] = plan_step(&setup, steps[i]) ? (int)json_array_size(setup.plan) : -1;

@@ -4,7 +4,7 @@
 #include "setup/server.h"
 
 /* A member gets a role's attributes with SET ROLE. The predefined roles here are as good as a superuser. */
-#define PRIVILEGED_ROLES_SQL                                                                                 \
+#define EXPOSED_ROLES_SQL                                                                                 \
     "SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_authid AS login"                 \
     " WHERE rolcanlogin AND rolpassword IS NOT NULL"                                                         \
     " AND rolname NOT IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE "')"                                    \
@@ -32,7 +32,7 @@ static const char *printable(const char *text)
 
 static void warn_of_roles(struct setup *setup, struct session *session)
 {
-    const char *roles = session_run(session, PRIVILEGED_ROLES_SQL);
+    const char *roles = session_run(session, EXPOSED_ROLES_SQL);
     if (*roles != '\0') {
         plan_warn(
             setup,

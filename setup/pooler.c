@@ -8,15 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "cluster/pool_lists.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
 #include "setup/takeover.h"
 #include "setup/units.h"
-#include "setup/verifier.h"
 
-enum { DEFAULT_PORT = 6432, CONSOLE_WAIT_MS = 15000, POLL_US = 100000 };
+enum { DEFAULT_PORT = 6432 };
 
 static const char *read_ini(void)
 {
@@ -50,21 +48,6 @@ const char *pooler_socket(void)
                : text_printf("%s/.s.PGSQL.%d", directory, pooler_port());
 }
 
-const char *pooler_console(const struct setup *setup)
-{
-    const char *ini = read_ini(), *addresses = setting_of(ini, "listen_addr", ""), *host = "127.0.0.1";
-    if (*addresses == '\0') {
-        host = setting_of(ini, "unix_socket_dir", "/tmp");
-    } else if (!text_lists(addresses, "*") && !text_lists(addresses, "0.0.0.0") &&
-               !text_lists(addresses, host)) {
-        host = text_trim(*text_split(addresses, ','));
-    }
-    /* The controller's user trusts only pgregent's CA, and the operator's PgBouncer may have another. */
-    return text_printf(
-        "host=%s port=%d user=" CONTROLLER_ROLE " dbname=pgbouncer passfile=" CONTROLLER_PASSFILE "%s", host,
-        pooler_port(), setup->host.pooler == POOLER_OWN ? " sslrootcert=/nonexistent" : "");
-}
-
 int pooler_survey(struct setup *setup, struct error *err)
 {
     const char *ini = ini_restore(read_ini());
@@ -82,7 +65,11 @@ int pooler_survey(struct setup *setup, struct error *err)
                          " does not itself set auth_file to an absolute path\nHINT: Set it, " SKIP_HINT);
     }
     const char *users = setting_of(ini, "auth_file", "");
+    struct account user = account_choosing(POOLER_INI, &setup->postgres);
     struct stat status;
+    if (file_check_as(&user, users, true, err) != ERR_OK) {
+        return ERR_REFUSED;
+    }
     if (stat(users, &status) == 0 && (status.st_mode & S_IRWXO) != 0) {
         return error_set(err, ERR_REFUSED,
                          "%s is open to every user, and pgregent would add a password to it\nHINT: Make it "
@@ -104,7 +91,6 @@ int pooler_survey(struct setup *setup, struct error *err)
 static json_t *choose_settings(const struct setup *setup, const char *ini)
 {
     bool is_new = setup->host.pooler == POOLER_NEW, verifies = is_new && setup->bundle.verifies;
-    const char *admins = setting_of(ini, "admin_users", "");
     const struct {
         const char *name, *value;
         bool is_always; /* Also for the operator's PgBouncer, unless that sets it. */
@@ -136,10 +122,6 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
             (void)json_object_set_new(settings, wanted[i].name, json_string(wanted[i].value));
         }
     }
-    if (!text_lists(admins, CONTROLLER_ROLE)) {
-        (void)json_object_set_new(settings, "admin_users",
-                                  json_sprintf("%s%s" CONTROLLER_ROLE, admins, *admins == '\0' ? "" : ", "));
-    }
     return settings;
 }
 
@@ -167,42 +149,11 @@ static bool plan_pooler(struct setup *setup)
     } else if (setup->host.pooler == POOLER_OWN) {
         plan_add(setup,
                  "Move PgBouncer's entries %s to " POOLER_ROUTES
-                 ", where they follow the primary. Add the user " CONTROLLER_ROLE ", and reload it with:\n%s",
+                 ", where they follow the primary. Reload it with:\n%s",
                  list_keys(takeover_entries(setup, ini)),
                  text_trim(pools_format(choose_settings(setup, ini))));
     }
     return setup->host.pooler != POOLER_NONE;
-}
-
-/* PgBouncer needs the very verifier that PostgreSQL has, and one that an operator has set has a random salt. */
-static const char *find_controller_verifier(const struct setup *setup)
-{
-    struct session session = session_open(setup, "postgres", NULL);
-    const char *verifier =
-        session_run(&session, "SELECT rolpassword FROM pg_authid WHERE rolname = '" CONTROLLER_ROLE "'"
-                              " AND rolpassword ~ '^SCRAM-SHA-256[$:+/=0-9A-Za-z]+$'");
-    (void)session_close(&session);
-    /* A delayed standby may have none yet, or an old one. */
-    return *verifier != '\0' && !setup->host.is_delayed ? verifier
-                                                        : verifier_format(setup->bundle.controller_password);
-}
-
-static int add_users(const struct setup *setup, const char *path, struct error *err)
-{
-    const char *old;
-    struct text text;
-    int rv = file_get(path, &old, err);
-    if (rv != ERR_OK) {
-        return rv;
-    }
-    text_begin(&text);
-    for (char **line = text_split(old, '\n'); *line != NULL; line++) {
-        if (!text_starts_with(*line, "\"" CONTROLLER_ROLE "\"")) {
-            text_add(&text, "%s\n", *line);
-        }
-    }
-    text_add(&text, "\"" CONTROLLER_ROLE "\" \"%s\"\n", find_controller_verifier(setup));
-    return file_edit(path, text_end(&text), err);
 }
 
 /* The hook replaces the file. An entry can hold a password, so only PgBouncer's group may read it. The
@@ -216,29 +167,6 @@ static int write_routes(const struct setup *setup, const char *text, struct erro
     mode_t mode = setup->host.pooler == POOLER_NEW ? 0660 : 0640;
     int rv = directory_make(path_parent(POOLER_ROUTES), controller.uid, setup->postgres.gid, 02750, err);
     return rv == ERR_OK ? file_put(POOLER_ROUTES, text, controller.uid, setup->postgres.gid, mode, err) : rv;
-}
-
-static int wait_for_console(const struct setup *setup, struct error *err)
-{
-    const char *conninfo =
-        text_printf("%s password=%s passfile=/nonexistent sslrootcert=/nonexistent connect_timeout=5",
-                    pooler_console(setup), quote_setting(setup->bundle.controller_password));
-    for (uint64_t start_ms = clock_now_ms();; (void)usleep(POLL_US)) {
-        PGconn *conn = PQconnectdb(conninfo);
-        bool is_in = PQstatus(conn) == CONNECTION_OK;
-        const char *reason = text_trim(PQerrorMessage(conn));
-        PQfinish(conn);
-        if (is_in) {
-            return ERR_OK;
-        }
-        if (clock_now_ms() - start_ms > CONSOLE_WAIT_MS) {
-            return error_set(
-                err, ERR_REJECTED,
-                "could not log in to PgBouncer's console: %.300s\nDETAIL: The user " CONTROLLER_ROLE
-                " must be admitted to the database pgbouncer. See PgBouncer's log.",
-                reason);
-        }
-    }
 }
 
 /* The agent adds the other databases, with these routes. */
@@ -269,11 +197,9 @@ static int run_pooler(struct setup *setup, struct error *err)
         return error_set(err, ERR_REFUSED, POOLER_INI " has no [pgbouncer] section");
     }
     rv = write_routes(setup, is_new ? first_entries(setup) : pools_format(moved), err);
-    rv = rv == ERR_OK ? add_users(setup, setting_of(ini, "auth_file", POOLER_USERS), err) : rv;
     rv = rv == ERR_OK ? file_edit(POOLER_INI, edited, err) : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "enable", "pgbouncer") : rv;
-    rv = rv == ERR_OK ? SYSTEMCTL(err, is_new ? "restart" : "reload-or-restart", "pgbouncer") : rv;
-    return rv == ERR_OK ? wait_for_console(setup, err) : rv;
+    return rv == ERR_OK ? SYSTEMCTL(err, is_new ? "restart" : "reload-or-restart", "pgbouncer") : rv;
 }
 
 const struct step pooler_step = {"pooler", plan_pooler, run_pooler, false};

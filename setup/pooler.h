@@ -17,8 +17,6 @@ int pooler_port(void);
 const char *pooler_auth_file(void);
 /* NULL: it has none, or shares its port with other processes. */
 const char *pooler_socket(void);
-/* How the hook logs in to the console. */
-const char *pooler_console(const struct setup *setup);
 
 /* Replaces the text of POOLER_ROUTES by what @edit makes of it. */
 int pooler_edit_routes(const struct setup *setup, const char *(*edit)(const char *), struct error *err);

@@ -117,6 +117,30 @@ const char *ini_edit(const char *text, json_t *settings, json_t *moved, const ch
     return has_settings ? include_routes(result, routes_file) : NULL;
 }
 
+const char *ini_set(const char *text, const char *key, const char *value)
+{
+    static const char begin[] = "# BEGIN pgregent settings", end[] = "# END pgregent settings";
+    struct text edited;
+    const char *section = "databases", *old, *setting = text_printf("%s = %s\n", key, value);
+    bool lacks_block = strstr(text, begin) == NULL, is_ours = false;
+    text_begin(&edited);
+    for (char **line = text_split(text, '\n'); *line != NULL; line++) {
+        const char *found = read_line(*line, &section, &old);
+        bool is_main = strcmp(section, "pgbouncer") == 0;
+        bool is_replaced = is_main && found != NULL && strcmp(found, key) == 0;
+        is_ours = strcmp(*line, begin) == 0 || (is_ours && strcmp(*line, end) != 0);
+        if (!is_replaced || !is_ours) {
+            text_add(&edited, "%s%s\n", is_replaced ? REPLACED : "", *line);
+        }
+        if (is_main && (lacks_block || is_ours)) {
+            text_add(&edited, "%s", lacks_block ? block_format("settings", setting) : setting);
+            setting = "";
+            lacks_block = false;
+        }
+    }
+    return text_end(&edited);
+}
+
 const char *ini_restore(const char *text)
 {
     struct text restored;

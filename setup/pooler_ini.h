@@ -15,6 +15,8 @@ bool ini_has_include(const char *text);
 /* Sets the keys of @settings in [pgbouncer], takes those of @moved out of [databases], and includes @routes_file.
  * The lines that this replaces stay as comments. NULL: there is no [pgbouncer] section. */
 const char *ini_edit(const char *text, json_t *settings, json_t *moved, const char *routes_file);
+/* Sets one more key in [pgbouncer], as ini_edit() would have. */
+const char *ini_set(const char *text, const char *key, const char *value);
 /* Release 0.2.0 included @routes_file at the very end. Moves that to where ini_edit() puts it, unless it was edited. */
 const char *ini_advance_routes(const char *text, const char *routes_file);
 /* Undoes ini_edit(). */

@@ -309,10 +309,11 @@ int server_restart(const struct setup *setup, struct error *err)
 
 const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file)
 {
-    return text_printf(
-        "host=%s port=%d user=" REPLICATION_ROLE " passfile=" REPLICATION_PASSFILE " sslmode=%s%s",
-        quote_setting(host), port, setup->bundle.verifies ? "verify-full sslrootcert=" : "require",
-        setup->bundle.verifies ? ca_file : "");
+    return text_printf("host=%s port=%d user=" REPLICATION_ROLE " passfile=" REPLICATION_PASSFILE
+                       " channel_binding=require sslmode=%s%s",
+                       quote_setting(host), port,
+                       setup->bundle.verifies ? "verify-full sslrootcert=" : "require",
+                       setup->bundle.verifies ? ca_file : "");
 }
 
 /* A run that was killed between the stop and the start of a restart has left the server down. */

@@ -1,8 +1,8 @@
 /* The steps that configure and start the agent and the controller, and this host's part of the specification. */
 #include <string.h>
 
+#include "setup/console.h"
 #include "setup/install_paths.h"
-#include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/spec_edit.h"
 #include "setup/units.h"
@@ -131,7 +131,9 @@ static const char *controller_configuration(const struct setup *setup)
              "  - {name: %s, peer: %s, api: %s}\n",
              name, peer, api);
     text_add(&text, "tls: {ca: tls/ca.crt, cert: tls/controller.crt, key: tls/controller.key}\n");
-    text_add(&text, "postgres: {passfile: pgpass, sslmode: %s}\nagents: {enabled: true}\n", sslmode);
+    text_add(&text,
+             "postgres: {passfile: pgpass, sslmode: %s, channel_binding: require}\nagents: {enabled: true}\n",
+             sslmode);
     if (setup->host.pooler != POOLER_NONE) {
         text_add(&text,
                  "\nhooks:\n  - name: " POOLER_HOOK "\n    command: " PGREGENT_HOOKSDIR "/pgbouncer\n"
@@ -139,8 +141,8 @@ static const char *controller_configuration(const struct setup *setup)
                  "      PGBOUNCER_ADMIN: %s\n      PGBOUNCER_INI: " POOLER_ROUTES "\n"
                  "      PGBOUNCER_READONLY_SUFFIX: " READ_SUFFIX "\n"
                  "      PGBOUNCER_SERVER_LOGIN: user=" CONTROLLER_ROLE
-                 " dbname=postgres passfile=" CONTROLLER_PASSFILE " sslmode=%s\n",
-                 quote_yaml(pooler_console(setup)), sslmode);
+                 " dbname=postgres passfile=" CONTROLLER_PASSFILE " sslmode=%s channel_binding=require\n",
+                 quote_yaml(console_conninfo(setup)), sslmode);
     }
     return text_end(&text);
 }

@@ -75,6 +75,9 @@ struct wishes {
     bool replaces_data, skips_pooler, pooler_follows;
 };
 
+/* The other controllers of the group. */
+enum peers { PEERS_UNKNOWN, PEERS_CURRENT, PEERS_OLD /* One may run release 0.2.0. */ };
+
 struct setup {
     struct bundle bundle;
     struct host host;
@@ -84,6 +87,7 @@ struct setup {
     json_t *plan, *warnings; /* Arrays of text. */
     const char *primary_host;
     int primary_port;
+    enum peers peers;
     void *data; /* The caller's, for its own steps. */
 };
 
@@ -140,6 +144,6 @@ const char *first_specification(const struct setup *setup);
 /* The steps, in their order. */
 extern const struct step start_step, credentials_step, aside_step, clone_step, unpack_step, settings_step,
     access_step, restart_step, roles_step, probe_step, login_step, grant_step, refit_step, pooler_step,
-    pools_step, agent_step, units_step, limits_step, lists_step, controller_step;
+    pools_step, binding_step, console_step, agent_step, units_step, limits_step, lists_step, controller_step;
 
 #endif

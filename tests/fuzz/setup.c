@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "setup/bundle.h"
+#include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/login.h"
 #include "setup/pooler_ini.h"
@@ -60,6 +61,16 @@ static void check_ini(const char *text)
     }
 }
 
+static void check_console(const char *text)
+{
+    const char *ini = ini_set(text, "auth_type", "hba"), *users = user_list_set(text, "a", "b");
+    (void)user_list_find(text, "a");
+    if (strstr(text, "pgregent") == NULL) {
+        assert(strcmp(ini_restore(ini), ini_restore(text)) == 0);
+        assert(strcmp(user_list_find(users, "a"), "b") == 0);
+    }
+}
+
 /* A file that pgregent has not touched keeps every line. */
 static void check_undo(const char *text)
 {
@@ -76,6 +87,7 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
 {
     const char *text = keep_memory(strndup((const char *)bytes, length));
     check_token(text);
+    check_console(text);
     check_bundle(text);
     check_ini(text);
     check_undo(text);

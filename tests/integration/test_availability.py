@@ -2,6 +2,7 @@
 share one installation, and each leaves it healthy."""
 import concurrent.futures
 import contextlib
+import re
 
 import psycopg2
 import pytest
@@ -56,7 +57,18 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
         assert db3.sql("SELECT 1 FROM pg_proc WHERE proname = 'get_auth'", "app")
         assert "RESTART PgBouncer" in machine.run(f"pgregent {command} --yes")
         site.wait_healthy()
+        if machine is db3:  # The leader has no password of the probe role, and two poolers refuse its own.
+            if db1.status()["leader"] != db2.name:
+                db1.run("pgregent controller transfer db2")
+            wait_problem(db1, "pooler db3 cannot be tested")
+            site.make_primary(db1)
+            site.make_primary(db3)
     assert [pids(machine)[0] for machine in site.machines] == running
+    for machine in site.machines:
+        password = machine.path("/etc/pgregent/pgpass").read_text().strip().rpartition(":")[2]
+        for database in ("postgres", "pgbouncer"):
+            assert re.search("login rejected|not allowed", pools.login(site, machine, "pgregent", database, password))
+        assert "channel_binding: require" in machine.path("/etc/pgregent/pgregent.yaml").read_text()
     pools.check_nothing_is_in_the_databases(db3)
     pools.wait_login(site, "no such database: template1", "app", "template1")
     pools.wait_login(site, "authentication failed", "nobody")

@@ -197,7 +197,8 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
     if db1.status()["leader"] == db2.name:
         db1.run("pgregent controller transfer db3")
     wait_for(lambda: "not tested as an ordinary role" in db1.run("pgregent check main"), "a warning", every=1)
-    assert levels(wait_tested_as(db1, "pgregent")) == []
+    wait_for(lambda: [it["state"] for it in db1.status().get("path", {}).get("frontends", [])] == ["untestable"] * 3,
+             "pgregent's own password goes to no pooler", every=0.5)
     db2.run("pgregent join --yes")
     site.wait_healthy()
     db1.run("pgregent check main")

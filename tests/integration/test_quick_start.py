@@ -43,9 +43,9 @@ def check_security(client, machines, dsn):
         assert machine.path("/etc/pgregent/ca").exists() == (machine is db1)
         secrets = machine.run("cd /etc/pgregent; stat -c '%n %U %a' *pgpass setup.json tls/*.key").splitlines()
         assert sorted(secrets) == [
-            "pgpass pgregent 600", "probe-main.pgpass pgregent 600", "replication.pgpass postgres 600",
-            "setup.json root 600", "tls/agent.key postgres 600", "tls/controller.key pgregent 600",
-            "tls/operator.key root 600", "tls/server.key postgres 600"]
+            "console.pgpass pgregent 600", "pgpass pgregent 600", "probe-main.pgpass pgregent 600",
+            "replication.pgpass postgres 600", "setup.json root 600", "tls/agent.key postgres 600",
+            "tls/controller.key pgregent 600", "tls/operator.key root 600", "tls/server.key postgres 600"]
         password = machine.path("/etc/pgregent/pgpass").read_text().strip().rpartition(":")[2]
         assert password not in machine.run("journalctl; cat /var/log/postgresql/*")
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "controller/config/specification.h"
+#include "setup/console.h"
 #include "setup/network.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
@@ -104,6 +105,28 @@ static void test_ini_edit_comments_out_what_it_replaces(void **state)
                         ";pgregent: admin_users = me\napp = 1\n");
     assert_string_equal(ini_restore(edited), ini);
     assert_null(ini_edit("[databases]\n", NULL, NULL, "/routes"));
+}
+
+static void test_one_more_setting_is_undone_with_the_others(void **state)
+{
+    const char *old = "[users]\nauth_type = x\n[pgbouncer]\nauth_type = md5\n";
+    const char *set = ini_set(ini_set(ini_set(old, "auth_type", "trust"), "a", "1"), "auth_type", "hba");
+    (void)state;
+    assert_string_equal(set,
+                        "[users]\nauth_type = x\n[pgbouncer]\n# BEGIN pgregent settings\nauth_type = hba\n"
+                        "a = 1\n# END pgregent settings\n;pgregent: auth_type = md5\n");
+    assert_string_equal(ini_restore(set), old);
+}
+
+static void test_user_is_set_outside_the_block_of_the_agent(void **state)
+{
+    const char *block = "; BEGIN pgregent roles\n\"a\" \"0\"\n; END pgregent roles\n";
+    const char *added = user_list_set(block, "a", "1");
+    (void)state;
+    assert_null(user_list_find(block, "a"));
+    assert_string_equal(added, text_printf("%s\"a\" \"1\"\n", block));
+    assert_string_equal(user_list_set("\"a\" \"1\"\n\"ab\" \"2\"", "a", "3"), "\"a\" \"3\"\n\"ab\" \"2\"\n");
+    assert_string_equal(user_list_find(added, "a"), "1");
 }
 
 static void test_rerouting_keeps_other_options(void **state)
@@ -215,6 +238,8 @@ int main(void)
         cmocka_unit_test(test_edit_keeps_mode_link_and_first_version),
         cmocka_unit_test(test_routes_advance_unless_entries_follow_them),
         cmocka_unit_test(test_ini_edit_comments_out_what_it_replaces),
+        cmocka_unit_test(test_one_more_setting_is_undone_with_the_others),
+        cmocka_unit_test(test_user_is_set_outside_the_block_of_the_agent),
         cmocka_unit_test(test_rerouting_keeps_other_options),
         cmocka_unit_test(test_three_poolers_fit_the_server),
         cmocka_unit_test(test_pools_take_no_name_that_is_in_use),

@@ -1,0 +1,19 @@
+/* Who may use PgBouncer's console. Its user can change the settings of a process that runs as postgres, so it is no role
+ * of PostgreSQL, and each host has a password of its own. */
+#ifndef SETUP_CONSOLE_H
+#define SETUP_CONSOLE_H
+
+#include "setup/pooler.h"
+
+#define CONSOLE_USER     "pgregent_console"
+#define CONSOLE_PASSFILE ETC_DIR "/console.pgpass"
+#define POOLER_HBA       POOLER_DIR "/pgregent_hba.conf"
+
+/* How the hook logs in. */
+const char *console_conninfo(const struct setup *setup);
+
+/* These leave the agent's block of an auth_file alone. The first returns NULL if @user has no line. */
+const char *user_list_find(const char *text, const char *user);
+const char *user_list_set(const char *text, const char *user, const char *verifier);
+
+#endif
