@@ -106,10 +106,10 @@ class Machine:
     def __init__(self, lab, name, address, version=None, package=None):
         self.host = lab.host(name, address)
         self.name, self.address = name, address
-        self.version = version or postgres.version()
-        self.data = f"/var/lib/postgresql/{self.version}/main"
-        self.etc = f"/etc/postgresql/{self.version}/main"
-        self.unit = f"postgresql@{self.version}-main"
+        version = version or postgres.version()
+        self.data = f"/var/lib/postgresql/{version}/main"
+        self.etc = f"/etc/postgresql/{version}/main"
+        self.unit = f"postgresql@{version}-main"
         self._place = self.host.directory / "machine"
         self._init = None
         self._boots = 0
@@ -119,8 +119,12 @@ class Machine:
             (self._place / directory).mkdir()
         shutil.copy(package or packages.built(), self._place / "upper/root")
         (self._place / "upper/first-boot").write_text(
-            FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name, version=self.version))
+            FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name, version=version))
         self.power_on()
+
+    @property
+    def version(self):
+        return self.etc.split("/")[3]
 
     def power_on(self):
         """Returns at once. The next command waits for the boot."""
