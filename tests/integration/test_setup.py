@@ -69,7 +69,7 @@ systemctl start {unit}
 """
 
 INIT_POINTS = ["file.setup.json", "ca.drafted", "file.agent.key", "credentials", "file.postgresql.conf", "settings",
-               "access", "restart.stopped", "restart", "roles", "probe", "login", "lookup", "file.pgbouncer.ini",
+               "access", "restart.stopped", "restart", "roles", "probe", "login", "file.pgbouncer.ini",
                "pooler", "pools", "console", "agent", "controller", "node", "endpoints", "routes"]
 CLONE_POINTS = ["credentials", "aside.copied", "aside", "clone.copied", "clone", "unpack.moving", "unpack", "access",
                 "restart", "controller", "member"]
