@@ -10,6 +10,7 @@ from lab.cluster import SETTINGS
 from lab.controllers import CLUSTER, Controllers
 from lab.frontends import PgBouncer
 from lab.hosts import wait_for
+from lab.installation import Installation
 from lab.writer import Writer
 
 SEGMENT = 16 << 20
@@ -176,3 +177,39 @@ def test_archiving_goes_on_after_a_switchover_that_is_rolled_back(lab, servers):
     name = site.primary.value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
     wait_for((site.archive / name).exists, "archiving goes on sooner than PostgreSQL resumes it", timeout=45, every=0.2)
     site.group.stop()
+
+
+@pytest.mark.on_request
+@pytest.mark.timeout(600)
+def test_systemd_cuts_no_file_short_on_hosts_from_init(lab):
+    """Each host has an archive of its own."""
+    site, seconds = Installation(lab), 4
+    db1, db2, _ = site.machines
+    for machine in site.machines:
+        machine.run("install -d -o postgres /srv/archive; cat >/srv/cp; chmod 755 /srv/cp",
+                    SLOW_CP.format(seconds=seconds))
+        machine.run(f"cat >>{machine.etc}/postgresql.conf",
+                    "archive_mode = on\narchive_command = 'test ! -f /srv/archive/%f && /srv/cp %p /srv/archive/%f'\n")
+    db1.run("pgregent restart main")
+    client = site.client()
+
+    def begin_file():
+        primary = site.wait_healthy()
+        path = primary.value("SELECT '/srv/archive/' || pg_walfile_name(pg_switch_wal() - 1)")
+        wait_for(lambda: primary.run(f"ls {path}"), "its copy has begun", timeout=60, every=0.1)
+        return primary
+
+    begin_file().run("pgregent restart main --node db1")
+    begin_file().run("pgregent switchover main --to db2 --yes --wait")
+    assert begin_file() is db2
+    site.restart(db2)
+    primary = begin_file()
+    print(f"the longest wait of a client: {client.longest_gap():.2f} s")
+    assert client.longest_gap() < seconds and db1.status()["archive"]["gap"] is None
+    site.kill_postmaster(primary)
+    client.wait_write(other_than=primary.address)
+    site.wait_healthy()
+    find_short = "find /srv/archive -name '????????????????????????' -size -16384k"
+    wait_for(lambda: not any(machine.run(find_short).strip() for machine in site.machines), "all files are whole",
+             timeout=60, every=0.5)
+    assert site.verdict().sound
