@@ -2,9 +2,7 @@
  * controllers' own role used the console, and passed PgBouncer from any address. */
 #include "setup/console.h"
 
-#include <fcntl.h>
 #include <string.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -19,25 +17,12 @@
 
 enum { PASSWORD_BYTES = 24, WAIT_MS = 15000, POLL_US = 100000 };
 
-static const char *read_file(const char *path)
-{
-    const char *text;
-    (void)file_get(path, &text, NULL);
-    return text;
-}
-
-static const char *setting_of(const char *ini, const char *name, const char *fallback)
-{
-    const char *value = json_string_value(json_object_get(ini_section(ini, "pgbouncer"), name));
-    return value != NULL ? value : fallback;
-}
-
 const char *console_conninfo(const struct setup *setup)
 {
-    const char *ini = read_file(POOLER_INI), *addresses = setting_of(ini, "listen_addr", ""),
+    const char *ini = file_text(POOLER_INI), *addresses = ini_setting(ini, "listen_addr", ""),
                *host = "127.0.0.1";
     if (*addresses == '\0') {
-        host = setting_of(ini, "unix_socket_dir", "/tmp");
+        host = ini_setting(ini, "unix_socket_dir", "/tmp");
     } else if (!text_lists(addresses, "*") && !text_lists(addresses, "0.0.0.0") &&
                !text_lists(addresses, host)) {
         host = text_trim(*text_split(addresses, ','));
@@ -111,8 +96,8 @@ struct console {
     const char *users_path;
     const char *password; /* "": there is none yet. */
     bool has_old_hook;    /* It still logs in as the controllers' role. */
-    bool
-        admits_controllers; /* Those of release 0.2.0 confirm a switchover through each frontend, as that role. */
+    /* Those of release 0.2.0 confirm a switchover through each frontend, as that role. */
+    bool admits_controllers;
     struct files now;
 };
 
@@ -120,10 +105,10 @@ static int inspect(const struct setup *setup, struct console *ret, struct error 
 {
     *ret = (struct console){.chooser = account_choosing(POOLER_INI, &setup->postgres),
                             .password = "",
-                            .has_old_hook = strstr(read_file(CONTROLLER_FILE), OLD_LOGIN) != NULL,
-                            .now = {.ini = read_file(POOLER_INI), .hba = read_file(POOLER_HBA)}};
+                            .has_old_hook = strstr(file_text(CONTROLLER_FILE), OLD_LOGIN) != NULL,
+                            .now = {.ini = file_text(POOLER_INI), .hba = file_text(POOLER_HBA)}};
     credentials_reread(CONSOLE_PASSFILE, ":" CONSOLE_USER ":", "\n", &ret->password);
-    ret->users_path = setting_of(ret->now.ini, "auth_file", POOLER_USERS);
+    ret->users_path = ini_setting(ret->now.ini, "auth_file", POOLER_USERS);
     int rv = file_get_as(&ret->chooser, ret->users_path, &ret->now.users, err);
     const char *verifier = user_list_find(ret->now.users, CONTROLLER_ROLE);
     bool is_admitted = verifier != NULL && strcmp(verifier, BARRED_VERIFIER) != 0;
@@ -173,16 +158,16 @@ static const char *list_admins(const char *now, bool keeps_old)
 
 static bool uses_our_rules(const char *ini)
 {
-    return strcmp(setting_of(ini, "auth_type", ""), "hba") == 0 &&
-           strcmp(setting_of(ini, "auth_hba_file", ""), POOLER_HBA) == 0;
+    return strcmp(ini_setting(ini, "auth_type", ""), "hba") == 0 &&
+           strcmp(ini_setting(ini, "auth_hba_file", ""), POOLER_HBA) == 0;
 }
 
 /* Only auth_type = hba can tell addresses apart. The operator's own PgBouncer keeps its authentication. */
 static struct files compose(const struct setup *setup, const struct console *console)
 {
     struct files files = console->now;
-    const char *method = setting_of(files.ini, "auth_type", ""),
-               *admins = setting_of(files.ini, "admin_users", "");
+    const char *method = ini_setting(files.ini, "auth_type", ""),
+               *admins = ini_setting(files.ini, "admin_users", "");
     if (!text_lists(admins, CONSOLE_USER) ||
         (text_lists(admins, CONTROLLER_ROLE) && !console->has_old_hook)) {
         files.ini = ini_set(files.ini, "admin_users", list_admins(admins, console->has_old_hook));
@@ -224,7 +209,7 @@ static bool plan_console(struct setup *setup)
     }
     (void)inspect(setup, &console, NULL);
     if (setup_has_done(setup, controller_step.name) && !setup_has_done(setup, console_step.name) &&
-        !console.has_old_hook && strstr(read_file(CONTROLLER_FILE), CONSOLE_USER) == NULL) {
+        !console.has_old_hook && strstr(file_text(CONTROLLER_FILE), CONSOLE_USER) == NULL) {
         plan_warn(setup, "PgBouncer's console keeps its users, because PGBOUNCER_ADMIN in " CONTROLLER_FILE
                          " was edited. Let it end in \"" OLD_LOGIN "\", and run this command again.");
         return false;
@@ -288,14 +273,12 @@ static int write_files(const struct setup *setup, struct console *ret_console, s
 static int put_into_effect(const struct setup *setup, struct error *err)
 {
     struct console console;
-    int lock = open(path_parent(POOLER_ROUTES),
-                    O_RDONLY | O_DIRECTORY | O_CLOEXEC); /* As the hook and the agent do. */
-    if (lock < 0) {
-        return path_error(err, "open", path_parent(POOLER_ROUTES));
+    int lock, rv = pooler_lock(&lock, err);
+    if (rv != ERR_OK) {
+        return rv;
     }
     bool is_running = SYSTEMCTL(NULL, "is-active", "pgbouncer") == ERR_OK;
-    int rv = flock(lock, LOCK_EX) == 0 ? write_files(setup, &console, err)
-                                       : path_error(err, "lock", path_parent(POOLER_ROUTES));
+    rv = write_files(setup, &console, err);
     rv = rv == ERR_OK && is_running ? SYSTEMCTL(err, "reload", "pgbouncer") : rv;
     (void)close(lock);
     return rv == ERR_OK && is_running ? wait_for_console(setup, &console, err) : rv;
@@ -315,8 +298,8 @@ static int write_password(struct error *err)
 /* The old login stays until the new one works and the hook has it. */
 static int run_console(struct setup *setup, struct error *err)
 {
-    const char *yaml = read_file(CONTROLLER_FILE), *converted = text_replace(yaml, OLD_LOGIN, LOGIN);
-    bool had_old_admin = text_lists(setting_of(read_file(POOLER_INI), "admin_users", ""), CONTROLLER_ROLE);
+    const char *yaml = file_text(CONTROLLER_FILE), *converted = text_replace(yaml, OLD_LOGIN, LOGIN);
+    bool had_old_admin = text_lists(ini_setting(file_text(POOLER_INI), "admin_users", ""), CONTROLLER_ROLE);
     int rv = write_password(err);
     if (rv == ERR_OK && strcmp(yaml, converted) != 0) {
         rv = put_into_effect(setup, err);

@@ -4,7 +4,7 @@
 #include "setup/server.h"
 
 /* A member gets a role's attributes with SET ROLE. The predefined roles here are as good as a superuser. */
-#define EXPOSED_ROLES_SQL                                                                                 \
+#define EXPOSED_ROLES_SQL                                                                                    \
     "SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_authid AS login"                 \
     " WHERE rolcanlogin AND rolpassword IS NOT NULL"                                                         \
     " AND rolname NOT IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE "')"                                    \

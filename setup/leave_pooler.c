@@ -28,17 +28,10 @@
     " AND NOT EXISTS (SELECT FROM pg_authid AS b WHERE (b.rolsuper OR b.rolreplication)"                     \
     " AND pg_has_role(a.oid, b.oid, 'MEMBER')) ORDER BY 1"
 
-static const char *read_file(const char *path)
-{
-    const char *text;
-    (void)file_get(path, &text, NULL);
-    return text;
-}
-
 static bool stands_alone(const struct leave *leave)
 {
     return leave->setup.host.pooler == POOLER_NEW && leave->outcome == OUTCOME_ALONE &&
-           strstr(read_file(POOLER_INI), "# BEGIN pgregent") != NULL;
+           strstr(file_text(POOLER_INI), "# BEGIN pgregent") != NULL;
 }
 
 /* Entries that the operator has added to pgregent's PgBouncer rely on its settings and roles. */
@@ -134,7 +127,7 @@ static bool leads_to_primary(const struct leave *leave, const char *restored, co
 static json_t *find_changed_entries(const struct leave *leave, const char *restored)
 {
     const struct setup *setup = &leave->setup;
-    json_t *routes = ini_section(read_file(POOLER_ROUTES), "databases"), *changed = keep_json(json_object()),
+    json_t *routes = ini_section(file_text(POOLER_ROUTES), "databases"), *changed = keep_json(json_object()),
            *value;
     json_t *originals = ini_section(restored, "databases");
     const char *name;
@@ -179,7 +172,7 @@ static int write_standalone_ini(const struct leave *leave, const char *ini, stru
 {
     const struct setup *setup = &leave->setup;
     const char *host = find_local_host(setup), *name;
-    json_t *routes = ini_section(read_file(POOLER_ROUTES), "databases"), *entries = keep_json(json_object()),
+    json_t *routes = ini_section(file_text(POOLER_ROUTES), "databases"), *entries = keep_json(json_object()),
            *value;
     put(entries, "*", entry_reroute("", host, setup->host.port));
     json_object_foreach(routes, name, value)
@@ -219,10 +212,10 @@ static int add_roles(const struct setup *setup, const char **users, struct error
 /* A running PgBouncer gives a user who leaves its auth_file the empty password. So it is down while that changes. */
 static int restart_with_users(const struct leave *leave, bool is_alone, struct error *err)
 {
-    bool keeps_roles = is_alone || has_added_entries(leave, read_file(POOLER_INI));
+    bool keeps_roles = is_alone || has_added_entries(leave, file_text(POOLER_INI));
     const struct account user = account_choosing(POOLER_INI, &leave->setup.postgres);
     const char *path =
-        json_string_value(json_object_get(ini_section(read_file(POOLER_INI), "pgbouncer"), "auth_file"));
+        json_string_value(json_object_get(ini_section(file_text(POOLER_INI), "pgbouncer"), "auth_file"));
     const char *users = "";
     int rv = path == NULL ? ERR_NOT_FOUND : file_get_as(&user, path, &users, err);
     bool has_file = rv == ERR_OK;
@@ -262,7 +255,7 @@ static bool plan_pooler(struct leave *leave)
             "RESTART PgBouncer with the configuration that it had before. Its clients have to use the other "
             "hosts.");
     } else {
-        json_t *changed = find_changed_entries(leave, ini_restore(read_file(POOLER_INI)));
+        json_t *changed = find_changed_entries(leave, ini_restore(file_text(POOLER_INI)));
         plan_add(
             setup,
             "RESTART PgBouncer with its own entries and users, and without the read pools NAME" READ_SUFFIX
@@ -289,7 +282,7 @@ static int run_pooler(struct leave *leave, struct error *err)
     int rv = file_get(POOLER_INI, &ini, err);
     rv = rv != ERR_OK ? rv : is_alone ? write_standalone_ini(leave, ini, err) : restore_ini(leave, ini, err);
     rv = rv == ERR_OK ? restart_with_users(leave, is_alone, err) : rv;
-    if (rv == ERR_OK && path_is_there(POOLER_RULES) && strstr(read_file(POOLER_INI), POOLER_RULES) == NULL) {
+    if (rv == ERR_OK && path_is_there(POOLER_RULES) && strstr(file_text(POOLER_INI), POOLER_RULES) == NULL) {
         rv = move_away(POOLER_RULES, ETC_DIR "/pgbouncer_hba.conf", err);
     }
     return rv == ERR_OK ? move_away(path_parent(POOLER_ROUTES), ETC_DIR "/pgbouncer", err) : rv;

@@ -16,41 +16,28 @@
 
 enum { DEFAULT_PORT = 6432 };
 
-static const char *read_ini(void)
-{
-    const char *text;
-    (void)file_get(POOLER_INI, &text, NULL);
-    return text;
-}
-
-static const char *setting_of(const char *ini, const char *name, const char *fallback)
-{
-    const char *value = json_string_value(json_object_get(ini_section(ini, "pgbouncer"), name));
-    return value != NULL ? value : fallback;
-}
-
 int pooler_port(void)
 {
-    long port = strtol(setting_of(read_ini(), "listen_port", ""), NULL, 10);
+    long port = strtol(ini_setting(file_text(POOLER_INI), "listen_port", ""), NULL, 10);
     return port > 0 ? (int)port : DEFAULT_PORT;
 }
 
 const char *pooler_auth_file(void)
 {
-    return setting_of(read_ini(), "auth_file", POOLER_USERS);
+    return ini_setting(file_text(POOLER_INI), "auth_file", POOLER_USERS);
 }
 
 const char *pooler_socket(void)
 {
-    const char *ini = read_ini(), *directory = setting_of(ini, "unix_socket_dir", "/tmp");
-    return *directory != '/' || strcmp(setting_of(ini, "so_reuseport", "0"), "0") != 0
+    const char *ini = file_text(POOLER_INI), *directory = ini_setting(ini, "unix_socket_dir", "/tmp");
+    return *directory != '/' || strcmp(ini_setting(ini, "so_reuseport", "0"), "0") != 0
                ? NULL
                : text_printf("%s/.s.PGSQL.%d", directory, pooler_port());
 }
 
 int pooler_survey(struct setup *setup, struct error *err)
 {
-    const char *ini = ini_restore(read_ini());
+    const char *ini = ini_restore(file_text(POOLER_INI));
     if (setup->wishes.skips_pooler || !setup->host.is_controller || *setup->bundle.client_method == '\0') {
         return ERR_OK;
     }
@@ -59,12 +46,12 @@ int pooler_survey(struct setup *setup, struct error *err)
     }
     json_t *entries = ini_section(ini, "databases");
     setup->host.pooler = json_object_size(entries) == 0 && !ini_has_include(ini) ? POOLER_NEW : POOLER_OWN;
-    if (setting_of(ini, "auth_file", "")[0] != '/') {
+    if (ini_setting(ini, "auth_file", "")[0] != '/') {
         return error_set(err, ERR_REFUSED,
                          POOLER_INI
                          " does not itself set auth_file to an absolute path\nHINT: Set it, " SKIP_HINT);
     }
-    const char *users = setting_of(ini, "auth_file", "");
+    const char *users = ini_setting(ini, "auth_file", "");
     struct account user = account_choosing(POOLER_INI, &setup->postgres);
     struct stat status;
     if (file_check_as(&user, users, true, err) != ERR_OK) {
@@ -118,7 +105,7 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
     };
     json_t *settings = keep_json(json_object());
     for (size_t i = 0; i < sizeof wanted / sizeof wanted[0]; i++) {
-        if (is_new || (wanted[i].is_always && setting_of(ini, wanted[i].name, NULL) == NULL)) {
+        if (is_new || (wanted[i].is_always && ini_setting(ini, wanted[i].name, NULL) == NULL)) {
             (void)json_object_set_new(settings, wanted[i].name, json_string(wanted[i].value));
         }
     }
@@ -138,7 +125,7 @@ static const char *list_keys(json_t *object)
 
 static bool plan_pooler(struct setup *setup)
 {
-    const char *ini = ini_restore(read_ini());
+    const char *ini = ini_restore(file_text(POOLER_INI));
     if (setup->host.pooler == POOLER_NEW) {
         plan_add(
             setup,
@@ -204,8 +191,7 @@ static int run_pooler(struct setup *setup, struct error *err)
 
 const struct step pooler_step = {"pooler", plan_pooler, run_pooler, false};
 
-/* As the hook and the agent do, until @ret_lock is closed. */
-static int lock_routes(int *ret_lock, struct error *err)
+int pooler_lock(int *ret_lock, struct error *err)
 {
     *ret_lock = open(path_parent(POOLER_ROUTES), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (*ret_lock >= 0 && flock(*ret_lock, LOCK_EX) == 0) {
@@ -221,7 +207,7 @@ static int lock_routes(int *ret_lock, struct error *err)
 int pooler_edit_routes(const struct setup *setup, const char *(*edit)(const char *), struct error *err)
 {
     const char *routes = "";
-    int lock, rv = lock_routes(&lock, err);
+    int lock, rv = pooler_lock(&lock, err);
     if (rv != ERR_OK) {
         return rv;
     }
@@ -243,7 +229,7 @@ static int find_missing_pools(const struct setup *setup, const char **ret_routes
     rv = rv == ERR_OK ? file_get(POOLER_ROUTES, ret_routes, err) : rv;
     *ret_missing = rv != ERR_OK ? NULL
                                 : pools_missing(ini_section(*ret_routes, "databases"), databases,
-                                                ini_section(read_ini(), "databases"));
+                                                ini_section(file_text(POOLER_INI), "databases"));
     return rv;
 }
 
@@ -270,7 +256,7 @@ static int run_pools(struct setup *setup, struct error *err)
 {
     const char *routes = "";
     json_t *missing = NULL;
-    int lock, rv = lock_routes(&lock, err);
+    int lock, rv = pooler_lock(&lock, err);
     if (rv != ERR_OK) {
         return rv;
     }

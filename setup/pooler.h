@@ -18,6 +18,8 @@ const char *pooler_auth_file(void);
 /* NULL: it has none, or shares its port with other processes. */
 const char *pooler_socket(void);
 
+/* Keeps the hook and the agent from PgBouncer's files, until @ret_lock is closed. */
+int pooler_lock(int *ret_lock, struct error *err);
 /* Replaces the text of POOLER_ROUTES by what @edit makes of it. */
 int pooler_edit_routes(const struct setup *setup, const char *(*edit)(const char *), struct error *err);
 

@@ -41,6 +41,12 @@ json_t *ini_section(const char *text, const char *section)
     return keys;
 }
 
+const char *ini_setting(const char *text, const char *key, const char *fallback)
+{
+    const char *value = json_string_value(json_object_get(ini_section(text, "pgbouncer"), key));
+    return value != NULL ? value : fallback;
+}
+
 bool ini_has_include(const char *text)
 {
     char **line = text_split(text, '\n');

@@ -10,6 +10,8 @@
 /* The keys of a section with their values, the last of each, in their order. Lines before a heading count as
  * [databases]. */
 json_t *ini_section(const char *text, const char *section);
+/* A key of [pgbouncer]. */
+const char *ini_setting(const char *text, const char *key, const char *fallback);
 bool ini_has_include(const char *text);
 
 /* Sets the keys of @settings in [pgbouncer], takes those of @moved out of [databases], and includes @routes_file.

@@ -26,13 +26,6 @@
 
 enum { WAIT_MS = 30000, GRACE_MS = 2000, POLL_US = 50000 };
 
-static const char *read_file(const char *path)
-{
-    const char *text;
-    (void)file_get(path, &text, NULL);
-    return text;
-}
-
 /* Those that only `*` can serve: see database_is_listable() in the agent. */
 static const char *find_unlistable(const struct setup *setup)
 {
@@ -62,7 +55,7 @@ static bool plan_lists(struct setup *setup)
         return false;
     }
     if (!units_guard_pooler(setup) ||
-        (setup_has_done(setup, units_step.name) && strstr(read_file(AGENT_FILE), POOLER_SECTION) == NULL)) {
+        (setup_has_done(setup, units_step.name) && strstr(file_text(AGENT_FILE), POOLER_SECTION) == NULL)) {
         plan_warn(setup,
                   "The agent does not guard PgBouncer, so it cannot keep its users and databases, and the "
                   "schema " LOOKUP_SCHEMA " stays. See docs/pools.md.");
@@ -127,9 +120,9 @@ static int configure_agent(const struct setup *setup, struct error *err)
     const char *keys =
         text_printf(POOLER_SECTION "  users: %s\n  settings: " POOLER_INI "\n  primary_dsn: %s\n",
                     quote_yaml(pooler_auth_file()), login);
-    int rv = strstr(read_file(AGENT_FILE), "\n  users: ") != NULL
+    int rv = strstr(file_text(AGENT_FILE), "\n  users: ") != NULL
                  ? ERR_OK
-                 : file_edit(AGENT_FILE, text_replace(read_file(AGENT_FILE), POOLER_SECTION, keys), err);
+                 : file_edit(AGENT_FILE, text_replace(file_text(AGENT_FILE), POOLER_SECTION, keys), err);
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
 }
 
@@ -151,7 +144,7 @@ static const char *remove_wildcard(const char *routes)
 static int remove_lookup(const struct setup *setup, struct error *err)
 {
     struct account user = account_choosing(POOLER_INI, &setup->postgres);
-    const char *ini = text_replace(text_replace(read_file(POOLER_INI), OLD_USER, "\n"), OLD_QUERY, "\n"),
+    const char *ini = text_replace(text_replace(file_text(POOLER_INI), OLD_USER, "\n"), OLD_QUERY, "\n"),
                *users;
     int rv = pooler_edit_routes(setup, remove_wildcard, err);
     rv = rv == ERR_OK ? file_edit(POOLER_INI, ini, err) : rv;

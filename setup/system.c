@@ -253,6 +253,13 @@ int file_get(const char *path, const char **ret_text, struct error *err)
     return file_get_as(&keeper, path, ret_text, err);
 }
 
+const char *file_text(const char *path)
+{
+    const char *text;
+    (void)file_get(path, &text, NULL);
+    return text;
+}
+
 static bool write_all(int fd, const char *text)
 {
     for (size_t left = strlen(text); left > 0;) {
