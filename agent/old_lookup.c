@@ -106,9 +106,8 @@ static void on_dropped(const PGresult *result, const struct error *err)
         lookup.failure = *err;
         (void)error_wrap(&lookup.failure, "database %s", lookup.databases.list[lookup.next - 1]);
     }
-    if (err != NULL && err->code == ERR_NOT_LISTENING) {
-        on_finished(NULL, &lookup.failure);
-    } else if (lookup.next < lookup.databases.n) {
+    bool is_down = err != NULL && err->code == ERR_NOT_LISTENING;
+    if (!is_down && lookup.next < lookup.databases.n) {
         asker_ask_local(&lookup.asker, config, lookup.databases.list[lookup.next++], drop_sql, on_dropped);
     } else if (lookup.failure.code == ERR_OK) {
         asker_ask_local(&lookup.asker, config, NULL, finish_sql, on_finished);

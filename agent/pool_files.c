@@ -103,11 +103,12 @@ static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
 static int overwrite(const struct file *file, const char *text, struct error *err)
 {
     size_t length = strlen(text), old = (size_t)file->status.st_size, size = length > old ? length : old;
-    char *padded = memset(allocate(size), '\n', size);
+    char *padded = memset(allocate(size + 1), '\n', size);
     int fd = open(file->path, O_WRONLY | O_CLOEXEC);
-    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old) &&
-                      write_at(fd, memcpy(padded, text, length), size, 0) &&
-                      ftruncate(fd, (off_t)length) == 0;
+    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old);
+    memcpy(padded, text, length + 1);
+    padded[length] = '\n';
+    is_written = is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0;
     int rv = is_written ? ERR_OK : fail(err, "write", file->path);
     if (fd >= 0) {
         (void)close(fd);

@@ -21,7 +21,7 @@ void revocations_load(const struct agent_config *config)
 
 void revocations_hear_controller(const struct agent_config *config, const json_t *view)
 {
-    const json_t *list = json_object_get(view, "revoked");
+    json_t *list = json_object_get(view, "revoked");
     if (!revoked_is_list(list) || !revoked_replace(list)) {
         return;
     }

@@ -16,11 +16,11 @@ bool revoked_is_name(const char *name)
            strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") == length;
 }
 
-bool revoked_is_list(const json_t *list)
+bool revoked_is_list(json_t *list)
 {
     const char *name;
     json_t *until;
-    json_object_foreach((json_t *)(uintptr_t)list, name, until)
+    json_object_foreach(list, name, until)
     {
         if (!revoked_is_name(name) || json_integer_value(until) <= 0 ||
             json_integer_value(until) > UINT32_MAX) {

@@ -16,7 +16,7 @@
 enum { REVOKED_NAMES_MAX = 1000 };
 
 bool revoked_is_name(const char *name);
-bool revoked_is_list(const json_t *list);
+bool revoked_is_list(json_t *list);
 
 /* Copies @list, which is valid or NULL. Returns whether it differs from the one in force. */
 bool revoked_replace(const json_t *list);

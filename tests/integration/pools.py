@@ -52,8 +52,8 @@ def check_changes_reach_every_pooler(site, primary):
 
     lagging.sql("SELECT pg_wal_replay_pause()")
     run_each(primary, "DROP ROLE dropped", "ALTER ROLE expired VALID UNTIL '2000-01-01'",
-             "ALTER ROLE renamed RENAME TO new_name", "ALTER ROLE locked NOLOGIN", "CREATE ROLE admins IN ROLE postgres",
-             "GRANT admins TO member", "ALTER ROLE changed PASSWORD 'other'")
+             "ALTER ROLE renamed RENAME TO new_name", "ALTER ROLE locked NOLOGIN",
+             "CREATE ROLE admins IN ROLE postgres", "GRANT admins TO member", "ALTER ROLE changed PASSWORD 'other'")
     wait_login(site, ("changed", "app", "false"), "changed", "app", "other")
     for name in (*leaving, "changed"):
         wait_login(site, "authentication failed", name)
@@ -61,7 +61,8 @@ def check_changes_reach_every_pooler(site, primary):
     assert '"own" "secret"' in lagging.path("/etc/pgbouncer/userlist.txt").read_text()
 
     wait_login(site, ("app", "shop", "false"), "app", "shop")  # Each pooler now has an idle connection to it.
-    run_each(primary, *(f'DROP DATABASE "{name}"' for name in ("shop", "it's", "a\nb", "pgbouncer", "*", odd_role, LONG)))
+    run_each(primary, *(f'DROP DATABASE "{name}"'
+                        for name in ("shop", "it's", "a\nb", "pgbouncer", "*", odd_role, LONG)))
     for name in ("shop", "template1", "mistyped"):
         wait_login(site, f"no such database: {name}", "app", name)
 
