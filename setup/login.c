@@ -3,9 +3,9 @@
 #include <openssl/evp.h>
 #include <string.h>
 
+#include "base/scram.h"
 #include "setup/hba.h"
 #include "setup/text.h"
-#include "setup/verifier.h"
 
 enum { MD5_TEXT_LENGTH = 35 };
 
@@ -60,7 +60,7 @@ enum secret login_classify(const char *role, const char *held, const char *store
     if (strcmp(held, stored) == 0) {
         return is_md5 ? SECRET_MD5 : SECRET_SCRAM;
     }
-    bool is_right = is_md5 ? strcmp(md5_format(role, held), stored) == 0 : verifier_accepts(stored, held);
+    bool is_right = is_md5 ? strcmp(md5_format(role, held), stored) == 0 : scram_accepts(stored, held);
     return is_right ? SECRET_PLAIN : SECRET_NONE;
 }
 

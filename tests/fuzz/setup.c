@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/scram.h"
 #include "setup/bundle.h"
 #include "setup/console.h"
 #include "setup/hba.h"
@@ -93,7 +94,7 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
     check_undo(text);
     assert(json_object_size(login_read_users(text)) <= length / 4);
     assert(hba_find_missing(text, text) == NULL);
-    assert(!verifier_accepts(text_printf("SCRAM-SHA-256$1:%s", text), "secret"));
+    assert(!scram_accepts(text_printf("SCRAM-SHA-256$1:%s", text), "secret"));
     const char *commands = unit_stop_commands(text), *guarded = controller_file_guard_hook(text);
     assert(*commands == '\0' || text_starts_with(commands, "ExecStop="));
     assert(strcmp(controller_file_guard_hook(guarded), guarded) == 0);
