@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cluster/old_lookup.h"
+#include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/network.h"
 #include "setup/pooler.h"
@@ -398,7 +399,8 @@ int survey_origin(struct setup *setup, struct error *err)
     bundle->specification = first_specification(setup);
     credentials_reread(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &bundle->controller_password);
     credentials_reread(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &bundle->replication_password);
-    credentials_reread(POOLER_USERS, "\"" LOOKUP_ROLE "\" \"", "\"", &bundle->pooler_password);
+    const char *lookup_password = user_list_find(file_text(POOLER_USERS), LOOKUP_ROLE);
+    bundle->pooler_password = lookup_password != NULL ? lookup_password : bundle->pooler_password;
     const char *hba_file = session_setting(&session, "hba_file");
     const char *ident_file = session_setting(&session, "ident_file");
     int rv = session_close(&session);

@@ -81,6 +81,7 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
         wait_for(lambda it=machine: agent_of(db1, it).get("pooler") == {"state": "open", "reason": None},
                  f"the agent of {machine.name} guards its pooler", every=0.5)
         assert machine.value("SHOW wal_sender_timeout") == "1min"
+    db1.run("pgregent invite --bundle db4.json --name db4 --address 10.0.0.14")
     client.wait_write()
     client.stop()
 
