@@ -272,6 +272,28 @@ static int move(struct cli *cli, const char *target)
     return exit_code;
 }
 
+/* A script gets no dry run, but its log should say what the switchover breaks for good. */
+static void warn_of_slots(struct cli *cli)
+{
+    char text[256];
+    struct reply reply;
+    const json_t *slot;
+    size_t i;
+    (void)snprintf(text, sizeof text, "/v1/clusters/%s", cli->arguments[0]);
+    client_call(cli, text, NULL, &reply);
+    json_array_foreach(json_object_get(reply.json, "slots"), i, slot)
+    {
+        if (strcmp(text_of(slot, "kind"), "logical") == 0 &&
+            strcmp(text_of(slot, "state"), "not_ready") == 0) {
+            (void)snprintf(text, sizeof text, "logical replication slot \"%s\" will be left behind",
+                           text_of(slot, "name"));
+            say_problem(stderr, "warning", text, "Its consumer cannot continue on the new primary.",
+                        "See docs/cdc.md.");
+        }
+    }
+    reply_release(&reply);
+}
+
 /* A dry run comes first, so that the operator knows what the answer is about. */
 static int confirm_switchover(struct cli *cli, const char *target)
 {
@@ -279,6 +301,9 @@ static int confirm_switchover(struct cli *cli, const char *target)
     char trial[1100];
     json_t *answer;
     if (!is_interactive(cli)) {
+        if (cli->output == OUTPUT_TEXT) {
+            warn_of_slots(cli);
+        }
         return EXIT_DONE;
     }
     (void)snprintf(trial, sizeof trial, "%s", target);

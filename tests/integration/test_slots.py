@@ -179,7 +179,8 @@ def test_a_plain_logical_slot_is_named_before_and_after_it_is_left_behind(site):
     old.sql("SELECT pg_create_logical_replication_slot('changes', 'test_decoding')", dbname="app")
     assert "behind: changes" in site.said("check")
     wait_for(lambda: '"changes" would be left behind' in site.said("status"), "status names the slot", every=0.3)
-    site.group.cli("switchover", CLUSTER, "--to", new.name)
+    done = site.group.run("switchover", CLUSTER, "--to", new.name)
+    assert done.returncode == 0 and '"changes" will be left behind' in done.stderr
     wait_for(lambda: f'"changes" was left behind when {new.name}' in site.said("status"), "status says so", every=0.3)
     site.apply(ignore=["changes"])
     wait_for(lambda: "changes" not in site.said("status"), "it is ignored", every=0.3)
