@@ -139,8 +139,11 @@ ask() { # PROCESS STATEMENTS
     elif ((status != 0)); then
         reason=${errors%%$'\n'*}
         reason=${reason##*failed: }
-        try_later "cannot use the console of PgBouncer${1:+ at $1} (${reason:0:100})." \
-            "Start PgBouncer, or correct PGBOUNCER_ADMIN."
+        local hint='Start PgBouncer, or correct PGBOUNCER_ADMIN.'
+        if [[ $PGBOUNCER_ADMIN == *user=pgregent_console* ]] && ! is_absent; then
+            hint='If auth_file or pgbouncer.ini was replaced, run "pgregent init" or "pgregent join" again on that host.'
+        fi
+        try_later "cannot use the console of PgBouncer${1:+ at $1} (${reason:0:100})." "$hint"
     elif failed_with 'admin access needed'; then
         try_later "the user of PGBOUNCER_ADMIN is not an administrator. Add it to admin_users in pgbouncer.ini."
     fi
