@@ -42,6 +42,9 @@ void pooler_configure(struct agent *agent);
 /* Keeps PgBouncer's users and databases. Every second. */
 void pools_tick(const struct agent *agent);
 
+/* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
+void own_roles_tick(const struct agent *agent);
+
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports to and from the other agents. */
 void old_lookup_tick(const struct agent *agent);
 void old_lookup_report(json_t *report);

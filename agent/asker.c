@@ -4,6 +4,7 @@
 
 #include "agent/files.h"
 #include "agent/postmaster.h"
+#include "agent/routes.h"
 
 void asker_hang_up(struct asker *asker)
 {
@@ -100,4 +101,14 @@ void asker_ask_local(struct asker *asker, const struct agent_config *config, con
         target.port = postmaster.port;
     }
     asker_ask(asker, &target, sql, cb);
+}
+
+/* PgBouncer admits its own system user without a password, under the name pgbouncer. */
+void asker_ask_console(struct asker *asker, const struct agent_config *config, const char *command,
+                       asker_cb cb)
+{
+    char directory[PATH_SIZE_MAX];
+    struct pg_target target = {.host = directory, .dsn = "user=pgbouncer dbname=pgbouncer"};
+    (void)socket_path_parse(config->pooler_socket, directory, &target.port);
+    asker_ask(asker, &target, command, cb);
 }

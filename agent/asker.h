@@ -30,6 +30,10 @@ void asker_ask(struct asker *asker, const struct pg_target *target, const char *
 void asker_ask_local(struct asker *asker, const struct agent_config *config, const char *database,
                      const char *sql, asker_cb cb);
 
+/* The same at the console of this host's PgBouncer. */
+void asker_ask_console(struct asker *asker, const struct agent_config *config, const char *command,
+                       asker_cb cb);
+
 /* Not while a statement is under way. */
 void asker_hang_up(struct asker *asker);
 

@@ -193,6 +193,7 @@ static void on_tick(uv_timer_t *timer)
     space_tick(health.agent);
     restarter_tick(health.agent);
     pools_tick(health.agent);
+    own_roles_tick(health.agent);
     old_lookup_tick(health.agent);
 }
 

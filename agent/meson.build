@@ -4,7 +4,7 @@ agent_library = static_library('agent',
   'config.c', 'control.c', 'gate.c', 'guard.c', 'health.c', 'health_server.c', 'http.c', 'operation.c', 'peers.c',
   'pooler.c', 'reach.c', 'restarter.c', 'routes.c', 'routing.c', 'sampler.c', 'space.c', 'storage.c', 'throughput.c',
   'asker.c', 'lost_hosts.c', 'old_lookup.c', 'pool_files.c', 'pool_lists.c', 'pools.c', 'revocations.c',
-  'member.c', 'patroni.c',
+  'member.c', 'own_roles.c', 'patroni.c', 'stranded.c',
   # Its workers.
   'archive.c', 'check.c', 'clone.c', 'copy.c', 'crash.c', 'job.c', 'journal.c', 'node.c', 'own_files.c', 'places.c',
   'primary.c', 'program.c', 'rewind.c', 'shutdown.c', 'startup.c', 'unit.c', 'verbs.c', 'wal.c',

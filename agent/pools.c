@@ -13,6 +13,7 @@
 #include "agent/pool_files.h"
 #include "agent/pool_lists.h"
 #include "agent/routes.h"
+#include "agent/stranded.h"
 #include "base/clock.h"
 #include "cluster/privileged_roles.h"
 
@@ -79,13 +80,9 @@ static void end_round(void)
     pools.is_busy = false;
 }
 
-/* PgBouncer admits its own system user to the console without a password, under the name pgbouncer. */
 static void ask_console(const char *command, asker_cb cb)
 {
-    char directory[PATH_SIZE_MAX];
-    struct pg_target target = {.host = directory, .dsn = "user=pgbouncer dbname=pgbouncer"};
-    (void)socket_path_parse(pools.agent->config.pooler_socket, directory, &target.port);
-    asker_ask(&pools.console, &target, command, cb);
+    asker_ask_console(&pools.console, &pools.agent->config, command, cb);
 }
 
 static void on_reloaded(const PGresult *result, const struct error *err)
@@ -183,6 +180,7 @@ static void on_updated(uv_work_t *work, int status)
 {
     (void)work;
     (void)status;
+    stranded_note_roles(pools.update.roles);
     json_decref(pools.update.roles);
     json_decref(pools.update.databases);
     pools.is_reload_due |= pools.update.is_reload_due;
@@ -304,6 +302,9 @@ void pools_tick(const struct agent *agent)
         asker_hang_up(&pools.local);
         asker_hang_up(&pools.primary);
         return;
+    }
+    if (!pools.is_reload_due) {
+        stranded_tick(agent);
     }
     pools.is_busy = true;
     pools.refusal.code = ERR_OK;

@@ -1,5 +1,8 @@
 """Checks of the users and databases that the agents keep for PgBouncer. They share the labs of other tests."""
+import re
+
 import psycopg2
+import pytest
 
 from lab.installation import DSN, PASSWORD, ask
 from lab.waits import NotYet, wait_for
@@ -60,11 +63,37 @@ def check_changes_reach_every_pooler(site, primary):
     lagging.sql("SELECT pg_wal_replay_resume()")
     assert '"own" "secret"' in lagging.path("/etc/pgbouncer/userlist.txt").read_text()
 
-    wait_login(site, ("app", "shop", "false"), "app", "shop")  # Each pooler now has an idle connection to it.
-    run_each(primary, *(f'DROP DATABASE "{name}"'
-                        for name in ("shop", "it's", "a\nb", "pgbouncer", "*", odd_role, LONG)))
+    # PgBouncer remembers a name that `*` has served, so that entry has to be gone first.
+    run_each(primary, *(f'DROP DATABASE "{name}"' for name in ("it's", "a\nb", "pgbouncer", "*", odd_role, LONG)),
+             "ALTER ROLE locked LOGIN")
+    wait_login(site, ("locked", "shop", "false"), "locked", "shop")  # Each pooler now has an idle connection to it.
+    primary.sql("DROP DATABASE shop")
     for name in ("shop", "template1", "mistyped"):
         wait_login(site, f"no such database: {name}", "app", name)
+
+
+def check_a_password_that_is_set_again_strands_no_client(site, primary):
+    """The new verifier has another salt, so PgBouncer can no longer log in for a client that it has admitted."""
+    def setting():
+        return re.search(r"^query_wait_timeout\|(\w+)", primary.run(
+            "cd /; runuser -u postgres -- psql -XAt -p 6432 -U pgbouncer pgbouncer -c 'SHOW CONFIG'"), re.MULTILINE)[1]
+
+    run_each(primary, f"CREATE ROLE steady LOGIN PASSWORD '{PASSWORD}'", "CREATE TABLE marks (id int)",
+             "GRANT ALL ON marks TO steady")
+    wait_login(site, ("steady", "postgres", "false"), "steady", "postgres")
+    dsn, before = f"{DSN} host={primary.address} user=steady dbname=postgres", setting()
+    with site.application.network():
+        connection = psycopg2.connect(dsn)
+    connection.autocommit = True
+    run_each(primary, f"ALTER ROLE steady PASSWORD '{PASSWORD}'", f"CREATE ROLE witness LOGIN PASSWORD '{PASSWORD}'")
+    wait_login(site, ("witness", "app", "false"), "witness")
+    wait_for(lambda: not primary.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'steady'"),
+             "its server connections are gone", every=0.3)
+    with pytest.raises(psycopg2.OperationalError):
+        connection.cursor().execute("INSERT INTO marks VALUES (1)")
+    assert "pools.stranded" in primary.run("journalctl -u pgregent-agent")
+    assert wait_for(lambda: ask(site.application, dsn, "SELECT ARRAY[count(*)] FROM marks"), "a login", every=0.2) == [0]
+    wait_for(lambda: setting() == before, "the timeout is as it was", every=0.2)
 
 
 def check_a_misspelt_setting_is_not_loaded(site, primary):

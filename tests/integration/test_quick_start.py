@@ -50,6 +50,17 @@ def check_security(client, machines, dsn):
         assert password not in machine.run("journalctl; cat /var/log/postgresql/*")
 
 
+def check_the_roles_of_another_cluster_are_restored_harmlessly(primary):
+    """Its dump differs from this one's in the keys of the verifiers."""
+    query = "SELECT rolname, rolsuper, rolpassword FROM pg_authid WHERE rolname ~ '^pgregent' ORDER BY 1"
+    before = primary.sql(query)
+    primary.run("cd /; runuser -u postgres -- pg_dumpall --roles-only"
+                f" | sed -E \"/^ALTER ROLE pgregent/s/=[^=]*=:[^=]*=';/=\\${'A' * 43}=:{'A' * 43}=';/\""
+                " | runuser -u postgres -- psql -Xq")
+    wait_for(lambda: "roles.restored" in primary.run("journalctl -u pgregent-agent"), "the agent's repair", every=0.3)
+    assert primary.sql(query) == before
+
+
 @pytest.mark.main
 @pytest.mark.versions
 def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
@@ -70,6 +81,8 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     client = site.client()
     pools.check_a_misspelt_setting_is_not_loaded(site, db1)
     pools.check_changes_reach_every_pooler(site, db1)
+    pools.check_a_password_that_is_set_again_strands_no_client(site, db1)
+    check_the_roles_of_another_cluster_are_restored_harmlessly(db1)
     assert client.failures() == []
     assert site.wait_healthy(can_fail_over=True) is db1
     with site.without_power(db1):
