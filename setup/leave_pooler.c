@@ -159,6 +159,9 @@ static int restore_ini(const struct leave *leave, const char *ini, struct error 
     int rv = keeps_settings ? move_certificate(leave, settings, err) : ERR_OK;
     if (rv == ERR_OK && leave->outcome == OUTCOME_ALONE && json_object_size(entries) > 0) {
         rv = admit(&leave->setup, find_local_host(&leave->setup), err);
+    } else if (json_object_size(entries) > 0 && ini_setting(restored, "server_tls_sslmode", NULL) == NULL) {
+        /* The primary admits this host only with TLS, which PgBouncer before 1.20 does not try by default. */
+        put(settings, "server_tls_sslmode", ini_setting(ini, "server_tls_sslmode", "prefer"));
     }
     return rv == ERR_OK
                ? file_edit(POOLER_INI,

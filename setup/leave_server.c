@@ -239,6 +239,12 @@ static bool plan_access(struct leave *leave)
         "Remove pgregent's lines from %s, also the one that admits all roles from the hosts' network. Reload "
         "PostgreSQL.",
         leave->setup.host.hba_file);
+    if (leave->outcome == OUTCOME_ALONE && *leave->setup.bundle.client_method != '\0') {
+        plan_warn(&leave->setup,
+                  "Clients from %s that only pgregent's line admits can no longer log in to PostgreSQL. That "
+                  "includes your own PgBouncer on a host that has left. First add lines for them to %s.",
+                  leave->setup.bundle.networks, leave->setup.host.hba_file);
+    }
     return true;
 }
 

@@ -244,3 +244,9 @@ def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
               for operation in writer.stop()]
     verdict = check(ledger, new)
     assert verdict.sound, verdict
+
+    # The operator's PgBouncer still reaches the primary when its host has left.
+    if new is db1:
+        db2.run("pgregent switchover main --to db2 --wait")
+    db1.run("pgregent leave --yes")
+    assert ask(client, dsn, "SELECT host(inet_server_addr())") == db2.address
