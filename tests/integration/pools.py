@@ -92,7 +92,8 @@ def check_a_password_that_is_set_again_strands_no_client(site, primary):
     with pytest.raises(psycopg2.OperationalError):
         connection.cursor().execute("INSERT INTO marks VALUES (1)")
     assert "pools.stranded" in primary.run("journalctl -u pgregent-agent")
-    assert wait_for(lambda: ask(site.application, dsn, "SELECT ARRAY[count(*)] FROM marks"), "a login", every=0.2) == [0]
+    count = "SELECT ARRAY[count(*)] FROM marks"
+    assert wait_for(lambda: ask(site.application, dsn, count), "a new login heals the pool", every=0.2) == [0]
     wait_for(lambda: setting() == before, "the timeout is as it was", every=0.2)
 
 
