@@ -41,6 +41,8 @@ void api_use_installed(struct cli *cli, const struct setup *setup);
 int api_ask(struct cli *cli, const char *target, const char *body, json_t **ret_json, struct error *err);
 /* A GET that waits for a leader. */
 int api_read(struct cli *cli, const char *target, json_t **ret_json, struct error *err);
+/* Hands the leadership on if the controller @name has it: the leader of two cannot be removed. */
+void api_relieve(struct cli *cli, const char *name);
 /* The object called @name in the array @list of @answer; NULL if there is none. */
 json_t *find_named(const json_t *answer, const char *list, const char *name);
 /* The API addresses in an answer of /v1/controllers, separated by commas. */

@@ -79,6 +79,16 @@ int api_read(struct cli *cli, const char *target, json_t **ret_json, struct erro
     return rv;
 }
 
+void api_relieve(struct cli *cli, const char *name)
+{
+    json_t *group;
+    struct error err; /* The removal reports what stands in its way. */
+    if (api_read(cli, "/v1/controllers", &group, &err) == ERR_OK &&
+        strcmp(text_of(group, "leader"), name) == 0) {
+        (void)api_ask(cli, "/v1/controllers/transfer", "", NULL, &err);
+    }
+}
+
 json_t *find_named(const json_t *answer, const char *list, const char *name)
 {
     json_t *item;

@@ -314,17 +314,6 @@ static int insist(struct cli *cli, const char *target, struct error *err)
     return rv == ERR_NOT_FOUND ? ERR_OK : rv;
 }
 
-/* The leader of two cannot be removed. */
-static int remove_controller(struct cli *cli, const char *name, struct error *err)
-{
-    json_t *group;
-    int rv = api_read(cli, "/v1/controllers", &group, err);
-    if (rv == ERR_OK && strcmp(text_of(group, "leader"), name) == 0) {
-        rv = insist(cli, "/v1/controllers/transfer", err);
-    }
-    return rv == ERR_OK ? insist(cli, text_printf("/v1/controllers/%s/remove", name), err) : rv;
-}
-
 /* The controllers other than this host's, which stops answering for the group once it is removed. */
 static const char *other_endpoints(const struct setup *setup)
 {
@@ -350,7 +339,10 @@ static int run_removal(struct cli *cli, struct leave *leave, const struct survey
                                   : remove_node(cli, bundle, err);
     }
     (void)FAILPOINT("leave.node");
-    rv = rv == ERR_OK && survey->is_controller ? remove_controller(cli, bundle->name, err) : rv;
+    if (rv == ERR_OK && survey->is_controller) {
+        api_relieve(cli, bundle->name);
+        rv = insist(cli, text_printf("/v1/controllers/%s/remove", bundle->name), err);
+    }
     (void)FAILPOINT("leave.controller");
     /* Once revoked, the next run could not learn that this is the last node. */
     rv = rv == ERR_OK && leave->outcome == OUTCOME_ALONE ? leave_save(leave, err) : rv;

@@ -169,9 +169,11 @@ int run_node_remove(struct cli *cli)
     if (api_change_spec(cli, &change, &answer, &err) != ERR_OK) {
         return setup_complain(&err);
     }
-    if (has_controller && !change.is_trial &&
-        api_ask(cli, text_printf("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
-        return complain(EXIT_FAILED, "the node is removed, but its controller is not: %s", err.message);
+    if (has_controller && !change.is_trial) {
+        api_relieve(cli, change.node);
+        if (api_ask(cli, text_printf("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
+            return complain(EXIT_FAILED, "the node is removed, but its controller is not: %s", err.message);
+        }
     }
     return report(cli, &change, true,
                   change.is_trial
