@@ -46,7 +46,7 @@ static void read_http(const char *bytes, size_t length)
 static bool on_message(void *data, json_t *message)
 {
     struct routing *routing = data, loaded = {.config = &config};
-    const json_t *revoked = json_object_get(message, "revoked");
+    json_t *revoked = json_object_get(message, "revoked");
     if (revoked_is_list(revoked)) {
         (void)revoked_replace(revoked);
         assert(!revoked_replace(revoked) && revoked_until_s("pg2") >= 0);
