@@ -273,15 +273,16 @@ static int move(struct cli *cli, const char *target)
 }
 
 /* A script gets no dry run, but its log should say what the switchover breaks for good. */
-static void warn_of_slots(struct cli *cli)
+static int warn_of_slots(struct cli *cli)
 {
     char text[256];
-    struct reply reply;
-    const json_t *slot;
+    json_t *cluster, *slot;
     size_t i;
-    (void)snprintf(text, sizeof text, "/v1/clusters/%s", cli->arguments[0]);
-    client_call(cli, text, NULL, &reply);
-    json_array_foreach(json_object_get(reply.json, "slots"), i, slot)
+    int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    json_array_foreach(json_object_get(cluster, "slots"), i, slot)
     {
         if (strcmp(text_of(slot, "kind"), "logical") == 0 &&
             strcmp(text_of(slot, "state"), "not_ready") == 0) {
@@ -291,7 +292,8 @@ static void warn_of_slots(struct cli *cli)
                         "See docs/cdc.md.");
         }
     }
-    reply_release(&reply);
+    json_decref(cluster);
+    return EXIT_DONE;
 }
 
 /* A dry run comes first, so that the operator knows what the answer is about. */
@@ -301,10 +303,7 @@ static int confirm_switchover(struct cli *cli, const char *target)
     char trial[1100];
     json_t *answer;
     if (!is_interactive(cli)) {
-        if (cli->output == OUTPUT_TEXT) {
-            warn_of_slots(cli);
-        }
-        return EXIT_DONE;
+        return cli->output == OUTPUT_TEXT ? warn_of_slots(cli) : EXIT_DONE;
     }
     (void)snprintf(trial, sizeof trial, "%s", target);
     target_add(trial, sizeof trial, "dry_run", "true");
