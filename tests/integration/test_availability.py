@@ -52,18 +52,18 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
     site.make_primary(db3)
     assert "pooler" not in agent_of(db1, db1)
 
-    running = [pids(machine)[0] for machine in site.machines]
     for machine, command in ((db1, "init"), (db3, "join"), (db2, "join")):  # The primary's host is not the last.
         assert db3.sql("SELECT 1 FROM pg_proc WHERE proname = 'get_auth'", "app")
+        running = [pids(each)[0] for each in site.machines]
         assert "RESTART PgBouncer" in machine.run(f"pgregent {command} --yes")
         site.wait_healthy()
+        assert [pids(each)[0] for each in site.machines] == running
         if machine is db3:  # The leader has no password of the probe role, and two poolers refuse its own.
             if db1.status()["leader"] != db2.name:
                 db1.run("pgregent controller transfer db2")
             wait_problem(db1, "pooler db3 cannot be tested")
             site.make_primary(db1)
             site.make_primary(db3)
-    assert [pids(machine)[0] for machine in site.machines] == running
     for machine in site.machines:
         password = machine.path("/etc/pgregent/pgpass").read_text().strip().rpartition(":")[2]
         for database in ("postgres", "pgbouncer"):
