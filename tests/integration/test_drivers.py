@@ -110,7 +110,7 @@ def start_drivers(plain, tuned):
     def libpq(dsn):
         return [sys.executable, "-c", f"import psycopg2\nconnect = lambda: psycopg2.connect({dsn!r})\n{PYTHON}"]
 
-    bulk = re.search(r"For bulk loads, append `(.*?)`", PAGE)[1]
+    bulk = re.search(r"append `(.*?)` for bulk loads", PAGE)[1]
     modules = subprocess.run([ROOT / "tools/node-pg"], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
     drivers = [
         Driver(plain, "libpq", libpq(block("libpq"))),
