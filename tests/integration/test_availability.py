@@ -88,7 +88,8 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
 
 def test_a_wal_limit_that_the_disk_cannot_hold_is_named_and_lowered(site):
     machine = site.machines[1]
-    machine.run(f"sed -i s/10GB/900TB/ {machine.etc}/postgresql.conf /etc/pgregent/setup.json")
+    machine.run("sed -i -E '/max_slot_wal_keep_size/s/[0-9]+[MG]B/900TB/'"
+                f" {machine.etc}/postgresql.conf /etc/pgregent/setup.json")
     machine.sql("SELECT pg_reload_conf()")
     wait_for(lambda: "max_slot_wal_keep_size is 943718400 MB" in machine.run("pgregent check main", expect=None),
              "check names the limit", every=1)
