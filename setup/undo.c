@@ -99,7 +99,7 @@ const char *undo_settings(const char *text, const json_t *written, bool is_copy)
     return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy, uses_our_certificate});
 }
 
-/* As the controllers do in a release (controller/steps/release.c). */
+/* As the controllers do in a release (controller/act/steps/release.c). */
 static bool is_own_auto_setting(const char *line, const void *data)
 {
     static const char ours[] =

@@ -41,7 +41,7 @@ SORTS = (LONG, NEAR_KEPT, SHORT, SHORT, ANYWHERE, NEAR_KEPT, SHORT, SHORT)  # Ch
 
 def version():
     """Of the code under test, and of what it is tested with."""
-    rooms = ("base", "cluster", "controller/config", "controller/core", "health", "raftlog", "tests/sim", "yaml")
+    rooms = ("base", "cluster", "controller/service/config", "controller/core", "health", "raftlog", "tests/sim", "yaml")
     sources = sorted(path for room in rooms for path in (ROOT / room).glob("*.[ch]"))
     return hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 

@@ -1,4 +1,4 @@
-// The members of controller/api/openapi.yaml that the page reads, for the type checker. Optional ones are missing
+// The members of controller/service/api/openapi.yaml that the page reads, for the type checker. Optional ones are missing
 // while release 0.1.0 leads, or come from the leader only.
 
 type Tone = "good" | "warning" | "error" | "notice" | "muted";

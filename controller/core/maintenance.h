@@ -1,4 +1,4 @@
-/* Planned work that must survive a change of leader. The record stores it, and controller/restart/ carries it out. */
+/* Planned work that must survive a change of leader. The record stores it, and controller/reconcilers/restart/ carries it out. */
 #ifndef CORE_MAINTENANCE_H
 #define CORE_MAINTENANCE_H
 

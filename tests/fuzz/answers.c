@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "base/pg_session.h"
-#include "controller/action/action.h"
-#include "controller/action/queue.h"
+#include "controller/act/action/action.h"
+#include "controller/act/action/queue.h"
+#include "controller/act/executor/executor.h"
+#include "controller/act/steps/notes.h"
 #include "controller/core/schema.h"
-#include "controller/executor/executor.h"
-#include "controller/steps/notes.h"
 #include "hooks/runner.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/steps/conninfo.h"
-#include "controller/steps/settings.h"
+#include "controller/act/steps/conninfo.h"
+#include "controller/act/steps/settings.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Whatever our libpq accepts must mean the same to us. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "controller/core/schema.h"
-#include "controller/daemon/migration.h"
+#include "controller/service/daemon/migration.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Entries of release 0.1.0, one a line. Every state that they lead to converts into one that a snapshot can hold. */

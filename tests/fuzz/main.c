@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "controller/core/format1/format1.h"
 #include "controller/core/schema.h"
-#include "controller/format1/format1.h"
 #include "tests/fuzz/fuzz.h"
 
 /* With libFuzzer one target, named by PGREGENT_FUZZ, gets what that makes up. Without it: fuzz_corpus

@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/daemon/clusters.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/everywhere.h"
-#include "controller/daemon/peers.h"
-#include "controller/daemon/preflight.h"
+#include "controller/service/daemon/clusters.h"
+#include "controller/service/daemon/daemon.h"
+#include "controller/service/daemon/everywhere.h"
+#include "controller/service/daemon/peers.h"
+#include "controller/service/daemon/preflight.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/api_world.h"
 

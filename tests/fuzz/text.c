@@ -8,13 +8,13 @@
 
 #include "base/address.h"
 #include "base/units.h"
-#include "controller/check/check.h"
-#include "controller/config/config.h"
-#include "controller/config/specification.h"
+#include "controller/act/steps/conninfo.h"
+#include "controller/act/steps/lineage.h"
+#include "controller/act/steps/settings.h"
 #include "controller/core/schema.h"
-#include "controller/steps/conninfo.h"
-#include "controller/steps/lineage.h"
-#include "controller/steps/settings.h"
+#include "controller/diagnosis/check/check.h"
+#include "controller/service/config/config.h"
+#include "controller/service/config/specification.h"
 #include "tests/fuzz/fuzz.h"
 
 static char *copy_text(const uint8_t *bytes, size_t length)

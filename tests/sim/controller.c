@@ -74,7 +74,7 @@ void controller_step(struct world *world, unsigned at, const struct event *event
     }
 }
 
-/* Who uses a standby's name is sent away (controller/steps/impostor.c). */
+/* Who uses a standby's name is sent away (controller/act/steps/impostor.c). */
 static void attend(struct world *world, unsigned at)
 {
     const struct core *core = &world->controllers[at].core;

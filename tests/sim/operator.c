@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/config/specification.h"
+#include "controller/service/config/specification.h"
 #include "tests/sim/world.h"
 
 /* What operators ask the controllers for. */
@@ -179,7 +179,7 @@ bool operator_lets_go(const struct world *world)
            raft_is_pending(world, ENTRY_FORGET);
 }
 
-/* What controller/restart/ would send. Some of it is outdated, as after a change of leader. */
+/* What controller/reconcilers/restart/ would send. Some of it is outdated, as after a change of leader. */
 static void fill_maintenance(const struct world *world, unsigned node, struct request *request)
 {
     const struct record *record = &world->truth;

@@ -80,7 +80,7 @@ static bool concerns(const struct record *record, const struct entry *entry)
     return record->settings.cluster[0] != '\0' || entry->kind == ENTRY_SPEC;
 }
 
-/* As keep_numbers() in controller/daemon/machine.c. */
+/* As keep_numbers() in controller/service/daemon/machine.c. */
 static void let_go(struct record *record)
 {
     uint32_t epoch = record->epoch;

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "controller/daemon/journal.h"
 #include "controller/core/schema.h"
+#include "controller/service/daemon/journal.h"
 
 enum { CLUSTERS = 32 };
 

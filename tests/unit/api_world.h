@@ -6,7 +6,7 @@
 
 #include <uv.h>
 
-#include "controller/api/api.h"
+#include "controller/service/api/api.h"
 
 enum { PG1, PG2, PG3, NODES };
 

@@ -14,8 +14,8 @@
 
 #include "base/file.h"
 #include "cli_run.h"
-#include "controller/path/status.h"
-#include "controller/restart/view.h"
+#include "controller/reconcilers/path/status.h"
+#include "controller/reconcilers/restart/view.h"
 
 #define NOW_MS INT64_C(1769829165000) /* 2026-01-31 03:12:45 UTC */
 #define LSN    UINT64_C(0x5000000)

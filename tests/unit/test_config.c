@@ -1,4 +1,4 @@
-#include "controller/config/config.h"
+#include "controller/service/config/config.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "controller/config/specification.h"
+#include "controller/service/config/specification.h"
 
 static char directory[] = "/tmp/pgregent-test-config-XXXXXX";
 static char path[sizeof directory + 16], ca_path[sizeof path], key_path[sizeof path];

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/config/specification.h"
+#include "controller/service/config/specification.h"
 #include "yaml/document.h"
 
 #define HEAD       "cluster: main\nnodes:\n  - {name: pg1, host: 10.0.0.11}\n"

@@ -1,10 +1,10 @@
 /* What the daemon does with the core's commands when the others do not take them. */
-#include "controller/daemon/daemon.h"
+#include "controller/service/daemon/daemon.h"
 
 #include "base/log.h"
-#include "controller/daemon/formats.h"
-#include "controller/daemon/machine.h"
 #include "controller/core/schema.h"
+#include "controller/service/daemon/formats.h"
+#include "controller/service/daemon/machine.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -8,10 +8,10 @@
 
 #include "api_world.h"
 #include "base/file.h"
-#include "controller/api/internal.h"
-#include "controller/config/config.h"
-#include "controller/config/specification.h"
-#include "controller/daemon/clusters.h"
+#include "controller/service/api/internal.h"
+#include "controller/service/config/config.h"
+#include "controller/service/config/specification.h"
+#include "controller/service/daemon/clusters.h"
 #include "yaml/document.h"
 #include "yaml/keys.h"
 

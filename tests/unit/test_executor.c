@@ -12,11 +12,11 @@
 #include <cmocka.h>
 
 #include "base/pg_conninfo.h"
-#include "controller/action/queue.h"
-#include "controller/executor/executor.h"
-#include "controller/steps/conninfo.h"
-#include "controller/steps/lineage.h"
-#include "controller/steps/settings.h"
+#include "controller/act/action/queue.h"
+#include "controller/act/executor/executor.h"
+#include "controller/act/steps/conninfo.h"
+#include "controller/act/steps/lineage.h"
+#include "controller/act/steps/settings.h"
 
 static void test_history_parse_tells_where_each_timeline_began(void **state)
 {

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "controller/fitness/judge.h"
+#include "controller/reconcilers/fitness/judge.h"
 
 #define MB (UINT64_C(1) << 20)
 

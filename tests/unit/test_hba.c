@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "controller/check/hba.h"
+#include "controller/diagnosis/check/hba.h"
 
 static void test_the_first_matching_rule_decides(void **state)
 {

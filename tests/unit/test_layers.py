@@ -12,12 +12,12 @@ LAYERS = [
     "cluster yaml raftlog web",
     "health hooks agent setup",
     "cli controller/core",
-    "controller/config controller/action controller/format1",
-    "controller/steps controller/reconcile",
-    "controller/check",
-    "controller/executor controller/api controller/slots controller/archive controller/reads controller/restart"
-    " controller/agents controller/path controller/fitness",
-    "controller/daemon",
+    "controller/service/config controller/act/action controller/core/format1",
+    "controller/act/steps controller/reconcilers",
+    "controller/diagnosis/check",
+    "controller/act/executor controller/service/api controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads controller/reconcilers/restart"
+    " controller/reconcilers/agents controller/reconcilers/path controller/reconcilers/fitness",
+    "controller/service/daemon",
 ]
 # These use the product, and the product does not use them.
 USERS = ("bench", "jepsen", "tests")

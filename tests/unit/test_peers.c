@@ -1,5 +1,5 @@
 /* Who tells others what it observes, and how old that is when it arrives, though no two clocks show the same. */
-#include "controller/daemon/peers.h"
+#include "controller/service/daemon/peers.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

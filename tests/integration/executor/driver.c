@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "controller/act/executor/executor.h"
 #include "controller/core/schema.h"
-#include "controller/executor/executor.h"
 
 enum { LINE_MAX_BYTES = 1 << 20 };
 

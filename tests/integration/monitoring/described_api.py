@@ -1,4 +1,4 @@
-"""An API client that holds every request and answer against controller/api/openapi.yaml."""
+"""An API client that holds every request and answer against controller/service/api/openapi.yaml."""
 import contextlib
 import http.client
 import json
@@ -10,7 +10,7 @@ import yaml
 
 from lab.controllers import API_PORT, ROOT, OutcomeUnknown
 
-DESCRIPTION = yaml.safe_load((ROOT / "controller/api/openapi.yaml").read_text())
+DESCRIPTION = yaml.safe_load((ROOT / "controller/service/api/openapi.yaml").read_text())
 
 
 def resolve(node):

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/api/internal.h"
+#include "controller/service/api/internal.h"
 #include "tests/unit/api/feeding.h"
 
 static void on_answer(void *ctx, int status, const char *body)

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/api/feed_internal.h"
+#include "controller/service/api/feed_internal.h"
 #include "tests/unit/api/feeding.h"
 
 struct subscriber {

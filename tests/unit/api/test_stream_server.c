@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "controller/api/internal.h"
+#include "controller/service/api/internal.h"
 #include "tests/unit/api/feeding.h"
 
 #define SUBSCRIBE "GET /v1/events HTTP/1.1\r\nHost: c1\r\n"

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "agent/archive.h"
-#include "controller/archive/progress.h"
+#include "controller/reconcilers/archive/progress.h"
 
 #define SEGMENT UINT64_C(0x1000000)
 

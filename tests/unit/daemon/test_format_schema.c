@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
+#include "controller/core/format1/format1.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/formats.h"
-#include "controller/format1/format1.h"
+#include "controller/service/daemon/formats.h"
 #include "tests/unit/daemon/golden.h"
 
 enum { SCHEMAS_MAX = 64 };

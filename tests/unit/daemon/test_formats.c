@@ -8,11 +8,11 @@
 
 #include "base/memory.h"
 #include "base/revoked.h"
-#include "controller/daemon/machine.h"
 #include "controller/core/schema.h"
-#include "controller/daemon/daemon.h"
-#include "controller/daemon/formats.h"
-#include "controller/daemon/revocations.h"
+#include "controller/service/daemon/daemon.h"
+#include "controller/service/daemon/formats.h"
+#include "controller/service/daemon/machine.h"
+#include "controller/service/daemon/revocations.h"
 #include "raftlog/library.h"
 #include "raftlog/store.h"
 

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
-#include "controller/daemon/story.h"
+#include "controller/service/daemon/story.h"
 #include "tests/unit/core_world.h"
 #include "tests/unit/daemon/golden.h"
 

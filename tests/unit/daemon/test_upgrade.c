@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "controller/daemon/upgrade.h"
+#include "controller/service/daemon/upgrade.h"
 
 enum { ELECTION_MS = 500, PATIENCE_MS = 2 * ELECTION_MS };
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/path/status.h"
+#include "controller/reconcilers/path/status.h"
 
 enum { PATIENCE_MS = 2000, FRONTENDS = 3 };
 

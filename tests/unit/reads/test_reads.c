@@ -5,7 +5,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/reads/hold.h"
+#include "controller/reconcilers/reads/hold.h"
 #include "tests/unit/api_world.h"
 
 static void on_answer(void *ctx, int status, const char *body)

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "controller/restart/impact.h"
+#include "controller/reconcilers/restart/impact.h"
 
 static int set_up(void **state)
 {

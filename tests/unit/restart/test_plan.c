@@ -7,7 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/restart/plan.h"
+#include "controller/reconcilers/restart/plan.h"
 
 enum { PG1, PG2, PG3, NODES, ALL = (1 << NODES) - 1 };
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "controller/restart/schedule.h"
+#include "controller/reconcilers/restart/schedule.h"
 
 #define AT_MS INT64_C(1769829165000)
 

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "controller/config/specification.h"
+#include "controller/service/config/specification.h"
 #include "setup/console.h"
 #include "setup/network.h"
 #include "setup/pooler.h"

@@ -1,4 +1,4 @@
-#include "controller/slots/pace.h"
+#include "controller/reconcilers/slots/pace.h"
 #include "tests/unit/slots/world.h"
 
 enum { BOTH = NODE_BIT(PG2) | NODE_BIT(PG3) };

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/slots/plan.h"
+#include "controller/reconcilers/slots/plan.h"
 #include "tests/unit/slots/world.h"
 
 /* "drop barman; advance pgregent_pg3 104" */

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "controller/slots/status.h"
+#include "controller/reconcilers/slots/status.h"
 #include "tests/unit/slots/world.h"
 
 /* "": it is not barred. */

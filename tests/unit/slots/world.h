@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "controller/slots/carried.h"
+#include "controller/reconcilers/slots/carried.h"
 
 enum { PG1, PG2, PG3, N_NODES, SLOTS_EACH = 16 };
 

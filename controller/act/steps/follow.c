@@ -1,0 +1,352 @@
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mutant.h"
+#include "base/pg_conninfo.h"
+#include "controller/act/steps/claim.h"
+#include "controller/act/steps/commands.h"
+#include "controller/act/steps/configure.h"
+#include "controller/act/steps/delayed.h"
+#include "controller/act/steps/freeze.h"
+#include "controller/act/steps/lineage.h"
+#include "controller/act/steps/notes.h"
+#include "controller/act/steps/slots.h"
+#include "controller/act/steps/upstream.h"
+
+/* A standby gets its name of this epoch, and with it the right to acknowledge, after it was verified (R9).
+ *
+ * One that diverged would report its own larger position, and the primary would acknowledge commits that
+ * nobody holds. So it is frozen first, which makes its position final, and the upstream's own history has to
+ * contain that position. What follows already is left alone. */
+
+/* A primary sends what it has on disk, so none of its standbys can hold more, unless it has lost some of that:
+ * it was restored from a backup, or its disk lied. PostgreSQL lets the standby in all the same, as long as both
+ * end in one segment, and counts what it reports as an acknowledgement. No rewind or clone mends that, for the
+ * standby may be the last one to hold what was acknowledged: it is the primary that has to go (R4). A restore from an archive
+ * ends with a new timeline, so that the standby would seem to have diverged. */
+static bool has_lost_some(const struct action *action)
+{
+    const struct record *record = &action->record;
+    const struct position held = action->result.position;
+    if (held.timeline == action->notes->timeline) {
+        return action->notes->end < held.lsn;
+    }
+    return !record_is_unsettled(record) && held.timeline == record->timeline &&
+           !record_contains(record, action->notes->timeline, held);
+}
+
+static void refuse_loser(struct action *action)
+{
+    const struct record *record = &action->record;
+    const char *upstream = record->nodes[action->command.upstream].spec.name;
+    char held[LSN_TEXT_SIZE];
+    action_fail(action, ERR_DAMAGED,
+                "it has WAL up to %s that the primary %s lacks. Was %s restored from a backup? Run "
+                "`pgregent failover` to keep that WAL, or `pgregent node reclone` to discard it",
+                lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream);
+}
+
+static void refuse_without_a_clone(struct action *action, const char *what)
+{
+    action->result.diverged = action->result.needs_clone = true;
+    action_fail(action, ERR_REFUSED, "%s %s", action->record.nodes[action->command.upstream].spec.name, what);
+}
+
+/* The answer is the standby's history of its new primary's timeline. Did that begin elsewhere? */
+static bool has_another_history(const struct action *action)
+{
+    const struct record *record = &action->record;
+    const struct timeline *last =
+        record->n_timelines > 0 ? &record->timelines[record->n_timelines - 1] : NULL;
+    struct timeline its;
+    return last == NULL || history_parse(action_text(action, 0, 1), action->notes->timeline, &its, 1) == 0 ||
+           its.parent != last->parent || its.switch_lsn != last->switch_lsn;
+}
+
+/* The answer is the standby's history of an earlier timeline than its new primary's. Does it wait for that one? Not if it was past
+ * its beginning already. */
+static bool waits_for_a_lost_one(const struct action *action)
+{
+    const struct position held = action->result.position;
+    struct timeline its;
+    return history_parse(action_text(action, 0, 1), 0, &its, 1) > 0 &&
+           (held.timeline != its.parent || held.lsn <= its.switch_lsn);
+}
+
+/* It may ask for ever. Either for WAL that was removed: it was away for long, or its new primary is a clone itself,
+ * and there is no archive, or none that it may use: see run_open_archive(). Or because it followed a candidate that was
+ * lost, and has nothing of that one's WAL, but its history file, which pg_rewind does not see. PostgreSQL sticks to the
+ * latest timeline that it knows, or those that descend from it (xlogrecovery.c, rescanLatestTimeLine()), and fetches no file that it has
+ * (walreceiver.c, WalRcvFetchTimeLineHistoryFiles()), though the next candidate gave the same number (R10). */
+static void run_examine_supply(struct action *action, int step)
+{
+    enum { START, SEEN, COMPARE, PASSED_OVER, ASKED };
+    bool is_there = action->result.position.timeline == action->notes->timeline;
+    uint32_t newest;
+    switch (step) {
+    case START:
+        action_ask(
+            action, action->server->session, SEEN,
+            "SELECT count(*) > 0, (SELECT ('x' || left(max(name), 8))::bit(32)::int FROM pg_ls_waldir()"
+            " WHERE name ~ '^[0-9A-F]{8}[.]history$')"
+            " FROM pg_file_settings WHERE name = 'restore_command' AND setting <> ''");
+        return;
+    case SEEN:
+        newest = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        if (newest > action->notes->timeline) {
+            refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
+        } else if (newest == action->notes->timeline && !is_there) {
+            action_ask(action, action->server->session, COMPARE, "TIMELINE_HISTORY %" PRIu32, newest);
+        } else if (newest > action->result.position.timeline &&
+                   !record_contains(&action->record, action->notes->timeline, (struct position){newest, 0})) {
+            action_ask(action, action->server->session, PASSED_OVER, "TIMELINE_HISTORY %" PRIu32, newest);
+        } else if (is_there && action_true(action, 0, 0)) {
+            action_return(action);
+        } else {
+            ask_for_gap(action, action->result.position.lsn, ASKED);
+        }
+        return;
+    case COMPARE:
+        if (has_another_history(action)) {
+            refuse_without_a_clone(action,
+                                   "has another timeline history than this standby");
+        } else {
+            ask_for_gap(action, action->result.position.lsn, ASKED);
+        }
+        return;
+    case PASSED_OVER:
+        if (waits_for_a_lost_one(action)) {
+            refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
+        } else {
+            ask_for_gap(action, action->result.position.lsn, ASKED);
+        }
+        return;
+    case ASKED:
+        if (action_true(action, 0, 0)) {
+            refuse_without_a_clone(action, "has already removed WAL that this standby needs");
+        } else {
+            action_return(action);
+        }
+        return;
+    default: return;
+    }
+}
+
+/* A primary that was cut off may have reached the archive, and what it wrote alone is there, in the segment in which the
+ * next timeline begins. At the end of its own one a standby looks there before it asks its new primary, and replays that
+ * (seen in 15.18; XLogFileReadAnyTLI()). So it gets its archive back when it has got further. */
+static void run_open_archive(struct action *action, int step)
+{
+    enum { START, SEEN, DONE };
+    const struct setting_value *it = &action->notes->settings[SETTING_RESTORE_COMMAND];
+    switch (step) {
+    case START:
+        if (it->is_ours && it->value[0] == '\0') {
+            action_ask(action, action->server->session, SEEN, "IDENTIFY_SYSTEM"); /* What it has replayed. */
+        } else {
+            action_return(action);
+        }
+        return;
+    case SEEN:
+        if (strtoul(action_text(action, 0, 1), NULL, 10) == action->notes->timeline) {
+            action_call(action, run_unfreeze_archive, DONE);
+        } else {
+            action_wait(action, POLL_MS, START,
+                        "it has not reached the primary's timeline; see its PostgreSQL log");
+        }
+        return;
+    case DONE: action_return(action); return;
+    default: return;
+    }
+}
+
+/* A rollout makes a standby reconnect, and the core may answer that with a FOLLOW from before the new specification. It
+ * would put the old login back. If more is wrong with the standby, the core repeats the command. */
+static bool was_just_rolled_out(const struct action *action, const char *name)
+{
+    enum { ROLLOUT_END_MS = 10000 };
+    char own[64];
+    uint64_t kept_ms = action->server->kept_ms;
+    (void)pg_conninfo_application_name(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, own,
+                                       sizeof own);
+    return kept_ms != 0 && uv_now(action->executor->options.loop) - kept_ms < ROLLOUT_END_MS &&
+           strcmp(own, name) == 0;
+}
+
+void run_follow(struct action *action, int step)
+{
+    enum {
+        START,
+        CLAIMED,
+        VET,
+        LOOK,
+        SEEN,
+        ASK,
+        ASK_FOR_GAP,
+        CONFIRMED,
+        FROZEN,
+        EXAMINED,
+        REACHED,
+        LEARNT,
+        JUDGED,
+        SUPPLIED,
+        POINT,
+        POINTED,
+        WAIT,
+        WAITED,
+        DONE
+    };
+    bool needs_slot = record_needs_slots(&action->record) && !MUTANT("r9-no-slots");
+    const struct command *command = &action->command;
+    struct record *record = &action->record;
+    const char *slot_in_use = action->notes->settings[SETTING_PRIMARY_SLOT_NAME].value;
+    char name[64], slot[SLOT_NAME_SIZE], conninfo[CONNINFO_SIZE], is_streaming[STREAMING_SQL_SIZE];
+    (void)standby_name_format(record, command->node, command->epoch, name, sizeof name);
+    (void)streaming_format(record, command->upstream, is_streaming, sizeof is_streaming);
+    (void)slot_format(record, command->node, slot, sizeof slot);
+    switch (step) {
+    case START: action_call(action, run_claim, CLAIMED); return;
+    case CLAIMED:
+        if (has_stamp_of_another(action)) {
+            action_call(action, run_tell_apart, VET);
+        } else {
+            action_go(action, VET);
+        }
+        return;
+    case VET: action_call(action, run_examine_login, LOOK); return;
+    case LOOK:
+        freeze_ask_ahead(action);
+        action_ask(action, action->server->session, SEEN,
+                   "SELECT pg_is_in_recovery(), %s, CASE WHEN pg_is_in_recovery() THEN %s = 0 END,"
+                   " pg_last_wal_replay_lsn(), current_setting('recovery_min_apply_delay') <> '0',"
+                   " current_setting('sync_replication_slots', true)::bool",
+                   is_streaming, cascade_slots_sql);
+        return;
+    case SEEN: {
+        action->notes->syncs_slots = action_true(action, 0, 5);
+        (void)upstream_format(action, command->upstream, name, conninfo, sizeof conninfo);
+        bool is_set_up = strcmp(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, conninfo) == 0 &&
+                         (strcmp(slot_in_use, slot) == 0 || (!needs_slot && !slot_is_ours(slot_in_use)));
+        action->result.position.lsn = action_lsn(action, 0, 3);
+        if (!action_true(action, 0, 0)) {
+            refuse_diverged(action, "it is running as a primary");
+        } else if (!action_true(action, 0, 2)) {
+            action_wait(action, POLL_MS, LOOK, "other standbys still stream from it");
+        } else if (record_is_bystander(record, command->node) && action_true(action, 0, 4)) {
+            action_call(action, run_follow_delayed, DONE);
+        } else if (is_set_up && action_true(action, 0, 1)) {
+            action_reach(action, command->upstream, ASK);
+        } else if (action_true(action, 0, 1) && was_just_rolled_out(action, name)) {
+            action_return(action);
+        } else if (is_set_up && action->notes->settings[SETTING_RESTORE_COMMAND].value[0] != '\0') {
+            action_reach(action, command->upstream, ASK_FOR_GAP);
+        } else {
+            action_call(action, run_freeze, FROZEN);
+        }
+        return;
+    }
+    case ASK: /* It may have got to another server, which that address led to, and would stay there. */
+        action_ask(action, action_source(action), CONFIRMED,
+                   "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE application_name = '%s')", name);
+        return;
+    case ASK_FOR_GAP: /* Then it catches up from its archive, which a freeze would take from it. */
+        ask_for_gap(action, action->result.position.lsn, CONFIRMED);
+        return;
+    case CONFIRMED:
+        if (action_true(action, 0, 0)) {
+            (void)snprintf(action->notes->slot, sizeof action->notes->slot, "%.63s", slot_in_use);
+            action_call(action, run_lineage, POINT);
+        } else {
+            action_call(action, run_freeze, FROZEN);
+        }
+        return;
+    case FROZEN:
+        /* Whoever got its place since this primary was chosen is a copy of it. */
+        action->notes->is_known = record_knows(record, action->result.position.timeline) ||
+                                  action->notes->stamp.rule_number >= record->recovery.rule_number;
+        action_call(action, run_examine_end, EXAMINED);
+        return;
+    case EXAMINED: action_reach(action, command->upstream, REACHED); return;
+    case REACHED: action_call(action, run_lineage, LEARNT); return;
+    case LEARNT:
+        if (action->notes->is_known && has_lost_some(action)) {
+            refuse_loser(action);
+        } else if (!record_contains(record, action->notes->timeline, action->result.position) &&
+                   !MUTANT("r9-history-unread")) {
+            char lsn[LSN_TEXT_SIZE], why[TEXT_SIZE];
+            (void)snprintf(
+                why, sizeof why, "it has diverged: the primary lacks its WAL up to %s on timeline %" PRIu32,
+                lsn_format(action->result.position.lsn, lsn, sizeof lsn), action->result.position.timeline);
+            refuse_diverged(action, why);
+        } else if (!action->notes->is_known) {
+            action->result.needs_clone = true;
+            refuse_diverged(action, "it is on a timeline from a promotion that pgregent did not make");
+        } else if (action->notes->is_spent) {
+            refuse_diverged(action, "its WAL receiver is stuck on a connection to a former primary");
+        } else {
+            action_call(action, run_judge_end, JUDGED);
+        }
+        return;
+    case JUDGED: action_call(action, run_examine_supply, SUPPLIED); return;
+    case SUPPLIED: action_call(action, run_admit, POINT); return;
+    case POINT:
+        action_place(action);
+        want_following(action, command->upstream, name, action->notes->slot);
+        action_call(action, run_write, POINTED);
+        return;
+    case POINTED:
+        action->notes->has_pointed = true;
+        action_call(action, run_open_archive, WAIT);
+        return;
+    case WAIT: action_ask(action, action->server->session, WAITED, "SELECT %s", is_streaming); return;
+    case WAITED:
+        if (!action_true(action, 0, 0)) {
+            action_wait(action, POLL_MS, WAIT, "it does not stream from the primary; see its PostgreSQL log");
+        } else if (action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES].value[0] == ' ') {
+            /* The checkpoint after its first list: a failover shall not wait for that. */
+            action_call(action, run_configure, DONE);
+        } else {
+            action_return(action);
+        }
+        return;
+    case DONE: action_return(action); return;
+    default: return;
+    }
+}
+
+/* A wanted candidate fetches what the most advanced standby has more, under a name that counts for nothing
+ * (R5). Where it is no longer as it was frozen, an earlier leader had it fetch from another one, and what it has got by
+ * now may lie on another branch: that is all this command tells then. */
+void run_forward(struct action *action, int step)
+{
+    enum { START, FROZEN, LOOK, SEEN, DONE };
+    /* It gets onto that standby's timeline, and no further: a promotion there may come to its end late (R10). */
+    uint64_t first_rule = record_first_rule(&action->record, action->command.position.timeline);
+    char name[64];
+    switch (step) {
+    case START: action_call(action, run_freeze, FROZEN); return;
+    case FROZEN:
+        if (is_as_frozen(action)) {
+            action->notes->stamp.rule_number =
+                first_rule > action->notes->stamp.rule_number ? first_rule : action->notes->stamp.rule_number;
+            (void)snprintf(name, sizeof name, "%s_forward", action->spec->name);
+            want_following(action, action->command.upstream, name, "");
+            action_call(action, run_configure, LOOK);
+        } else {
+            action_return(action);
+        }
+        return;
+    case LOOK: action_ask(action, action->server->session, SEEN, "SELECT pg_last_wal_replay_lsn()"); return;
+    case SEEN:
+        if (action_lsn(action, 0, 0) >= action->command.position.lsn) {
+            action_call(action, run_freeze, DONE);
+        } else {
+            action_wait(action, POLL_MS, LOOK, "it has not caught up with the most advanced standby");
+        }
+        return;
+    case DONE: action_return(action); return;
+    default: return;
+    }
+}

@@ -1,0 +1,81 @@
+#include "base/mutant.h"
+#include "controller/act/steps/claim.h"
+#include "controller/act/steps/commands.h"
+#include "controller/act/steps/lineage.h"
+#include "controller/act/steps/notes.h"
+
+/* No walsender may be attached when the node leaves recovery: one that was keeps the flush position of the
+ * old timeline, and commits that nobody holds would count as acknowledged (R9). So they are ended before, and
+ * once more after, for a standby that came back in between. A superuser's are not ours to end. They may stay,
+ * as long as none has a name that counts. So may subscriptions, which PostgreSQL disables for such an error if they
+ * say `disable_on_error`, and backups under way, which would be lost: an old primary that goes on has them, too (R6).
+ *
+ * pg_promote() itself looks every 100 ms whether it is done; we look more often. */
+
+static void run_ending(struct action *action, int step)
+{
+    enum { START, SEEN };
+    switch (step) {
+    case START:
+        if (MUTANT("r9-early-walsenders")) {
+            action_return(action);
+            return;
+        }
+        action_ask(action, action->server->session, SEEN,
+                   "SELECT count(CASE WHEN rolsuper IS NOT true THEN pg_terminate_backend(pid) END) = 0,"
+                   " max(CASE WHEN rolsuper AND strpos(lower(current_setting('synchronous_standby_names')),"
+                   " lower(format('\"%%s\"', application_name))) > 0 THEN application_name END)"
+                   " FROM pg_stat_replication LEFT JOIN pg_roles ON oid = usesysid"
+                   " WHERE state IN ('streaming', 'catchup') AND application_name NOT LIKE 'pgregent%%'"
+                   " AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid"
+                   " AND (slot_type = 'logical' OR slot_name LIKE 'pg_basebackup_%%'))");
+        return;
+    case SEEN:
+        if (action_text(action, 0, 1)[0] != '\0') {
+            action_fail(action, ERR_REFUSED,
+                        "a superuser's WAL sender on it is named %s and would count as that standby: "
+                        "end it with pg_terminate_backend()",
+                        action_text(action, 0, 1));
+        } else if (action_true(action, 0, 0)) {
+            action_return(action);
+        } else {
+            action_wait(action, POLL_MS, START, "its WAL senders have not exited");
+        }
+        return;
+    default: return;
+    }
+}
+
+void run_promote(struct action *action, int step)
+{
+    enum { START, DETACH, PROMOTE, LOOK, SEEN, REACH, LEARN, DONE };
+    struct pg_session *session = action->server->session;
+    switch (step) {
+    case START: action_call(action, run_claim, DETACH); return;
+    case DETACH: action_call(action, run_ending, PROMOTE); return;
+    case PROMOTE:
+        action_ask(action, session, LOOK, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_promote(false) END");
+        return;
+    case LOOK: action_ask(action, session, SEEN, "SELECT pg_is_in_recovery()"); return;
+    case SEEN:
+        if (action_true(action, 0, 0)) {
+            action_wait(action, POLL_MS, LOOK, "its promotion has not finished; see its PostgreSQL log");
+        } else {
+            action_call(action, run_ending, REACH);
+        }
+        return;
+    case REACH: action_reach(action, action->command.node, LEARN); return;
+    case LEARN: action_call(action, run_lineage, DONE); return;
+    case DONE: {
+        const struct record *record = &action->record;
+        action->result.position.timeline = action->notes->timeline;
+        if (record->n_timelines > 0) {
+            action->result.parent = record->timelines[record->n_timelines - 1].parent;
+            action->result.position.lsn = record->timelines[record->n_timelines - 1].switch_lsn;
+        }
+        action_return(action);
+        return;
+    }
+    default: return;
+    }
+}

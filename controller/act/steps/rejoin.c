@@ -1,0 +1,196 @@
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mutant.h"
+#include "controller/act/steps/claim.h"
+#include "controller/act/steps/commands.h"
+#include "controller/act/steps/conninfo.h"
+#include "controller/act/steps/hooks.h"
+#include "controller/act/steps/notes.h"
+#include "controller/act/steps/settings.h"
+
+/* A node that diverged, or that was the primary, needs its files put right by somebody on its host (R11): the
+ * hooks `rejoin` (pg_rewind) and `reclone` (pg_basebackup), which start it as a standby afterwards. It comes
+ * up under a name that counts for nothing, and FOLLOW verifies it like any other.
+ *
+ * Before PostgreSQL 16 the upstream has to have completed a checkpoint on its new timeline: without it pg_rewind
+ * finds nothing to do, and leaves a diverged node. A base backup begins with a checkpoint, too. A fast
+ * checkpoint can saturate the disk of a busy primary, so one is requested only when it has little to write or
+ * commits are waiting for a standby anyway. Otherwise the rewind waits for the spread checkpoint that follows
+ * every promotion, and the clone requests a spread one. */
+
+enum { SMALL_CHECKPOINT_BYTES = 128 << 20 };
+
+enum { HAS_CHECKPOINT, STAMP, IS_BEFORE_16, MAY_BE_FAST };
+
+/* The first change of a page after a checkpoint puts the page into the WAL, so the WAL since then is an estimate
+ * of the dirty buffers. */
+#define SOURCE_SQL                                                                                           \
+    "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,"            \
+    " current_setting('pgregent.stamp', true), current_setting('server_version_num')::int < 160000,"         \
+    " least(pg_current_wal_lsn() - redo_lsn, pg_size_bytes(current_setting('shared_buffers'))) <= %d"        \
+    " OR (current_setting('synchronous_standby_names') <> '' AND %" PRIu32 " >"                              \
+    " (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))"                    \
+    " FROM pg_control_checkpoint()"
+
+/* A primary that `demote` stopped for a switchover has normally sent all its WAL, and needs no rewind. If its
+ * shutdown was cut short, the first attempt to rejoin it fails. */
+static bool was_stopped_cleanly(const struct action *action)
+{
+    const struct record *record = &action->record;
+    bool was_demoted = false;
+    for (unsigned i = 0; i < record->n_ledger; i++) {
+        const struct hook_result *result = &record->ledger[i];
+        if (result->epoch == action->command.epoch && strcmp(result->node, action->spec->name) == 0) {
+            if (result->event == HOOK_REJOIN || (result->event == HOOK_DEMOTE && !result->done)) {
+                return false;
+            }
+            was_demoted |= result->event == HOOK_DEMOTE;
+        }
+    }
+    return was_demoted;
+}
+
+static bool needs_checkpoint(const struct action *action)
+{
+    return action->command.hook == HOOK_REJOIN && action_true(action, 0, IS_BEFORE_16) &&
+           !action_true(action, 0, HAS_CHECKPOINT) && !was_stopped_cleanly(action) &&
+           !MUTANT("r11-no-checkpoint");
+}
+
+static void require_binding(char conninfo[CONNINFO_SIZE])
+{
+    size_t used = strlen(conninfo);
+    (void)snprintf(conninfo + used, CONNINFO_SIZE - used, " channel_binding='require'");
+}
+
+static void start_repair(struct action *action, bool is_spread, int next)
+{
+    char name[64], conninfo[CONNINFO_SIZE], route[CONNINFO_SIZE];
+    (void)snprintf(name, sizeof name, "%s_rejoining", action->spec->name);
+    (void)conninfo_format(&action->record, action->command.upstream, name, conninfo, sizeof conninfo);
+    (void)conninfo_route(&action->record, action->command.upstream, name, route, sizeof route);
+    if (action->executor->options.requires_binding) { /* Whichever login the node chooses. */
+        require_binding(conninfo);
+        require_binding(route);
+    }
+    hooks_repair(action, &(struct repair){.conninfo = conninfo, .route = route, .is_spread = is_spread},
+                 next);
+}
+
+static void set_done(struct result *result, bool done)
+{
+    for (unsigned i = 0; i < result->n_hooks; i++) {
+        result->hooks[i].done = done;
+    }
+}
+
+/* The last line of a hook's output has the cause, and `status` has room for one. */
+static bool has_succeeded(struct action *action)
+{
+    for (unsigned i = 0; i < action->result.n_hooks; i++) {
+        const struct hook_result *result = &action->result.hooks[i];
+        const char *line_end = strrchr(result->output, '\n');
+        if (!result->done) {
+            action_fail(action, ERR_REJECTED, "%s: %s", result->name,
+                        line_end != NULL ? line_end + 1 : result->output);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Is a server with the stamp @text not the primary that this command means? It may have been succeeded since, or be an old
+ * backup; or its address leads to another one. The files that would be replaced may be the better ones then. */
+static bool is_another_source(const struct action *action, const char *text)
+{
+    struct stamp stamp;
+    return stamp_parse(text, &stamp) && stamp.epoch != 0 &&
+           !record_is_taken_over(&action->record, stamp.epoch) &&
+           (stamp.epoch != action->command.epoch || is_of_another_cluster(action, &stamp) ||
+            strcmp(stamp.node, action->record.nodes[action->command.upstream].spec.name) != 0);
+}
+
+void run_rejoin(struct action *action, int step)
+{
+    enum { START, LOOK, CHECKPOINT, RUN, RAN, END, ENDED, DONE };
+    const struct command *command = &action->command;
+    const char *upstream = action->record.nodes[command->upstream].spec.name;
+    char name[64];
+    switch (step) {
+    case START:
+        if (hooks_configured(action, command->hook)) {
+            action_open(action, &action->record.nodes[command->upstream].spec, LOOK);
+        } else {
+            action_fail(action, ERR_REFUSED,
+                        "no `%s` hook is configured. Run %s on %s by hand, or set up the agents or the hook ssh-node",
+                        hook_event_names[command->hook],
+                        command->hook == HOOK_REJOIN ? "pg_rewind" : "pg_basebackup", action->spec->name);
+        }
+        return;
+    case LOOK:
+        action_ask(action, action->look, CHECKPOINT, SOURCE_SQL, SMALL_CHECKPOINT_BYTES,
+                   record_newest_rule(&action->record)->acks);
+        return;
+    case CHECKPOINT:
+        if (is_another_source(action, action_text(action, 0, STAMP))) {
+            action_fail(
+                action, ERR_REFUSED,
+                "the server at the address of %s has the stamp %s, so it is not the primary of epoch %" PRIu32
+                ". No files were changed. Check where that address leads",
+                upstream, action_text(action, 0, STAMP), command->epoch);
+        } else if (!needs_checkpoint(action)) {
+            start_repair(action, !action_true(action, 0, MAY_BE_FAST), RAN);
+        } else if (action_true(action, 0, MAY_BE_FAST)) {
+            action_ask(action, action->look, RUN, "CHECKPOINT");
+        } else {
+            action_fail(
+                action, ERR_REFUSED,
+                "waiting for %s to complete its first checkpoint as the primary. If its disk can take the load,"
+                " run CHECKPOINT there",
+                upstream);
+        }
+        return;
+    case RUN: start_repair(action, false, RAN); return;
+    case RAN:
+        /* Its former walsender may not have noticed yet. It has reported what the new files may lack, and would count
+         * again as soon as the node is on the list (R9). But after a FOLLOW the name belongs to the new connection,
+         * on which commits and switchovers rely. */
+        if (!has_succeeded(action)) {
+            return;
+        }
+        set_done(&action->result, false);
+        if (action->notes->was_admitted) {
+            action_go(action, DONE);
+        } else {
+            action_open(action, &action->record.nodes[command->upstream].spec, END);
+        }
+        return;
+    case END:
+        if (action->notes->was_admitted) {
+            action_go(action, DONE);
+            return;
+        }
+        (void)standby_name_format(&action->record, command->node, record_newest_rule(&action->record)->epoch,
+                                  name, sizeof name);
+        action_ask(
+            action, action->look, ENDED,
+            "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_replication WHERE application_name = '%s'",
+            name);
+        return;
+    case ENDED:
+        if (action_true(action, 0, 0)) {
+            action_go(action, DONE);
+        } else {
+            action_wait(action, POLL_MS, END,
+                        "the walsender of the node's previous connection has not exited");
+        }
+        return;
+    case DONE:
+        set_done(&action->result, true);
+        action_return(action);
+        return;
+    default: return;
+    }
+}

@@ -1,0 +1,27 @@
+/* Clears the way for the replay of a standby that is being frozen (R3). No proof rests on it. */
+#ifndef STEPS_UNBLOCK_H
+#define STEPS_UNBLOCK_H
+
+#include "controller/act/action/action.h"
+#include "hooks/agent_call.h"
+
+/* In action->notes. Times are those of uv_now(). */
+struct standstill {
+    uint64_t lsn;
+    uint64_t since_ms;     /* Replay has been at @lsn since then; 0: it was not seen yet. */
+    uint64_t escalated_ms; /* The last call of the agent. */
+    struct agent_call call;
+};
+
+/* Resumes replay and ends the ordinary sessions in its way, as few as possible: the others may read on. */
+void run_set_free(struct action *action, int step);
+
+bool action_has_agent(const struct action *action);
+
+/* Replay is at @lsn and has more to do. Has it stood still for so long that run_escalate() is due? */
+bool replay_needs_agent(struct action *action, uint64_t lsn);
+
+/* Asks the node's agent to end what SQL cannot: a superuser's session, or restore_command. Never fails for the agent. */
+void run_escalate(struct action *action, int step);
+
+#endif

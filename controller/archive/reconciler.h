@@ -1,8 +1,0 @@
-#ifndef ARCHIVE_RECONCILER_H
-#define ARCHIVE_RECONCILER_H
-
-#include "controller/reconcile/reconciler.h"
-
-extern const struct reconciler archive_reconciler;
-
-#endif

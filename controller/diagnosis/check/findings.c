@@ -1,0 +1,107 @@
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "controller/act/steps/settings.h"
+#include "controller/diagnosis/check/inspection.h"
+
+struct finding *finding_add(struct action *action, enum finding_level level, unsigned effects, uint32_t node,
+                            const char *format, ...)
+{
+    struct inspection *it = action->inspection;
+    if (it->n_findings == it->n_allocated) {
+        it->n_allocated += 64;
+        it->findings = realloc(it->findings, it->n_allocated * sizeof *it->findings);
+        assert(it->findings != NULL);
+    }
+    struct finding *finding = &it->findings[it->n_findings++];
+    *finding = (struct finding){.level = level, .effects = effects};
+    if (node != NO_NODE) {
+        (void)snprintf(finding->node, sizeof finding->node, "%s", action->record.nodes[node].spec.name);
+    }
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(finding->what, sizeof finding->what, format, args);
+    va_end(args);
+    return finding;
+}
+
+void finding_set_fix(struct finding *finding, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(finding->mend, sizeof finding->mend, format, args);
+    va_end(args);
+}
+
+static void write_identifier(FILE *out, const char *name)
+{
+    const char *quote = name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_")] == '\0' ? "" : "\"";
+    (void)fputs(quote, out);
+    for (const char *c = name; *c != '\0'; c++) {
+        (void)fprintf(out, "%s%c", *c == '"' ? "\"" : "", *c);
+    }
+    (void)fputs(quote, out);
+}
+
+void finding_add_script(struct finding *finding, const struct action *action, const char *script)
+{
+    FILE *out = fmemopen(finding->mend, sizeof finding->mend - 1, "a");
+    assert(out != NULL);
+    for (const char *c = script; *c != '\0'; c++) {
+        if (*c == '@') {
+            write_identifier(out, action->record.settings.login_user);
+        } else if (*c == '#') {
+            for (unsigned i = 0; i < SETTING_RESTORE_COMMAND; i++) {
+                (void)fprintf(out, "%s%s", i > 0 ? ", " : "", setting_names[i]);
+            }
+        } else {
+            (void)fputc(*c, out);
+        }
+    }
+    (void)fclose(out);
+}
+
+void findings_sort(struct action *action)
+{
+    struct inspection *it = action->inspection;
+    struct finding *sorted = allocate((it->n_findings + 1) * sizeof *sorted);
+    unsigned n = 0;
+    for (uint32_t i = 0; i <= NODES_MAX; i++) {
+        for (unsigned f = 0; f < it->n_findings; f++) {
+            const struct finding *finding = &it->findings[f];
+            if ((finding->level != FINDING_OK || !it->is_recheck) &&
+                record_find(&action->record, finding->node) == (i < NODES_MAX ? i : NO_NODE)) {
+                sorted[n++] = *finding;
+            }
+        }
+    }
+    free(it->findings);
+    it->findings = sorted;
+    it->n_findings = it->n_allocated = n;
+}
+
+char *finding_format(const struct finding *finding, const char *cluster, char *ret_text, size_t size)
+{
+    const char *colon = finding->node[0] == '\0' ? "" : ": ";
+    if (finding->mend[0] == '\0' || strchr(finding->mend, '\n') != NULL) {
+        (void)snprintf(ret_text, size, "%s%s%s. Run \"pgregent check %s\" for details.", finding->node, colon,
+                       finding->what, cluster);
+    } else {
+        (void)snprintf(ret_text, size, "%s%s%s. Fix: %.440s", finding->node, colon, finding->what,
+                       finding->mend);
+    }
+    return ret_text;
+}
+
+#define X(name, text) text,
+static const char *const level_names[] = {FINDING_LEVEL_MAP(X) NULL};
+#undef X
+static const struct field finding_fields[] = {
+    FIELD_TEXT(struct finding, node),      FIELD_ENUM(struct finding, level, level_names),
+    FIELD_BOOL(struct finding, is_silent), FIELD_TEXT(struct finding, what),
+    FIELD_TEXT(struct finding, mend),      FIELD_END,
+};
+const struct schema finding_schema = SCHEMA("finding", struct finding, finding_fields);

@@ -1,0 +1,184 @@
+/* Would the consumers of replication slots get through a failover? See docs/slots.md and docs/cdc.md. */
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/diagnosis/check/inspection.h"
+
+#define RELOAD " SELECT pg_reload_conf();"
+
+void run_read_slots(struct action *action, int step)
+{
+    enum { START, READ };
+    if (step == START) {
+        slot_view_ask(action, action->look, READ);
+        return;
+    }
+    slot_view_read(action, &action->inspection->nodes[action->command.node].slots);
+    action_return(action);
+}
+
+static const struct slot_view *view_of(const struct action *action, uint32_t node)
+{
+    const struct slot_view *view = &action->inspection->nodes[node].slots;
+    return view->version != 0 ? view : NULL;
+}
+
+/* The primary's slots of @kind that consumers expect on the next primary. Returns how many. */
+static unsigned list_outside(const struct action *action, enum slot_kind kind, char *ret_names, size_t size)
+{
+    const struct slot_view *view = view_of(action, action->record.primary);
+    unsigned n = 0;
+    ret_names[0] = '\0';
+    for (unsigned i = 0; i < view->n_slots; i++) {
+        size_t used = strlen(ret_names);
+        if (view->slots[i].kind == kind && slot_is_outside(&view->slots[i], &action->record.settings)) {
+            (void)snprintf(ret_names + used, size - used, "%s%s", n++ > 0 ? ", " : "", view->slots[i].name);
+        }
+    }
+    return n;
+}
+
+/* `status` names these slots itself. */
+static void judge_logical_slots(struct action *action)
+{
+    const uint32_t primary = action->record.primary;
+    char names[TEXT_SIZE / 2];
+    if (list_outside(action, SLOT_LOGICAL, names, sizeof names) == 0) {
+        return;
+    }
+    if (view_of(action, primary)->version < 170000) {
+        finding_set_fix(
+            finding_add(action, FINDING_WARNING, 0, primary,
+                        "before PostgreSQL 17, a failover or switchover leaves logical slots behind: %s",
+                        names),
+            "Upgrade to PostgreSQL 17, or follow the procedure in docs/cdc.md.");
+    } else {
+        finding_set_fix(
+            finding_add(action, FINDING_WARNING, 0, primary,
+                        "a failover or switchover leaves logical slots without the failover option"
+                        " behind: %s",
+                        names),
+            "On a subscriber, disable the subscription and run ALTER SUBSCRIPTION ... SET (failover = true)."
+            " For other consumers, see docs/cdc.md.");
+    }
+}
+
+static void judge_synchronization(struct action *action, uint32_t node)
+{
+    const struct slot_view *view = view_of(action, node);
+    if (view->syncs_slots && view->has_feedback && view->is_logical) {
+        finding_add(action, FINDING_OK, 0, node, "as a standby it synchronizes failover slots");
+        return;
+    }
+    finding_set_fix(
+        finding_add(action, FINDING_WARNING, 0, node,
+                    "as a standby it does not synchronize failover slots, which its promotion would lose"),
+        "Set these in postgresql.conf: wal_level = logical, hot_standby_feedback = on,"
+        " sync_replication_slots = on. Then %s.",
+        view->is_logical ? "reload" : "restart the server");
+}
+
+/* Would the adoption drop a slot that the primary's synchronized_standby_slots names? */
+static bool lists_a_standbys_own_slot(const struct action *action)
+{
+    bool does = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct slot_view *view = view_of(action, i);
+        does |= view != NULL && view->in_recovery && action->inspection->nodes[i].stamp.epoch == 0 &&
+                view->primary_slot_name[0] != '\0' && !slot_is_ours(view->primary_slot_name) &&
+                strstr(view_of(action, action->record.primary)->list, view->primary_slot_name) != NULL;
+    }
+    return does;
+}
+
+static void judge_grants(struct action *action, bool has_cdc)
+{
+    static const char grants[] = "GRANT ALTER SYSTEM ON PARAMETER synchronized_standby_slots TO @;"
+                                 " GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO @;";
+    const uint32_t primary = action->record.primary;
+    const struct slot_view *view = view_of(action, primary);
+    struct finding *finding = NULL;
+    if (view->may_set_list) {
+        finding_add(action, FINDING_OK, 0, primary,
+                    "the controllers' role can change synchronized_standby_slots");
+    } else if (lists_a_standbys_own_slot(action)) {
+        finding = finding_add(action, FINDING_ERROR, 0, primary,
+                              "synchronized_standby_slots names a slot that pgregent would rename, and the"
+                              " controllers' role cannot change it");
+    } else if (has_cdc) {
+        finding =
+            finding_add(action, FINDING_WARNING, EFFECT_SHOWN, primary,
+                        "the controllers' role cannot change synchronized_standby_slots, so logical consumers"
+                        " may receive changes that a failover discards");
+    } else {
+        finding = finding_add(action, FINDING_OK, 0, primary, "optional: failover slots need these grants");
+    }
+    if (finding != NULL) {
+        finding_add_script(finding, action, grants);
+    }
+}
+
+static void judge_limits(struct action *action, uint32_t node, unsigned n_needed, bool has_slots)
+{
+    const struct slot_view *view = view_of(action, node);
+    unsigned max_slots = view->n_slots + view->n_free;
+    if (has_slots && max_slots < n_needed) {
+        finding_set_fix(
+            finding_add(action, FINDING_WARNING, 0, node,
+                        "max_replication_slots is %u, but standbys, consumers and a clone need %u", max_slots,
+                        n_needed),
+            "ALTER SYSTEM SET max_replication_slots = %u; -- then restart the server", n_needed + 10);
+    }
+    if (view->is_bounded || action->record.settings.acks >= 2) { /* That is an error, in requirements.c. */
+        return;
+    }
+    finding_set_fix(
+        has_slots ? finding_add(action, FINDING_WARNING, 0, node,
+                                "max_slot_wal_keep_size is unlimited, so a consumer that is gone could"
+                                " fill the disk, as could any slot while the controllers are down")
+                  : finding_add(action, FINDING_OK, 0, node,
+                                "optional: with max_slot_wal_keep_size, standbys get replication slots"),
+        "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB';" RELOAD);
+}
+
+void slots_judge(struct action *action)
+{
+    const struct record *record = &action->record;
+    const struct slot_view *primary = view_of(action, record->primary);
+    char names[TEXT_SIZE];
+    if (primary == NULL || record->settings.slots_mode == SLOTS_OFF) {
+        return;
+    }
+    unsigned n_failover = list_outside(action, SLOT_FAILOVER, names, sizeof names);
+    unsigned n_outside = n_failover + list_outside(action, SLOT_PHYSICAL, names, sizeof names);
+    unsigned n_needed = n_outside + 1; /* With the nodes below: one for each but itself, and two to spare. */
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct slot_view *view = view_of(action, i);
+        bool is_adopted = view != NULL && view->in_recovery && !slot_is_ours(view->primary_slot_name) &&
+                          slot_view_find(primary, view->primary_slot_name) != NULL;
+        n_needed += record->nodes[i].spec.name[0] != '\0' && !is_adopted;
+    }
+    bool has_cdc = n_failover > 0 || primary->syncs_slots;
+    judge_logical_slots(action);
+    if (primary->version >= 170000) {
+        judge_grants(action, has_cdc);
+    }
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (view_of(action, i) != NULL && view_of(action, i)->syncs_slots &&
+            record->nodes[i].spec.replicate_from[0] != '\0') {
+            finding_set_fix(
+                finding_add(action, FINDING_WARNING, EFFECT_SHOWN, i,
+                            "a cascading standby cannot synchronize slots, so its copies would hold back"
+                            " VACUUM for good"),
+                "Set sync_replication_slots = off on this node and reload.");
+        }
+        if (view_of(action, i) == NULL || (i != record->primary && !is_candidate(action, i))) {
+            continue;
+        }
+        if (has_cdc) {
+            judge_synchronization(action, i);
+        }
+        judge_limits(action, i, n_needed,
+                     n_outside > 0 || slot_view_serves_slots(primary, &record->settings));
+    }
+}

@@ -1,8 +1,0 @@
-#ifndef READS_RECONCILER_H
-#define READS_RECONCILER_H
-
-#include "controller/reconcile/reconciler.h"
-
-extern const struct reconciler reads_reconciler;
-
-#endif

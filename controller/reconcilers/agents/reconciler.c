@@ -1,0 +1,315 @@
+#include "controller/reconcilers/agents/reconciler.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json_stream.h"
+#include "base/memory.h"
+#include "base/revoked.h"
+#include "controller/core/status.h"
+#include "controller/reconcilers/agents/watch.h"
+
+enum {
+    ASK_EVERY_MS = 1000, /* The agent believes the leader for three seconds. */
+    RETRY_REJECTED_MS = 10000,
+};
+
+struct agents {
+    const struct reconciler_host *host;
+    struct watch *watches; /* Of the clusters that this controller leads. */
+};
+
+static struct watch **find_watch(struct agents *agents, const char *cluster)
+{
+    struct watch **at = &agents->watches;
+    while (*at != NULL && strcmp((*at)->cluster, cluster) != 0) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
+static void hang_up(struct contact *contact)
+{
+    if (contact->link != NULL) {
+        agent_link_close(contact->link);
+    }
+    json_decref(contact->progress);
+    json_decref(contact->discarded);
+    contact->link = NULL;
+    contact->progress = contact->discarded = NULL;
+    contact->is_asking = contact->has_answered = false;
+}
+
+/* --- Asking */
+
+static void on_answer(void *data, json_t *answer, const struct error *err)
+{
+    struct contact *contact = data;
+    uint64_t now = uv_now(contact->watch->host->loop);
+    const json_t *result = json_object_get(answer, "result");
+    if (result == NULL) {
+        contact->link = answer == NULL ? NULL : contact->link;
+        hang_up(contact);
+        contact->due_ms =
+            now + (answer != NULL || err->code == ERR_REJECTED ? RETRY_REJECTED_MS : ASK_EVERY_MS);
+        (void)snprintf(contact->trouble, sizeof contact->trouble, "%s",
+                       answer == NULL ? err->message
+                                      : "the agent refuses this controller. Check the certificates");
+        return;
+    }
+    news_read(contact, result, now);
+    contact->is_asking = false;
+    contact->has_answered = true;
+    contact->heard_ms = now;
+}
+
+static uint64_t fingerprint(uint64_t hash, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3); /* FNV-1a */
+    }
+    return hash;
+}
+
+static json_t *list_peers(const struct watch *watch)
+{
+    json_t *peers = json_array();
+    for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
+        if (*contact->name != '\0') {
+            (void)json_array_append_new(peers, json_pack("{s:s, s:s, s:s}", "name", contact->name, "address",
+                                                         contact->address, "server", contact->server));
+        }
+    }
+    return peers;
+}
+
+/* For agent/routing.h. */
+static json_t *compose_view(const struct core *core, uint32_t node, json_t *peers)
+{
+    const struct record *record = &core->record;
+    struct node_status own, primary;
+    if (record_is_unsettled(record) || record->primary >= NODES_MAX) {
+        return json_pack("{s:b, s:o*}", "settled", false, "peers", peers);
+    }
+    core_node_status(core, node, &own);
+    core_node_status(core, record->primary, &primary);
+    bool has_no_reads = record->nodes[node].spec.no_reads || record->nodes[node].drained ||
+                        node == record_restarting(record) ||
+                        (own.latest != NULL && own.latest->observation.missing_data[0] != '\0');
+    bool has_lsn = primary.latest != NULL && primary.latest->observation.answered;
+    return json_pack("{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers",
+                     peers, "primary", record->nodes[record->primary].spec.name, "epoch",
+                     (json_int_t)record->epoch, "primary_lsn",
+                     (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0), "asynchronous",
+                     record->settings.acks == 0, "quorum", record->settings.method == METHOD_ANY,
+                     "synchronous", own.synchronous, "streaming", own.streaming, "no_reads", has_no_reads,
+                     "primary_up", primary.verdict == VERDICT_UP);
+}
+
+/* For Patroni's /readiness and JSON. */
+static json_t *compose_notes(const struct core *core, uint32_t node)
+{
+    const struct record *record = &core->record;
+    struct node_status own;
+    core_node_status(core, node, &own);
+    return json_pack("{s:b, s:I, s:I, s:o, s:I, s:s}", "paused", record->paused, "max_lag",
+                     (json_int_t)record->settings.max_lag_bytes, "timeline",
+                     (json_int_t)(own.latest != NULL ? own.latest->observation.position.timeline : 0),
+                     "system_identifier", json_sprintf("%" PRIu64, record->system_identifier),
+                     "switchover_at",
+                     (json_int_t)(schedule_is_pending(&record->schedule) ? record->schedule.at_ms : 0),
+                     "switchover_to", record->schedule.node);
+}
+
+/* What the agent goes by while it hears no leader. */
+static bool is_startable(const struct core *core, uint32_t node)
+{
+    const struct record *record = &core->record;
+    const struct node *it = &record->nodes[node];
+    return !core_is_left_to_operator(core) && !it->fenced && !it->drained && it->duty == DUTY_NONE &&
+           node != record_restarting(record) &&
+           !(record_is_unsettled(record) && node == record->primary && core->fence_required);
+}
+
+/* For agent/restarter.c. */
+static void add_orders(json_t *view, const struct contact *contact, bool starts, bool is_startable)
+{
+    (void)json_object_set_new(view, "start", json_boolean(starts));
+    (void)json_object_set_new(view, "startable", json_boolean(is_startable));
+    if (contact->is_wanted) {
+        (void)json_object_set_new(view, "wanted", json_true());
+    }
+    if (*contact->stop.answer != '\0') {
+        (void)json_object_set_new(view, "stop",
+                                  json_pack("{s:I, s:o}", "postmaster", (json_int_t)contact->stop.postmaster,
+                                            "text", json_printable(contact->stop.answer)));
+    }
+}
+
+static void ask(struct watch *watch, const struct core *core, uint32_t node, bool starts)
+{
+    struct contact *contact = &watch->contacts[node];
+    uint64_t now = uv_now(watch->host->loop);
+    const bool urgent[] = {record_is_unsettled(&core->record), starts, is_startable(core, node),
+                           contact->is_wanted, *contact->stop.answer != '\0'};
+    uint64_t view = (uint64_t)revoked_generation() << 32 | core->record.epoch;
+    for (size_t i = 0; i < sizeof urgent / sizeof urgent[0]; i++) {
+        view = view << 1 | urgent[i];
+    }
+    if (contact->is_asking && now - contact->asked_ms > SILENT_MS) {
+        hang_up(contact);
+        (void)snprintf(contact->trouble, sizeof contact->trouble, "its agent is connected, but silent");
+    }
+    /* A new primary and new orders are announced at once. */
+    if (contact->is_asking ||
+        (now < contact->due_ms && (contact->link == NULL || contact->told_view == view))) {
+        return;
+    }
+    bool needs_peers = contact->link == NULL || contact->told_peers != watch->peers;
+    struct error err = {0};
+    const struct agent_order order = {.verb = "status",
+                                      .cluster = core->cluster,
+                                      .node = &core->record.nodes[node].spec,
+                                      .arguments =
+                                          compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
+    add_orders(order.arguments, contact, starts, is_startable(core, node));
+    (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/revocations.h. */
+    (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
+    contact->is_wanted = false;
+    contact->told_view = view;
+    contact->told_peers = watch->peers;
+    contact->asked_ms = now;
+    contact->due_ms = now + ASK_EVERY_MS;
+    if (contact->link != NULL) {
+        agent_link_send(contact->link, &order);
+    } else if ((contact->link = agent_link_open(watch->host->loop, &order, on_answer, contact, &err)) ==
+               NULL) {
+        (void)snprintf(contact->trouble, sizeof contact->trouble, "%s", err.message);
+    }
+    contact->is_asking = contact->link != NULL;
+}
+
+static void follow_specification(struct watch *watch, const struct record *record)
+{
+    watch->version = record->version;
+    watch->peers = 1;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node_spec *spec = &record->nodes[i].spec;
+        struct contact *contact = &watch->contacts[i];
+        char address[AGENT_ADDRESS_SIZE];
+        if (strcmp(contact->address, agent_address(spec, address)) != 0 ||
+            strcmp(contact->name, spec->name) != 0) {
+            hang_up(contact);
+            *contact = (struct contact){.watch = watch, .heard_ms = uv_now(watch->host->loop)};
+            (void)snprintf(contact->name, sizeof contact->name, "%s", spec->name);
+            (void)snprintf(contact->address, sizeof contact->address, "%s", address);
+        }
+        (void)snprintf(contact->server, sizeof contact->server, "%s %u", spec->host, spec->port);
+        watch->peers = fingerprint(fingerprint(fingerprint(watch->peers, contact->name), contact->address),
+                                   contact->server);
+    }
+}
+
+static nodeset find_replaying(const struct watch *watch, const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct contact *contact = &watch->contacts[i];
+        bool moves = contact->has_answered && contact->news.has_replayed &&
+                     contact->news.replay_idle_ms <= core_startup_patience_ms(core);
+        nodes |= moves ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
+/* --- The reconciler */
+
+static void *open_agents(const struct reconciler_host *host)
+{
+    struct agents *agents = allocate(sizeof *agents);
+    agents->host = host;
+    return agents;
+}
+
+static void forget(void *self, const char *cluster)
+{
+    struct watch **at = find_watch(self, cluster), *watch = *at;
+    if (watch != NULL) {
+        for (uint32_t i = 0; i < NODES_MAX; i++) {
+            hang_up(&watch->contacts[i]);
+        }
+        handover_forget(watch);
+        *at = watch->next;
+        free(watch);
+    }
+}
+
+static void tick(void *self, const struct core *core)
+{
+    struct agents *agents = self;
+    if (!core->leads || !core->record.adopted || !config_has_agents(agents->host->config, core->cluster)) {
+        forget(self, core->cluster);
+        return;
+    }
+    struct watch **at = find_watch(agents, core->cluster);
+    if (*at == NULL) {
+        *at = allocate(sizeof **at);
+        (*at)->host = agents->host;
+        (void)snprintf((*at)->cluster, sizeof(*at)->cluster, "%s", core->cluster);
+    }
+    struct watch *watch = *at;
+    if (watch->peers == 0 || watch->version != core->record.version) {
+        follow_specification(watch, &core->record);
+    }
+    nodeset to_start = core_nodes_to_start(core);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (*watch->contacts[i].name != '\0') {
+            ask(watch, core, i, (to_start & NODE_BIT(i)) != 0);
+        }
+    }
+    agents->host->set_replaying(agents->host->data, core->cluster, find_replaying(watch, core));
+    handover_tick(watch, core);
+    discarded_tick(watch, core);
+}
+
+static void report_agents(void *self, const struct core *core, struct reconciler_report *report)
+{
+    const struct watch *watch = *find_watch(self, core->cluster);
+    if (watch != NULL) {
+        watch_report(watch, core, report);
+    }
+    discarded_report(watch, core, report);
+}
+
+/* Only looks. The core takes the request. */
+static bool note_request(void *self, const struct core *core, const struct request *request,
+                         reconciler_reply_cb done, void *ctx)
+{
+    struct watch *watch = *find_watch(self, core->cluster);
+    uint32_t node = record_find(&core->record, request->node);
+    (void)done;
+    (void)ctx;
+    if (watch != NULL && node != NO_NODE &&
+        (request->kind == REQUEST_REJOIN || request->kind == REQUEST_RECLONE)) {
+        watch->contacts[node].is_wanted = true;
+    }
+    return false;
+}
+
+static void close_agents(void *self)
+{
+    struct agents *agents = self;
+    while (agents->watches != NULL) {
+        forget(agents, agents->watches->cluster);
+    }
+    free(agents);
+}
+
+const struct reconciler agents_reconciler = {.open = open_agents,
+                                             .tick = tick,
+                                             .report = report_agents,
+                                             .request = note_request,
+                                             .forget = forget,
+                                             .close = close_agents};

@@ -1,0 +1,10 @@
+/* The leader's standing connection to each node's agent. It tells the agent where the primary and the other agents
+ * are, for its health checks, and brings the progress of a rewind or clone into the cluster's status. */
+#ifndef AGENTS_RECONCILER_H
+#define AGENTS_RECONCILER_H
+
+#include "controller/reconcilers/reconciler.h"
+
+extern const struct reconciler agents_reconciler;
+
+#endif

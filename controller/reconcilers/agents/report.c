@@ -1,0 +1,154 @@
+/* What the agents add to a cluster's status and metrics. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/json_stream.h"
+#include "controller/reconcilers/agents/watch.h"
+
+enum { POOLER_RESTART_MS = 3000 }; /* systemd starts a PgBouncer that has crashed sooner than this. */
+
+/* A formatted sentence that lives until the end of the enclosing block. */
+#define SENTENCE(...) sentence((char[REASON_SIZE]){0}, __VA_ARGS__)
+
+__attribute__((format(printf, 2, 3))) static const char *sentence(char *ret_text, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(ret_text, REASON_SIZE, format, args);
+    va_end(args);
+    return ret_text;
+}
+
+static void report_progress(const struct contact *contact, struct reconciler_report *report)
+{
+    report_node_member(report, contact->name, "progress", json_deep_copy(contact->progress));
+    report_gauge(report, "pgregent_repair_bytes", "Bytes that the running rewind or clone has copied.",
+                 json_pack("{s:s}", "node", contact->name),
+                 (double)json_count_at(contact->progress, "bytes"));
+    report_gauge(report, "pgregent_repair_total_bytes", "Bytes that it has to copy; 0 if that is not known.",
+                 json_pack("{s:s}", "node", contact->name),
+                 (double)json_count_at(contact->progress, "total_bytes"));
+}
+
+static void report_server(const struct contact *contact, const struct core *core, uint32_t node,
+                          struct reconciler_report *report)
+{
+    const struct news *news = &contact->news;
+    const char *name = contact->name, *error = *news->server_error != '\0' ? news->server_error : NULL;
+    const char *start = *news->unit != '\0' ? SENTENCE("run \"systemctl start %s\" on its host", news->unit)
+                                            : "start it with pg_ctl";
+    if (news->server == SERVER_STOPPED && !core->record.paused) {
+        report_problem(
+            report, REPORT_WARNING, name, SENTENCE("PostgreSQL on %s was stopped on purpose", name),
+            "pgregent does not start a server whose unit an operator or a package script has stopped.",
+            SENTENCE("When the work is done, %s.", start));
+    } else if (news->server >= SERVER_CRASHED && error != NULL &&
+               core->record.nodes[node].duty == DUTY_NONE) {
+        report_problem(
+            report, REPORT_ERROR, name, SENTENCE("PostgreSQL on %s has crashed and does not start", name),
+            error, SENTENCE("Remove the cause, then %s. The agent tries three times in ten minutes.", start));
+    } else if (news->server == SERVER_FAILED) {
+        report_problem(report, REPORT_ERROR, name, SENTENCE("PostgreSQL on %s keeps crashing", name),
+                       "The agent has started it three times in ten minutes, and waits before the next time.",
+                       SENTENCE("Find the cause in its log, then %s.", start));
+    }
+    if (news->full_since_ms != 0) {
+        report_problem(
+            report, node == core->record.primary ? REPORT_ERROR : REPORT_WARNING, name,
+            SENTENCE("the disk of %s is full", name),
+            node == core->record.primary
+                ? "Statements that need space fail. It is replaced only by a standby with free space."
+                : NULL,
+            "Free some space or enlarge the disk. Do not delete files in pg_wal.");
+    }
+}
+
+static void report_pooler(const struct contact *contact, struct reconciler_report *report)
+{
+    const struct news *news = &contact->news;
+    const char *name = contact->name, *reason = *news->pooler_reason != '\0' ? news->pooler_reason : NULL;
+    if (news->pooler != POOLER_UNGUARDED) {
+        report_gauge(report, "pgregent_pooler_open",
+                     "1 if the PgBouncer that the node's agent guards is running.",
+                     json_pack("{s:s}", "node", name), news->pooler == POOLER_OPEN);
+    }
+    if (uv_now(contact->watch->host->loop) - news->pooler_since_ms < POOLER_RESTART_MS) {
+        return;
+    }
+    if (news->pooler == POOLER_CLOSED) {
+        report_problem(
+            report, REPORT_WARNING, name,
+            SENTENCE("PgBouncer on %s is closed, so that clients use the other hosts", name),
+            reason == NULL ? NULL : SENTENCE("The agent has closed it, because %s.", reason),
+            "It opens by itself when its route is right. Check that pgregentd runs on its host, can "
+            "write to its disk, and reaches the other hosts.");
+    } else if (news->pooler == POOLER_DOWN) {
+        report_problem(
+            report, REPORT_WARNING, name,
+            SENTENCE("PgBouncer on %s %s", name, reason != NULL ? "does not start" : "is not running"),
+            reason, "See \"journalctl -u pgbouncer\" on its host, then run \"systemctl restart pgbouncer\".");
+    }
+}
+
+static void report_suspects(const struct contact *contact, struct reconciler_report *report)
+{
+    const struct news *news = &contact->news;
+    if (*news->suspects != '\0') {
+        report_problem(
+            report, REPORT_WARNING, contact->name,
+            SENTENCE("the WAL archive may have only a part of %s", news->suspects),
+            SENTENCE("archive_command did not finish in time at a shutdown of %s, and was killed.",
+                     contact->name),
+            SENTENCE("Compare the archived file with its copy in %s on that host, and replace it if they "
+                     "differ. Then delete the copy.",
+                     news->suspect_directory));
+    }
+}
+
+static json_t *show_state(const char *state, const char *reason)
+{
+    return *state == '\0' ? NULL : json_pack("{s:s, s:o?}", "state", state, "reason", json_printable(reason));
+}
+
+static json_t *show_agent(const struct contact *contact)
+{
+    const struct news *news = contact->has_answered ? &contact->news : &(const struct news){0};
+    return json_pack("{s:b, s:s?, s:o*, s:o*}", "reachable", contact->has_answered, "version",
+                     *contact->version != '\0' ? contact->version : NULL, "server",
+                     show_state(server_state_names[news->server], news->server_error), "pooler",
+                     show_state(pooler_state_names[news->pooler], news->pooler_reason));
+}
+
+void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct contact *contact = &watch->contacts[i];
+        struct node_status status;
+        if (*contact->name == '\0' || strcmp(contact->name, core->record.nodes[i].spec.name) != 0) {
+            continue;
+        }
+        report_node_member(report, contact->name, "agent", show_agent(contact));
+        report_gauge(report, "pgregent_agent_up", "1 if the leader reaches the node's agent.",
+                     json_pack("{s:s}", "node", contact->name), contact->has_answered);
+        if (contact->progress != NULL) {
+            report_progress(contact, report);
+        }
+        if (contact->has_answered) {
+            report_server(contact, core, i, report);
+            report_pooler(contact, report);
+        }
+        report_suspects(contact, report);
+        /* A host that is down is reported as such. */
+        core_node_status(core, i, &status);
+        if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
+            status.verdict == VERDICT_UP) {
+            report_problem(
+                report, REPORT_WARNING, contact->name,
+                SENTENCE("the agent of %s is unreachable", contact->name), contact->trouble,
+                SENTENCE("Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be "
+                         "stopped or repaired.",
+                         contact->name));
+        }
+    }
+}

@@ -1,0 +1,335 @@
+/* Every controller judges for itself, because the leader often fails with the primary. Only the leader may rehearse,
+ * so it keeps its failures in a memo: an object with the reason for each standby's name. */
+#include "controller/reconcilers/fitness/reconciler.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/memory.h"
+#include "controller/core/status.h"
+#include "controller/diagnosis/check/check.h"
+#include "controller/reconcilers/fitness/judge.h"
+#include "controller/reconcilers/fitness/rehearsal.h"
+#include "controller/reconcilers/fitness/status.h"
+
+#define MEMO "fitness"
+
+enum { PREPARE_MS = 1000 };
+
+struct standby {
+    char name[NAME_SIZE]; /* Empty: the slot is not judged. */
+    uint64_t seen_ms;     /* Of the answer that was measured last. */
+    struct replay_meter meter;
+    struct replay_outlook replay;
+    struct judge judge;
+};
+
+/* A switchover that waits for fresh rehearsals. */
+struct waiter {
+    struct waiter *next;
+    uint64_t until_ms;
+    void (*done)(void *ctx);
+    void *ctx;
+};
+
+struct watch {
+    struct watch *next;
+    char cluster[NAME_SIZE]; /* Empty: forgotten, and freed once nothing refers to it. */
+    bool is_saving;
+    struct waiter *waiters;
+    struct standby standbys[NODES_MAX];
+    struct rehearsal rehearsals[NODES_MAX];
+};
+
+struct watches {
+    const struct reconciler_host *host;
+    struct watch *list;
+};
+
+static struct watch *find_watch(const struct watches *watches, const char *cluster)
+{
+    struct watch *watch = watches->list;
+    while (watch != NULL && strcmp(watch->cluster, cluster) != 0) {
+        watch = watch->next;
+    }
+    return watch;
+}
+
+/* --- Judging */
+
+/* A standby in service that may become synchronous or the primary. One that was down starts without a past. */
+static bool is_judged(const struct core *core, uint32_t node, const struct node_status *status)
+{
+    const struct node *it = &core->record.nodes[node];
+    return it->spec.name[0] != '\0' && (it->spec.sync || it->spec.promote != PROMOTE_NEVER) && !it->drained &&
+           !it->fenced && it->duty == DUTY_NONE && status->latest != NULL &&
+           status->latest->observation.in_recovery && status->verdict != VERDICT_DOWN;
+}
+
+static void measure(struct standby *standby, const struct seen *seen)
+{
+    const uint64_t at_ms = seen->at_ms - seen->observation.answer_age_ms;
+    if (at_ms > standby->seen_ms) {
+        standby->seen_ms = at_ms;
+        replay_measure(&standby->meter, &seen->observation, at_ms, &standby->replay);
+    }
+}
+
+static const char *find_failure(const struct reconciler_host *host, const struct core *core, uint32_t node,
+                                const struct observation *seen, char ret_text[TEXT_SIZE])
+{
+    if (seen->locked_catalog[0] != '\0') {
+        (void)snprintf(
+            ret_text, TEXT_SIZE,
+            "a transaction of the primary has locked the shared catalog %s, so no session can log in",
+            seen->locked_catalog);
+        return ret_text;
+    }
+    const struct finding *finding = host->find_problem(host->data, core, node, EFFECT_NO_FREEZE);
+    const json_t *memo = host->memo(host->data, core->cluster, MEMO);
+    const char *rehearsed = json_string_value(json_object_get(memo, core->record.nodes[node].spec.name));
+    return finding != NULL ? finding->what : rehearsed;
+}
+
+static bool is_same(const struct fitness *a, const struct fitness *b)
+{
+    return a->is_impaired == b->is_impaired && a->cannot_freeze == b->cannot_freeze &&
+           a->cannot_lead == b->cannot_lead && a->replay_ms == b->replay_ms &&
+           strcmp(a->obstacle, b->obstacle) == 0;
+}
+
+static void judge_node(const struct reconciler_host *host, const struct core *core, uint32_t node,
+                       const struct node_status *status, struct standby *standby, struct fitness *ret_fitness)
+{
+    const bool was_impaired = standby->judge.is_impaired;
+    char text[TEXT_SIZE];
+    measure(standby, status->latest);
+    const struct evidence evidence = {
+        .replay = standby->replay,
+        .failure = find_failure(host, core, node, &status->latest->observation, text),
+        .cannot_lead = host->find_problem(host->data, core, node, EFFECT_NO_FAILOVER_TO) != NULL,
+        .is_synchronous = status->synchronous};
+    judge_standby(&standby->judge, &evidence, core->now_ms, ret_fitness);
+    if (core->leads && ret_fitness->is_impaired && !was_impaired) {
+        log_warning("node.impaired", "cluster=%s node=%s msg=\"%s would hold up a failover: %s\"",
+                    core->cluster, standby->name, standby->name, ret_fitness->obstacle);
+    } else if (core->leads && !ret_fitness->is_impaired && was_impaired) {
+        log_info("node.sound", "cluster=%s node=%s msg=\"%s is no longer impaired\"", core->cluster,
+                 standby->name, standby->name);
+    }
+}
+
+/* --- Rehearsing */
+
+static void on_saved(void *ctx, int code, const char *text)
+{
+    (void)code; /* After a failure the memo still differs, and is saved again. */
+    (void)text;
+    ((struct watch *)ctx)->is_saving = false;
+}
+
+static void save_failures(const struct reconciler_host *host, struct watch *watch)
+{
+    const json_t *memo = host->memo(host->data, watch->cluster, MEMO);
+    json_t *failures = json_object();
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct rehearsal *rehearsal = &watch->rehearsals[i];
+        const char *name = watch->standbys[i].name;
+        json_t *known = json_object_get(memo, name);
+        if (known != NULL && !rehearsal->has_passed) {
+            (void)json_object_set(failures, name, known);
+        } else if (name[0] != '\0' && rehearsal_has_failed(rehearsal)) {
+            (void)json_object_set_new(failures, name, fields_encode_text(rehearsal->failure, TEXT_SIZE));
+        }
+    }
+    if (memo == NULL ? json_object_size(failures) > 0 : !json_equal(memo, failures)) {
+        watch->is_saving = true;
+        host->save_memo(host->data, watch->cluster, MEMO,
+                        json_object_size(failures) > 0 ? json_incref(failures) : json_null(), on_saved,
+                        watch);
+    }
+    json_decref(failures);
+}
+
+/* A recovery must not queue up behind a rehearsal, and under a locked catalog one could lose the claimed session. */
+static bool may_rehearse(const struct core *core, uint32_t node, const struct node_status *status)
+{
+    return core->leads && !core_is_left_to_operator(core) && !record_is_recovering(&core->record) &&
+           core->waiting.id == 0 && node != record_restarting(&core->record) &&
+           (core->stopping & NODE_BIT(node)) == 0 && status->streaming && status->verdict == VERDICT_UP &&
+           status->latest->observation.locked_catalog[0] == '\0';
+}
+
+/* --- Switchovers. The prerequisite checks and the core refuse those for the other reasons. */
+
+static void prepare_switchover(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
+{
+    struct watch *watch = find_watch(self, core->cluster);
+    if (watch == NULL) {
+        done(ctx);
+        return;
+    }
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        watch->rehearsals[i].due_ms = 0;
+    }
+    struct waiter *waiter = allocate(sizeof *waiter);
+    *waiter = (struct waiter){
+        .next = watch->waiters, .until_ms = core->now_ms + PREPARE_MS, .done = done, .ctx = ctx};
+    watch->waiters = waiter;
+}
+
+static bool is_rehearsing(const struct watch *watch)
+{
+    bool is = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        is |= watch->rehearsals[i].is_running;
+    }
+    return is;
+}
+
+static void release_waiters(struct watch *watch, uint64_t now_ms)
+{
+    while (watch->waiters != NULL && (!is_rehearsing(watch) || now_ms >= watch->waiters->until_ms)) {
+        struct waiter *waiter = watch->waiters;
+        watch->waiters = waiter->next;
+        waiter->done(waiter->ctx);
+        free(waiter);
+    }
+}
+
+static const char *find_obstacle(const struct watch *watch, const struct core *core, uint32_t node)
+{
+    const struct standby *standby = &watch->standbys[node];
+    if (standby->name[0] == '\0') {
+        return NULL;
+    }
+    if (standby->replay.state == REPLAY_STALLED || core->seen[node].observation.locked_catalog[0] != '\0') {
+        return core->fitness[node].obstacle;
+    }
+    return watch->rehearsals[node].n_failures > 0 ? watch->rehearsals[node].failure : NULL;
+}
+
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
+                            size_t size)
+{
+    const struct watch *watch = find_watch(self, core->cluster);
+    const struct rule *rule = record_newest_rule(&core->record);
+    nodeset stuck = 0;
+    for (uint32_t i = 0; watch != NULL && i < NODES_MAX; i++) {
+        stuck |= find_obstacle(watch, core, i) != NULL ? NODE_BIT(i) : 0;
+    }
+    const bool is_rule_in_way = rule != NULL && rule->acks > 0 && !rule_is_blocked(rule, ~stuck);
+    stuck &= NODE_BIT(candidate) | (is_rule_in_way ? rule_members(rule) : 0);
+    if (stuck != 0) {
+        const uint32_t node = (uint32_t)__builtin_ctz(stuck);
+        (void)snprintf(ret_why, size, "the switchover needs %s, but %s. HINT: Fix that, or drain the node.",
+                       watch->standbys[node].name, find_obstacle(watch, core, node));
+    }
+    return stuck != 0;
+}
+
+/* --- The reconciler */
+
+static void attend(const struct reconciler_host *host, struct watch *watch, const struct core *core,
+                   uint32_t node)
+{
+    struct standby *standby = &watch->standbys[node];
+    struct rehearsal *rehearsal = &watch->rehearsals[node];
+    struct fitness fitness = {0};
+    struct node_status status;
+    core_node_status(core, node, &status);
+    const char *name = is_judged(core, node, &status) ? core->record.nodes[node].spec.name : "";
+    if (strcmp(standby->name, name) != 0) {
+        *standby = (struct standby){0};
+        (void)snprintf(standby->name, sizeof standby->name, "%s", name);
+    }
+    if (name[0] != '\0') {
+        judge_node(host, core, node, &status, standby, &fitness);
+    }
+    if (name[0] != '\0' && may_rehearse(core, node, &status)) {
+        rehearsal_tick(rehearsal, host->executor, core, node);
+    } else if (!rehearsal->is_running && (name[0] == '\0' || !core->leads)) {
+        *rehearsal = (struct rehearsal){0};
+    }
+    if (!is_same(&fitness, &core->fitness[node])) {
+        host->set_fitness(host->data, core->cluster, node, &fitness);
+    }
+}
+
+static void forget(void *self, const char *cluster)
+{
+    struct watches *watches = self;
+    for (struct watch **at = &watches->list; *at != NULL;) {
+        struct watch *watch = *at;
+        if (strcmp(watch->cluster, cluster) == 0) {
+            watch->cluster[0] = '\0';
+            release_waiters(watch, UINT64_MAX);
+        }
+        if (watch->cluster[0] != '\0' || watch->is_saving || is_rehearsing(watch)) {
+            at = &watch->next;
+        } else {
+            *at = watch->next;
+            free(watch);
+        }
+    }
+}
+
+static void tick(void *self, const struct core *core)
+{
+    struct watches *watches = self;
+    if (!core->record.adopted || core->record.released) {
+        forget(self, core->cluster);
+        return;
+    }
+    struct watch *watch = find_watch(watches, core->cluster);
+    if (watch == NULL) {
+        watch = allocate(sizeof *watch);
+        (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
+        watch->next = watches->list;
+        watches->list = watch;
+    }
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (core->record.nodes[i].spec.name[0] != '\0' || watch->standbys[i].name[0] != '\0') {
+            attend(watches->host, watch, core, i);
+        }
+    }
+    if (core->leads && !watch->is_saving && !record_is_unsettled(&core->record)) {
+        save_failures(watches->host, watch);
+    }
+    release_waiters(watch, core->now_ms);
+}
+
+static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
+{
+    (void)self;
+    fitness_report(core, ret_report);
+}
+
+static void *open_watches(const struct reconciler_host *host)
+{
+    struct watches *watches = allocate(sizeof *watches);
+    watches->host = host;
+    return watches;
+}
+
+static void close_watches(void *self)
+{
+    struct watches *watches = self;
+    while (watches->list != NULL) {
+        struct watch *watch = watches->list;
+        watches->list = watch->next;
+        release_waiters(watch, UINT64_MAX);
+        free(watch);
+    }
+    free(watches);
+}
+
+const struct reconciler fitness_reconciler = {.open = open_watches,
+                                              .tick = tick,
+                                              .report = report,
+                                              .prepare_switchover = prepare_switchover,
+                                              .bars_switchover = bars_switchover,
+                                              .forget = forget,
+                                              .close = close_watches};

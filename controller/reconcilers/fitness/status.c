@@ -1,0 +1,69 @@
+#include "controller/reconcilers/fitness/status.h"
+
+#include <stdio.h>
+
+#include "controller/core/status.h"
+
+enum { LINE_SIZE = 2 * TEXT_SIZE };
+
+static void report_missing_data(const struct core *core, uint32_t slot, const struct observation *seen,
+                                struct reconciler_report *report)
+{
+    const char *name = core->record.nodes[slot].spec.name;
+    char message[LINE_SIZE], hint[LINE_SIZE];
+    (void)snprintf(message, sizeof message, "%s lacks data: %s", name, seen->missing_data);
+    (void)snprintf(
+        hint, sizeof hint,
+        "Check its mounts and disks. If files are lost there, run \"pgregent node reclone %s %s\"%s.",
+        core->cluster, name, seen->in_recovery ? "" : " once it is no longer the primary");
+    const char *detail = core_lacks_data(core, slot) ? "It gets no readers, and is not promoted."
+                         : slot == core->record.primary
+                             ? "It is replaced if a standby has the data. No node is repaired from it."
+                             : NULL;
+    report_problem(report, REPORT_ERROR, name, message, detail, hint);
+}
+
+static void report_impaired(const struct fitness *fitness, const char *name, bool is_synchronous,
+                            struct reconciler_report *report)
+{
+    char message[LINE_SIZE];
+    if (fitness->obstacle[0] == '\0') {
+        (void)snprintf(message, sizeof message,
+                       "%s has recovered, and returns to the synchronous set if it stays sound", name);
+        report_problem(report, REPORT_NOTICE, name, message, NULL, NULL);
+        return;
+    }
+    (void)snprintf(message, sizeof message, "%s would hold up a failover: %s", name, fitness->obstacle);
+    report_problem(report, REPORT_WARNING, name, message,
+                   is_synchronous ? "It is still synchronous, because too few other standbys are sound."
+                                  : "It is out of the synchronous set until it recovers.",
+                   fitness->cannot_freeze ? "Fix that. Its PostgreSQL log may say more."
+                                          : "End what holds up its replay, or let it catch up.");
+}
+
+static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)
+{
+    const struct node_spec *spec = &core->record.nodes[slot].spec;
+    const struct fitness *fitness = &core->fitness[slot];
+    const bool is_impaired = fitness->is_impaired || core_lacks_data(core, slot);
+    struct node_status status;
+    core_node_status(core, slot, &status);
+    report_node_member(report, spec->name, "impaired", json_boolean(is_impaired));
+    report_gauge(report, "pgregent_node_impaired", "1 if the standby lacks data or would hold up a failover.",
+                 json_pack("{s:s}", "node", spec->name), is_impaired);
+    if (status.verdict == VERDICT_UP && status.latest != NULL &&
+        status.latest->observation.missing_data[0] != '\0') {
+        report_missing_data(core, slot, &status.latest->observation, report);
+    } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || !status.synchronous)) {
+        report_impaired(fitness, spec->name, status.synchronous, report);
+    }
+}
+
+void fitness_report(const struct core *core, struct reconciler_report *report)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (core->record.nodes[i].spec.name[0] != '\0') {
+            report_node(core, i, report);
+        }
+    }
+}

@@ -1,0 +1,336 @@
+/* Schedules the attempts. The leader tests, since the others pass `status` on to it. A controller without a leader
+ * answers for itself, so it tests too. Verdicts hold for one primary in one epoch, and are dropped with it. */
+#include "controller/reconcilers/path/reconciler.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/memory.h"
+#include "controller/act/action/engine.h"
+#include "controller/reconcilers/path/attempt.h"
+#include "controller/reconcilers/path/status.h"
+
+enum {
+    EVERY_MS = 5000,       /* PgBouncer logs two lines for each login. */
+    PER_FRONTEND_MS = 200, /* A group with more than 25 frontends tests each less often. */
+    CONFIRM_EVERY_MS = 1000,
+    PATIENCE_MS = 2000,
+    /* While the primary is in doubt or hooks are being retried, a failure is likely to end by itself. */
+    LONG_PATIENCE_MS = 5000,
+    /* After a promotion. The hooks wait for logins that are under way, and PgBouncer backs off after a failed one. */
+    HOOKS_FIRST_MS = 1500,
+    ROLE_RETRY_MS = 60000, /* Each refusal of the probe role stands in the primary's log. */
+    RECHECK_MAX_MS = 10000,
+};
+
+struct door {
+    struct watch *watch;
+    struct frontend_spec spec;
+    struct path_verdict *verdict;
+    struct attempt *attempt; /* NULL: none is under way. */
+    uint64_t began_ms;       /* Of the newest attempt; 0: the next is due at once. */
+    uint64_t taken_ms;       /* When the attempt began that the verdict took last. */
+    bool is_role_refused, tries_role;
+    uint64_t role_due_ms;
+};
+
+/* A `pgregent check` that waits for fresh verdicts. */
+struct waiter {
+    struct waiter *next;
+    uint64_t since_ms;
+    void (*done)(void *ctx);
+    void *ctx;
+};
+
+struct watch {
+    struct watch *next;
+    uv_loop_t *loop;
+    char cluster[NAME_SIZE];
+    uint32_t epoch;
+    uint64_t since_ms; /* Of that epoch's primary. */
+    bool leads, is_recovering;
+    uint64_t patience_ms;
+    unsigned n_doors;
+    struct door doors[FRONTENDS_MAX];
+    struct path_verdict verdicts[FRONTENDS_MAX];
+    struct waiter *waiters;
+};
+
+struct paths {
+    const struct reconciler_host *host;
+    struct watch *watches; /* Of the clusters that are being tested. */
+    unsigned n_doors;
+    uint64_t started_ms; /* The last tick in which attempts were started. */
+};
+
+static struct watch **find_watch(struct paths *paths, const char *cluster)
+{
+    struct watch **at = &paths->watches;
+    while (*at != NULL && strcmp((*at)->cluster, cluster) != 0) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
+/* --- Attempts */
+
+static void on_outcome(void *data, const struct path_outcome *outcome)
+{
+    struct door *door = data;
+    const struct watch *watch = door->watch;
+    uint64_t now = uv_now(watch->loop);
+    door->attempt = NULL;
+    if (outcome == NULL) {
+        door->is_role_refused = true;
+        door->role_due_ms = now + ROLE_RETRY_MS;
+        door->began_ms = 0;
+        return;
+    }
+    door->is_role_refused &= !door->tries_role;
+    door->taken_ms = door->began_ms;
+    enum path_state before = door->verdict->outcome.state;
+    verdict_take(door->verdict, outcome, door->began_ms, now, watch->patience_ms);
+    enum path_state state = door->verdict->outcome.state;
+    if (!watch->leads || state == before) {
+        return;
+    }
+    if (state != PATH_WORKING) {
+        log_warning("path.failed", "cluster=%s frontend=%s state=%s msg=\"pooler %s %s: %s\"", watch->cluster,
+                    door->spec.name, path_state_names[state], door->spec.name, path_describe(state),
+                    outcome->detail);
+    } else if (before != PATH_PENDING) {
+        log_info("path.restored", "cluster=%s frontend=%s msg=\"pooler %s leads to the primary again\"",
+                 watch->cluster, door->spec.name, door->spec.name);
+    }
+}
+
+static void hang_up(struct door *door)
+{
+    if (door->attempt != NULL) {
+        attempt_cancel(door->attempt);
+    }
+    door->attempt = NULL;
+    door->began_ms = 0;
+}
+
+static bool is_due(const struct paths *paths, const struct door *door, uint64_t now)
+{
+    uint64_t every_ms = (uint64_t)paths->n_doors * PER_FRONTEND_MS;
+    every_ms = every_ms < EVERY_MS ? EVERY_MS : every_ms;
+    if (!verdict_is_settled(door->verdict)) {
+        every_ms = CONFIRM_EVERY_MS;
+    } else if (door->verdict->outcome.state != PATH_WORKING) {
+        every_ms /= 2; /* So that a fix is noticed soon. */
+    }
+    return door->attempt == NULL && (door->began_ms == 0 || now - door->began_ms >= every_ms);
+}
+
+/* For one cluster in each tick: a TLS login takes milliseconds of the loop, which also sends Raft's heartbeats. */
+static void start_attempts(struct paths *paths, struct watch *watch, const struct record *record)
+{
+    uint64_t now = uv_now(watch->loop);
+    if (paths->started_ms == now) {
+        return;
+    }
+    for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+        struct path_outcome failure;
+        if (!is_due(paths, door, now)) {
+            continue;
+        }
+        door->began_ms = paths->started_ms = now;
+        door->tries_role = now >= door->role_due_ms;
+        door->attempt = attempt_start(&paths->host->executor->options, record, &door->spec, door->tries_role,
+                                      on_outcome, door, &failure);
+        if (door->attempt == NULL) {
+            on_outcome(door, &failure);
+        }
+    }
+}
+
+/* --- `pgregent check` */
+
+static bool is_fresh(const struct watch *watch, uint64_t since_ms)
+{
+    bool is = true;
+    for (const struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+        is &= door->taken_ms >= since_ms && verdict_is_settled(door->verdict);
+    }
+    return is;
+}
+
+static void release_waiters(struct watch *watch, bool releases_all)
+{
+    for (struct waiter **at = &watch->waiters; *at != NULL;) {
+        struct waiter *waiter = *at;
+        if (releases_all || is_fresh(watch, waiter->since_ms) ||
+            uv_now(watch->loop) - waiter->since_ms >= RECHECK_MAX_MS) {
+            *at = waiter->next;
+            waiter->done(waiter->ctx);
+            free(waiter);
+        } else {
+            at = &waiter->next;
+        }
+    }
+}
+
+static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
+{
+    struct watch *watch = *find_watch(self, core->cluster);
+    if (watch == NULL) {
+        done(ctx);
+        return;
+    }
+    struct waiter *waiter = allocate(sizeof *waiter);
+    *waiter =
+        (struct waiter){.next = watch->waiters, .since_ms = uv_now(watch->loop), .done = done, .ctx = ctx};
+    watch->waiters = waiter;
+    for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+        hang_up(door);
+        door->role_due_ms = 0;
+    }
+}
+
+/* --- Which clusters are tested */
+
+static void forget(void *self, const char *cluster)
+{
+    struct paths *paths = self;
+    struct watch **at = find_watch(paths, cluster), *watch = *at;
+    if (watch == NULL) {
+        return;
+    }
+    *at = watch->next;
+    paths->n_doors -= watch->n_doors;
+    for (unsigned i = 0; i < watch->n_doors; i++) {
+        hang_up(&watch->doors[i]);
+    }
+    release_waiters(watch, true);
+    free(watch);
+}
+
+static bool is_in_charge(const struct paths *paths, const struct core *core)
+{
+    return core->record.adopted && core->record.settings.n_frontends > 0 &&
+           (core->leads || !paths->host->has_leader(paths->host->data));
+}
+
+/* Is there a primary that the frontends should lead to, and that an attempt would recognize? */
+static bool has_primary(const struct paths *paths, const struct core *core, struct node_status *ret_status)
+{
+    const struct record *record = &core->record;
+    struct stamp stamp;
+    if (record_is_unsettled(record) || record->primary >= NODES_MAX) {
+        return false;
+    }
+    core_node_status(core, record->primary, ret_status);
+    return ret_status->verdict != VERDICT_DOWN && ret_status->verdict != VERDICT_HUNG &&
+           ret_status->latest != NULL && stamp_parse(ret_status->latest->observation.stamp, &stamp) &&
+           strcmp(stamp.group, paths->host->executor->options.group) == 0;
+}
+
+static bool is_current(const struct watch *watch, const struct record *record)
+{
+    bool is = watch->epoch == record->epoch && watch->n_doors == record->settings.n_frontends &&
+              !record_is_unsettled(record);
+    for (unsigned i = 0; is && i < watch->n_doors; i++) {
+        const struct frontend_spec *known = &watch->doors[i].spec, *now = &record->settings.frontends[i];
+        is = strcmp(known->name, now->name) == 0 && strcmp(known->dsn, now->dsn) == 0;
+    }
+    return is;
+}
+
+static struct watch *add_watch(struct paths *paths, const struct core *core)
+{
+    struct watch *watch = allocate(sizeof *watch);
+    watch->loop = paths->host->loop;
+    (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
+    watch->epoch = core->record.epoch;
+    watch->since_ms = uv_now(watch->loop);
+    watch->n_doors = core->record.settings.n_frontends;
+    for (unsigned i = 0; i < watch->n_doors; i++) {
+        watch->doors[i] = (struct door){
+            .watch = watch, .spec = core->record.settings.frontends[i], .verdict = &watch->verdicts[i]};
+    }
+    paths->n_doors += watch->n_doors;
+    return *find_watch(paths, core->cluster) = watch;
+}
+
+/* Failures from before a redirection ended, or from while this controller was cut off, are no evidence now. */
+static void follow_cluster(struct watch *watch, const struct core *core, const struct node_status *primary)
+{
+    bool is_recovering = record_is_recovering(&core->record), is_elected = core->leads && !watch->leads;
+    for (unsigned i = 0; i < watch->n_doors && (is_elected || (watch->is_recovering && !is_recovering));
+         i++) {
+        hang_up(&watch->doors[i]);
+        verdict_forgive(&watch->verdicts[i]);
+        if (is_elected && watch->verdicts[i].outcome.state != PATH_WORKING) {
+            watch->verdicts[i] = (struct path_verdict){0};
+        }
+    }
+    watch->leads = core->leads;
+    watch->is_recovering = is_recovering;
+    watch->patience_ms = is_recovering || primary->verdict != VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS;
+}
+
+static void tick(void *self, const struct core *core)
+{
+    struct paths *paths = self;
+    struct node_status primary;
+    if (!is_in_charge(paths, core) || !has_primary(paths, core, &primary)) {
+        forget(paths, core->cluster);
+        return;
+    }
+    struct watch *watch = *find_watch(paths, core->cluster);
+    if (watch == NULL || !is_current(watch, &core->record)) {
+        forget(paths, core->cluster);
+        watch = add_watch(paths, core);
+    }
+    follow_cluster(watch, core, &primary);
+    if (!watch->is_recovering || uv_now(watch->loop) - watch->since_ms >= HOOKS_FIRST_MS) {
+        start_attempts(paths, watch, &core->record);
+    }
+    release_waiters(watch, false);
+}
+
+/* --- The rest of the interface */
+
+static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
+{
+    static const struct path_verdict pending[FRONTENDS_MAX];
+    const struct watch *watch = *find_watch(self, core->cluster);
+    if (!is_in_charge(self, core)) {
+        return;
+    }
+    /* The record may have changed since the last tick. */
+    bool is_known = watch != NULL && is_current(watch, &core->record) && watch->leads == core->leads;
+    bool is_role_refused = false;
+    for (unsigned i = 0; is_known && i < watch->n_doors; i++) {
+        is_role_refused |= watch->doors[i].is_role_refused;
+    }
+    path_report(core, is_known ? watch->verdicts : pending, is_role_refused, ret_report);
+}
+
+static void *open_paths(const struct reconciler_host *host)
+{
+    struct paths *paths = allocate(sizeof *paths);
+    paths->host = host;
+    return paths;
+}
+
+static void close_paths(void *self)
+{
+    struct paths *paths = self;
+    while (paths->watches != NULL) {
+        forget(paths, paths->watches->cluster);
+    }
+    free(paths);
+}
+
+const struct reconciler path_reconciler = {.open = open_paths,
+                                           .tick = tick,
+                                           .report = report,
+                                           .recheck = recheck,
+                                           .forget = forget,
+                                           .close = close_paths};

@@ -1,0 +1,221 @@
+#include "controller/reconcilers/path/status.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/fields.h"
+#include "cluster/probe_role.h"
+
+enum { LINE_SIZE = 1024 };
+
+const char *path_describe(enum path_state state)
+{
+    static const char *const phrases[] = {
+        [PATH_PENDING] = "has not answered yet",
+        [PATH_WORKING] = "leads to the primary",
+        [PATH_CLOSED] = "is unreachable",
+        [PATH_FULL] = "has no connection left for new clients",
+        [PATH_UNTESTABLE] = "cannot be tested",
+        [PATH_REFUSING] = "refuses clients",
+        [PATH_HUNG] = "accepts clients but does not serve them",
+        [PATH_MISROUTED] = "leads to the wrong server",
+        [PATH_READ_ONLY] = "gives clients read-only sessions",
+    };
+    return phrases[state];
+}
+
+static json_t *encode(const char *text)
+{
+    return *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
+}
+
+/* --- The cluster */
+
+/* The frontends in each condition, as bits. */
+struct tally {
+    unsigned working, closed, trapping, doubtful;
+};
+
+static struct tally count_frontends(const struct settings *settings, const struct path_verdict *verdicts)
+{
+    struct tally tally = {0};
+    for (unsigned i = 0; i < settings->n_frontends; i++) {
+        enum path_state state = verdicts[i].outcome.state, last = verdicts[i].last;
+        /* Without an earlier verdict to go by, a failure that is not confirmed yet is all that is known. */
+        bool is_suspect = state == PATH_PENDING && last != PATH_PENDING && last != PATH_CLOSED;
+        tally.working |= (unsigned)(state == PATH_WORKING) << i;
+        tally.closed |= (unsigned)(state == PATH_CLOSED) << i;
+        tally.trapping |= (unsigned)path_traps_clients(state) << i;
+        tally.doubtful |= (unsigned)(state == PATH_FULL || state == PATH_UNTESTABLE || is_suspect) << i;
+    }
+    return tally;
+}
+
+/* "poolers db1, db2 ..." would need a second set of verbs, so each one gets its own clause. */
+static void describe_frontends(const struct settings *settings, const struct path_verdict *verdicts,
+                               unsigned set, char *ret_text)
+{
+    *ret_text = '\0';
+    for (unsigned i = 0; i < settings->n_frontends; i++) {
+        size_t used = strlen(ret_text);
+        if ((set >> i & 1) != 0) {
+            (void)snprintf(ret_text + used, LINE_SIZE - used, "%s %s %s", used == 0 ? "pooler" : ";",
+                           settings->frontends[i].name, path_describe(verdicts[i].outcome.state));
+        }
+    }
+}
+
+static void describe_outage(const struct settings *settings, const struct path_verdict *verdicts,
+                            char *ret_text)
+{
+    bool is_alike = settings->n_frontends > 1;
+    for (unsigned i = 1; i < settings->n_frontends; i++) {
+        is_alike &= verdicts[i].outcome.state == verdicts[0].outcome.state;
+    }
+    if (is_alike) {
+        (void)snprintf(ret_text, LINE_SIZE, "every pooler %s", path_describe(verdicts[0].outcome.state));
+    } else {
+        describe_frontends(settings, verdicts, ~0U, ret_text);
+    }
+}
+
+/* Returns the cluster's state, as openapi.yaml explains it. */
+static const char *judge_cluster(const struct core *core, const struct path_verdict *verdicts,
+                                 const struct tally *tally, char *ret_reason)
+{
+    const struct settings *settings = &core->record.settings;
+    unsigned all = (1U << settings->n_frontends) - 1, failed = 0;
+    for (unsigned i = 0; i < settings->n_frontends; i++) {
+        failed |= (unsigned)(verdicts[i].last != PATH_PENDING && verdicts[i].last != PATH_WORKING) << i;
+    }
+    /* A controller without a leader may be the one that is cut off, and may not know of a new primary. */
+    *ret_reason = '\0';
+    if ((tally->closed | tally->trapping) == all) {
+        describe_outage(settings, verdicts, ret_reason);
+        return core->leads ? "broken" : "unknown";
+    }
+    if (tally->trapping != 0) {
+        describe_frontends(settings, verdicts, tally->trapping, ret_reason);
+        return core->leads ? "partial" : "unknown";
+    }
+    if (tally->doubtful != 0 || (tally->working == 0 && failed == all)) {
+        describe_frontends(settings, verdicts, tally->doubtful != 0 ? tally->doubtful : all, ret_reason);
+        return "unknown";
+    }
+    if (tally->working == 0 && record_is_recovering(&core->record)) {
+        (void)snprintf(ret_reason, LINE_SIZE, "the poolers are being redirected");
+        return "unknown";
+    }
+    return tally->working != 0 ? "working" : "pending";
+}
+
+/* --- Each frontend */
+
+static void compose_hint(const struct core *core, const struct path_outcome *outcome, char *ret_hint)
+{
+    const char *hint = "";
+    switch (outcome->state) {
+    case PATH_PENDING:
+    case PATH_WORKING: break;
+    case PATH_CLOSED: hint = "Check that it runs, and that the controllers may reach its port."; break;
+    case PATH_FULL: hint = "Close idle clients, or raise the limit that the error names."; break;
+    case PATH_UNTESTABLE:
+        hint =
+            "Correct its dsn under `frontends`, and put the role's password into each controller's passfile.";
+        break;
+    case PATH_REFUSING:
+        hint =
+            "Read the pooler's log. If a reload failed, correct its configuration and reload again. Otherwise check the passwords in its auth_file, and that pg_hba.conf admits the role.";
+        break;
+    case PATH_HUNG:
+        hint =
+            "Look for a failed reload in its log. On PgBouncer's console, SHOW DATABASES tells whether it is paused, and SHOW POOLS whether a pool is "
+            "full. If the console does not answer, restart it.";
+        break;
+    case PATH_MISROUTED:
+        (void)snprintf(
+            ret_hint, LINE_SIZE,
+            "Run \"pgregent hooks %s\" to see why it was not redirected. Stop it until then, so that "
+            "clients use another one.",
+            core->cluster);
+        return;
+    case PATH_READ_ONLY: hint = "Reset that setting, and reload PostgreSQL."; break;
+    }
+    (void)snprintf(ret_hint, LINE_SIZE, "%s", hint);
+}
+
+/* `init` names a frontend after its node, whose agent says why it is closed. That reconciler has reported before. */
+static bool is_explained_by_agent(const struct reconciler_report *report, const char *name)
+{
+    const json_t *pooler =
+        json_object_get(json_object_get(json_object_get(report->nodes, name), "agent"), "pooler");
+    const char *state = json_string_value(json_object_get(pooler, "state"));
+    return state != NULL && strcmp(state, "open") != 0;
+}
+
+static void report_frontend(const struct core *core, const char *name, const struct path_outcome *outcome,
+                            bool is_error, struct reconciler_report *report)
+{
+    char message[TEXT_SIZE], detail[LINE_SIZE], hint[LINE_SIZE];
+    (void)snprintf(message, sizeof message, "pooler %s %s", name, path_describe(outcome->state));
+    (void)snprintf(detail, sizeof detail, "%s%s%s%s", *outcome->user == '\0' ? "" : "as role ", outcome->user,
+                   *outcome->user == '\0' ? "" : ": ", outcome->detail);
+    compose_hint(core, outcome, hint);
+    if (outcome->state != PATH_UNTESTABLE) {
+        report_gauge(report, "pgregent_frontend_up", "1 if a login through the pooler leads to the primary.",
+                     json_pack("{s:s}", "frontend", name), outcome->state == PATH_WORKING);
+    }
+    if (outcome->state == PATH_WORKING) {
+        report_finding(report, REPORT_NOTICE, message, NULL, NULL);
+        return;
+    }
+    enum report_level level = is_error ? REPORT_ERROR : REPORT_WARNING;
+    const char *cause = outcome->state == PATH_REFUSING ? detail : outcome->detail;
+    bool is_explained = outcome->state == PATH_CLOSED && is_explained_by_agent(report, name);
+    if (is_explained) {
+        (void)snprintf(hint, sizeof hint, "\"pgregent status %s\" has the reason from its agent.",
+                       core->cluster);
+    }
+    if (is_error || !is_explained) {
+        report_problem(report, level, NULL, message, cause, is_explained ? NULL : hint);
+    }
+    report_finding(report, level, message, cause, hint);
+}
+
+static void report_refused_role(struct reconciler_report *report)
+{
+    static const char message[] = "the poolers are not tested as an ordinary role",
+                      detail[] = "The primary lacks the role " PROBE_ROLE ", or it has another password.",
+                      hint[] = "Run \"pgregent init\" or \"pgregent join\" again on each host.";
+    report_problem(report, REPORT_NOTICE, NULL, message, detail, hint);
+    report_finding(report, REPORT_WARNING, message, NULL, hint);
+}
+
+void path_report(const struct core *core, const struct path_verdict *verdicts, bool is_role_refused,
+                 struct reconciler_report *report)
+{
+    const struct settings *settings = &core->record.settings;
+    const struct tally tally = count_frontends(settings, verdicts);
+    bool is_broken = (tally.closed | tally.trapping) == (1U << settings->n_frontends) - 1;
+    json_t *frontends = json_array();
+    for (unsigned i = 0; i < settings->n_frontends; i++) {
+        const struct path_outcome *outcome = &verdicts[i].outcome;
+        const char *name = settings->frontends[i].name;
+        (void)json_array_append_new(frontends,
+                                    json_pack("{s:s, s:s, s:o, s:o}", "name", name, "state",
+                                              path_state_names[outcome->state], "user", encode(outcome->user),
+                                              "error", encode(outcome->detail)));
+        if (outcome->state != PATH_PENDING) {
+            report_frontend(core, name, outcome,
+                            core->leads && (is_broken || path_traps_clients(outcome->state)), report);
+        }
+    }
+    if (is_role_refused) {
+        report_refused_role(report);
+    }
+    char reason[LINE_SIZE];
+    const char *state = judge_cluster(core, verdicts, &tally, reason);
+    report_member(
+        report, "path",
+        json_pack("{s:s, s:o, s:o}", "state", state, "reason", encode(reason), "frontends", frontends));
+}

@@ -1,0 +1,31 @@
+/* Tells PgBouncer to hold its clients as soon as the primary refuses connections, and when a failover begins.
+ *
+ * Left running, PgBouncer disconnects each client that sends a query while no server login succeeds. This runs the
+ * shipped hook with the event `hold`, outside the core and its ledger: nothing waits for it. The hook bounds the pause
+ * and ends it by itself, so this never has to resume (hooks/scripts/pgbouncer-pause.sh). */
+#ifndef READS_HOLD_H
+#define READS_HOLD_H
+
+#include "controller/reconcilers/reconciler.h"
+
+enum outage {
+    OUTAGE_NONE,
+    OUTAGE_SUSPECTED, /* No controller reaches the primary. The hook tries for itself before it pauses. */
+    OUTAGE_FAILOVER,  /* A failover has begun, and will end with `switch`. */
+};
+
+enum outage hold_find_outage(const struct core *core);
+
+/* Only the shipped pgbouncer hook knows the event. Its entry need not list it, so older configurations get it too. */
+bool hold_applies(const struct hook_config *hook, const struct core *core);
+
+struct holds;
+
+struct holds *holds_new(const struct reconciler_host *host);
+void holds_tick(struct holds *holds, const struct core *core);
+void holds_forget(struct holds *holds, const char *cluster);
+
+/* A hook that is still running ends by itself. */
+void holds_free(struct holds *holds);
+
+#endif

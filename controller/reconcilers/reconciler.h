@@ -1,0 +1,76 @@
+/* A reconciler keeps something around a cluster in order, such as replication slots or the WAL archive.
+ *
+ * It reads the core and never changes the cluster state except by an operator's request, so a failover neither waits
+ * for it nor depends on it. A new leader starts from what the servers say, and from the reconciler's memo.
+ * To change a server, it runs an action that begins with run_claim() (R8). */
+#ifndef RECONCILE_RECONCILER_H
+#define RECONCILE_RECONCILER_H
+
+#include <uv.h>
+
+#include "controller/core/core.h"
+#include "controller/reconcilers/report.h"
+#include "controller/service/config/config.h"
+
+struct executor;
+struct finding;
+
+/* @code: enum error_code; @text: the answer, or why not. Borrowed for the call. */
+typedef void (*reconciler_reply_cb)(void *ctx, int code, const char *text);
+
+/* What the daemon offers. It outlives the reconciler. */
+struct reconciler_host {
+    uv_loop_t *loop;
+    const struct config *config;
+    struct executor *executor;
+    void *data;
+    /* Make a request as an operator would. @done is called once, perhaps before this returns. */
+    void (*request)(void *data, const struct request *request, reconciler_reply_cb done, void *ctx);
+    /* A JSON value that all controllers keep for a cluster until it is forgotten. NULL if there is none. Valid until
+     * the caller returns to the loop. Its form is stored data: later releases must be able to read it. */
+    const json_t *(*memo)(void *data, const char *cluster, const char *name);
+    /* Only at the leader. Takes over the reference to @value; null removes the memo. @done is called once, perhaps
+     * before this returns, and before close(). After an error the value may still be committed. */
+    void (*save_memo)(void *data, const char *cluster, const char *name, json_t *value,
+                      reconciler_reply_cb done, void *ctx);
+    /* These nodes, and no others, are about to be stopped by their hosts. The core forgets it when leadership changes.
+     * Free when nothing has changed, so it may be called in every tick. */
+    void (*set_stopping)(void *data, const char *cluster, nodeset nodes);
+    /* Likewise for the nodes whose start has made progress lately. */
+    void (*set_replaying)(void *data, const char *cluster, nodeset nodes);
+    void (*set_fitness)(void *data, const char *cluster, uint32_t node, const struct fitness *fitness);
+    /* What this controller's last periodic check found about @node with one of @effects (check/check.h), or NULL. Valid
+     * until the caller returns to the loop. */
+    const struct finding *(*find_problem)(void *data, const struct core *core, uint32_t node,
+                                          unsigned effects);
+    /* Does this controller know a leader, which then answers `status` for it? */
+    bool (*has_leader)(void *data);
+};
+
+/* Every function is optional. @self is what open() returned. */
+struct reconciler {
+    const char *name; /* `switchover --skip-hook NAME` overrides bars_switchover(). May be NULL. */
+    void *(*open)(const struct reconciler_host *host);
+    /* For each cluster, every TICK_MS, on every controller. Only act if core->leads. */
+    void (*tick)(void *self, const struct core *core);
+    /* Add to the cluster's status and metrics. */
+    void (*report)(void *self, const struct core *core, struct reconciler_report *report);
+    /* `pgregent check` runs: look again, so that the findings of the next report are fresh. Call @done once, perhaps
+     * before returning, and within ten seconds. */
+    void (*recheck)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);
+    /* A switchover was requested: catch up before bars_switchover() is asked. Call @done once, perhaps before returning,
+     * and within a few seconds. */
+    void (*prepare_switchover)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);
+    /* Would a switchover to @candidate lose something? @ret_why then says what, with a HINT. */
+    bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate, char *ret_why,
+                            size_t size);
+    /* Take an operator's request, and call @done once. Returns false if it is not for this reconciler. */
+    bool (*request)(void *self, const struct core *core, const struct request *request,
+                    reconciler_reply_cb done, void *ctx);
+    /* The cluster is no longer managed. Its actions have been cancelled, and may conclude later. */
+    void (*forget)(void *self, const char *cluster);
+    /* All actions have concluded and no tick follows. Free @self. */
+    void (*close)(void *self);
+};
+
+#endif

@@ -1,0 +1,73 @@
+#include "controller/reconcilers/report.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/fields.h"
+
+void report_init(struct reconciler_report *report)
+{
+    *report = (struct reconciler_report){.members = json_object(),
+                                         .nodes = json_object(),
+                                         .problems = json_array(),
+                                         .findings = json_array(),
+                                         .gauges = json_array()};
+}
+
+void report_release(struct reconciler_report *report)
+{
+    json_decref(report->members);
+    json_decref(report->nodes);
+    json_decref(report->problems);
+    json_decref(report->findings);
+    json_decref(report->gauges);
+}
+
+void report_member(struct reconciler_report *report, const char *key, json_t *value)
+{
+    (void)json_object_set_new(report->members, key, value);
+}
+
+void report_node_member(struct reconciler_report *report, const char *node, const char *key, json_t *value)
+{
+    if (json_object_get(report->nodes, node) == NULL) {
+        (void)json_object_set_new(report->nodes, node, json_object());
+    }
+    (void)json_object_set_new(json_object_get(report->nodes, node), key, value);
+}
+
+/* Texts from servers need not be valid UTF-8. */
+static json_t *encode(const char *text)
+{
+    return text == NULL ? json_null() : fields_encode_text(text, strlen(text) + 1);
+}
+
+void report_problem(struct reconciler_report *report, enum report_level level, const char *node,
+                    const char *message, const char *detail, const char *hint)
+{
+    static const char *const level_names[] = {"error", "warning", "notice"};
+    (void)json_array_append_new(report->problems,
+                                json_pack("{s:s, s:s?, s:o, s:o, s:o}", "level", level_names[level], "node",
+                                          node, "message", encode(message), "detail", encode(detail), "hint",
+                                          encode(hint)));
+}
+
+void report_finding(struct reconciler_report *report, enum report_level level, const char *message,
+                    const char *detail, const char *hint)
+{
+    static const char *const level_names[] = {"error", "warning", "ok"};
+    char what[1024];
+    (void)snprintf(what, sizeof what, "%s%s%s", message, detail == NULL ? "" : ": ",
+                   detail == NULL ? "" : detail);
+    (void)json_array_append_new(report->findings,
+                                json_pack("{s:s, s:n, s:o, s:o}", "level", level_names[level], "node", "what",
+                                          encode(what), "mend", encode(hint)));
+}
+
+void report_gauge(struct reconciler_report *report, const char *name, const char *help, json_t *labels,
+                  double value)
+{
+    (void)json_array_append_new(report->gauges,
+                                json_pack("{s:s, s:s, s:o, s:f}", "name", name, "help", help, "labels",
+                                          labels == NULL ? json_object() : labels, "value", value));
+}

@@ -1,0 +1,139 @@
+#include "controller/reconcilers/restart/fitness.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+__attribute__((format(printf, 3, 4))) static bool object(char *ret_why, size_t size, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(ret_why, size, format, args);
+    va_end(args);
+    return false;
+}
+
+static struct node_status status_of(const struct core *core, uint32_t node)
+{
+    struct node_status status;
+    core_node_status(core, node, &status);
+    return status;
+}
+
+nodeset fitness_in_service(const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node *node = &core->record.nodes[i];
+        if (node->spec.name[0] != '\0' && !node->leaving && !node->fenced &&
+            !(node->drained && status_of(core, i).verdict == VERDICT_DOWN)) {
+            nodes |= NODE_BIT(i);
+        }
+    }
+    return nodes;
+}
+
+nodeset fitness_delayed(const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct seen *seen =
+            core->record.nodes[i].spec.name[0] == '\0' ? NULL : status_of(core, i).latest;
+        nodes |= seen != NULL && seen->observation.in_recovery && seen->observation.apply_delay_ms > 0
+                     ? NODE_BIT(i)
+                     : 0;
+    }
+    return nodes;
+}
+
+bool fitness_of_node(const struct core *core, uint32_t node, char *ret_why, size_t size)
+{
+    const struct node *it = &core->record.nodes[node];
+    const struct node_status status = status_of(core, node);
+    if (it->duty != DUTY_NONE) {
+        return object(ret_why, size, "%s has to be %s. HINT: Follow that with \"pgregent status %s --wait\".",
+                      it->spec.name, it->duty == DUTY_RECLONE ? "re-cloned" : "rewound", core->cluster);
+    }
+    if (status.verdict != VERDICT_UP && node == core->record.primary) {
+        return object(ret_why, size, "the primary %s does not answer. HINT: Run \"pgregent explain %s\".",
+                      it->spec.name, core->cluster);
+    }
+    if (status.verdict != VERDICT_UP) {
+        return object(
+            ret_why, size,
+            "%s does not answer. HINT: Start it, or leave it out with \"pgregent node drain %s %s\".",
+            it->spec.name, core->cluster, it->spec.name);
+    }
+    if (node != core->record.primary && !status.streaming && !core_keeps_delay(core, node)) {
+        return object(ret_why, size,
+                      "%s does not stream from the primary. HINT: Run \"pgregent explain %s\".",
+                      it->spec.name, core->cluster);
+    }
+    return true;
+}
+
+static bool may_acknowledge(const struct core *core, uint32_t node)
+{
+    const struct node *it = &core->record.nodes[node];
+    return node != core->record.primary && it->spec.sync && !it->drained && status_of(core, node).streaming;
+}
+
+bool fitness_of_cluster(const struct core *core, nodeset ignored, char *ret_why, size_t size)
+{
+    const struct record *record = &core->record;
+    if (!record->adopted || record->released) {
+        return object(ret_why, size, "the cluster is not adopted. HINT: Run \"pgregent explain %s\".",
+                      core->cluster);
+    }
+    if (record->paused) {
+        return object(ret_why, size, "the cluster is paused. HINT: Run \"pgregent resume %s\".",
+                      core->cluster);
+    }
+    if (record_is_recovering(record)) {
+        return object(ret_why, size, "%s %llu has not finished. HINT: Run \"pgregent explain %s\".",
+                      recovery_kind_names[record->recovery.kind], (unsigned long long)record->recovery.id,
+                      core->cluster);
+    }
+    const nodeset nodes = fitness_in_service(core) & ~ignored;
+    const struct rule *rule = record_newest_rule(record);
+    bool is_changing = record->n_rules != 1;
+    unsigned n_able = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if ((nodes & NODE_BIT(i)) == 0) {
+            continue;
+        }
+        if (!fitness_of_node(core, i, ret_why, size)) {
+            return false;
+        }
+        n_able += may_acknowledge(core, i);
+        is_changing |= may_acknowledge(core, i) && rule->method == METHOD_ANY && rule->acks > 0 &&
+                       !status_of(core, i).synchronous;
+    }
+    if (is_changing || (rule->acks < record->settings.acks && rule->acks < n_able)) {
+        return object(
+            ret_why, size,
+            "synchronous_standby_names is being changed. HINT: Follow that with \"pgregent status %s --wait\".",
+            core->cluster);
+    }
+    return true;
+}
+
+bool fitness_commits_need(const struct core *core, uint32_t node)
+{
+    const nodeset others = fitness_in_service(core) & ~NODE_BIT(node);
+    unsigned n_able = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        n_able += (others & NODE_BIT(i)) != 0 && may_acknowledge(core, i);
+    }
+    return status_of(core, node).synchronous && n_able < core->record.settings.acks;
+}
+
+bool fitness_is_starting_up(const struct core *core, uint32_t node)
+{
+    enum { LASTING_MS = 3000 };
+    bool found = false;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = &core->opinions[c][node];
+        found |= opinion->at_ms + LASTING_MS > core->now_ms && opinion->starting_ms > LASTING_MS;
+    }
+    return found;
+}

@@ -1,0 +1,222 @@
+#include "controller/reconcilers/restart/impact.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { LINE_SIZE = 1024, HOOK_LINES_MAX = 16 };
+
+#define WARNING_PREFIX "warning: "
+#define MUST_START     "A switchover stops the primary, and has to start it again: as a standby, or to roll back."
+
+struct impact {
+    const char *kind, *node, *detail, *hint;
+    bool is_notice;
+};
+
+/* Names from servers need not be valid UTF-8. */
+static json_t *encode(const char *text)
+{
+    return text == NULL ? json_null() : fields_encode_text(text, strlen(text) + 1);
+}
+
+__attribute__((format(printf, 3, 4))) static void add(json_t *problems, struct impact impact,
+                                                      const char *format, ...)
+{
+    char message[LINE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    (void)json_array_append_new(problems, json_pack("{s:s, s:s, s:s?, s:o, s:o, s:o}", "kind", impact.kind,
+                                                    "level", impact.is_notice ? "notice" : "warning", "node",
+                                                    impact.node, "message", encode(message), "detail",
+                                                    encode(impact.detail), "hint", encode(impact.hint)));
+}
+
+/* --- Sessions */
+
+#define BACKUP_HINT "Let it finish first, or repeat it afterwards."
+
+static const char *plural(unsigned count)
+{
+    return count == 1 ? "" : "s";
+}
+
+static char *describe(const struct activity *activity, char ret_text[LINE_SIZE])
+{
+    if (activity->count == 1) {
+        (void)snprintf(ret_text, LINE_SIZE, "It began %" PRIu64 " s ago: %s.", activity->age_s,
+                       activity->oldest);
+    } else {
+        (void)snprintf(ret_text, LINE_SIZE, "The oldest of %u began %" PRIu64 " s ago: %s.", activity->count,
+                       activity->age_s, activity->oldest);
+    }
+    return ret_text;
+}
+
+/* PostgreSQL fails a backup whose standby is promoted. A freeze leaves it alone. */
+static void add_backup(json_t *problems, const char *node, enum fate fate, const struct activity *backup,
+                       const char *noun)
+{
+    char detail[LINE_SIZE];
+    if (backup->count > 0 && fate != FATE_FROZEN) {
+        add(problems, (struct impact){"backup", node, describe(backup, detail), BACKUP_HINT, false},
+            "%s of %s would be aborted by its %s", noun, node,
+            fate == FATE_PROMOTED ? "promotion" : "shutdown");
+    }
+}
+
+static void add_dump(json_t *problems, const char *node, enum fate fate, const struct activity *dump)
+{
+    static const char *const causes[] = {
+        [FATE_DEMOTED] = "by its shutdown",
+        [FATE_PROMOTED] = "if it holds up WAL replay, or runs through the read endpoint",
+        [FATE_FROZEN] = "if it holds up WAL replay",
+        [FATE_RESTARTED] = "by its shutdown, or would keep it from being restarted",
+    };
+    char detail[LINE_SIZE];
+    if (dump->count > 0) {
+        add(problems, (struct impact){"dump", node, describe(dump, detail), BACKUP_HINT, false},
+            "a pg_dump on %s would be aborted %s", node, causes[fate]);
+    }
+}
+
+void impact_of_activities(json_t *problems, const char *node, enum fate fate,
+                          const struct activity activities[ACTIVITY_NR])
+{
+    const struct activity *open = &activities[ACTIVITY_TRANSACTION],
+                          *prepared = &activities[ACTIVITY_PREPARED];
+    char detail[LINE_SIZE];
+    add_backup(problems, node, fate, &activities[ACTIVITY_BASE_BACKUP], "a base backup");
+    add_backup(problems, node, fate, &activities[ACTIVITY_BACKUP], "a backup");
+    add_dump(problems, node, fate, &activities[ACTIVITY_DUMP]);
+    if (open->count > 0 && (fate == FATE_DEMOTED || fate == FATE_RESTARTED)) {
+        add(problems,
+            (struct impact){
+                "transaction", node, describe(open, detail),
+                "Let it finish first. Otherwise it is aborted or, if it runs through PgBouncer, the "
+                "switchover is rolled back.",
+                false},
+            "%s has %u transaction%s open for longer than switchover.pause_deadline", node, open->count,
+            plural(open->count));
+    }
+    if (prepared->count > 0 && fate == FATE_DEMOTED) {
+        add(problems,
+            (struct impact){"prepared_transaction", node, describe(prepared, detail),
+                            "Run COMMIT PREPARED or ROLLBACK PREPARED, now or on the new primary.", true},
+            "%u prepared transaction%s on %s would stay open on the new primary, with all locks",
+            prepared->count, plural(prepared->count), node);
+    }
+}
+
+/* --- Settings */
+
+void impact_of_settings(json_t *problems, const char *node, enum fate fate, const struct restart_facts *facts)
+{
+    if (fate == FATE_DEMOTED && facts->fault[0] != '\0') {
+        add(problems, (struct impact){"start", node, MUST_START, "Correct its configuration files.", false},
+            "%s would not come back: %s", node, facts->fault);
+    }
+    if (facts->pending[0] != '\0') {
+        const char *hint = fate == FATE_DEMOTED
+                               ? "Check that they are meant to take effect now."
+                               : "To have them in effect on the new primary, restart it first.";
+        add(problems, (struct impact){"pending_restart", node, .hint = hint, .is_notice = true},
+            fate == FATE_DEMOTED ? "%s would start with changed settings: %s"
+                                 : "%s would be promoted with settings that wait for a restart: %s",
+            node, facts->pending);
+    }
+}
+
+/* --- What is not replicated */
+
+void impact_of_slots(json_t *problems, const char *primary, const struct slot_view *originals,
+                     const char *target, const struct slot_view *copies)
+{
+    for (unsigned i = 0; i < originals->n_slots; i++) {
+        const struct slot *slot = &originals->slots[i], *copy = slot_view_find(copies, slot->name);
+        bool is_physical = slot->kind == SLOT_PHYSICAL;
+        bool has_copy = copy != NULL && !copy->is_temporary && !copy->is_invalid &&
+                        (copy->kind == SLOT_PHYSICAL) == is_physical;
+        if (has_copy || slot->is_temporary || slot->is_invalid || slot_is_ours(slot->name)) {
+            continue;
+        }
+        char detail[LINE_SIZE];
+        (void)snprintf(detail, sizeof detail,
+                       "%s has no usable copy, so the consumer%s could not continue there.", target,
+                       slot->is_active ? ", which is connected," : "");
+        add(problems,
+            (struct impact){"slot", primary, detail,
+                            is_physical ? "See docs/slots.md for the slots that pgregent copies."
+                                        : "See docs/cdc.md for how to move a logical slot.",
+                            false},
+            "%s replication slot \"%s\" would be left behind on %s", is_physical ? "physical" : "logical",
+            slot->name, primary);
+    }
+}
+
+void impact_of_unlogged(json_t *problems, const char *primary, const char *database, unsigned count,
+                        const char *names)
+{
+    if (count > 0) {
+        add(problems,
+            (struct impact){"unlogged_table", primary, "Unlogged tables are not replicated.",
+                            "To keep the rows, run ALTER TABLE ... SET LOGGED first.", false},
+            "%u unlogged table%s of database \"%s\" would be empty on the new primary: %s", count,
+            plural(count), database, names);
+    }
+}
+
+/* --- What the checks say */
+
+void impact_of_hook(json_t *problems, const char *primary, const char *hook, const char *output)
+{
+    const size_t prefix = strlen(WARNING_PREFIX), name = strlen(primary);
+    unsigned n_lines = 0;
+    for (const char *line = output; *line != '\0' && n_lines < HOOK_LINES_MAX; line += strspn(line, "\n")) {
+        size_t length = strcspn(line, "\n");
+        if (strncmp(line, WARNING_PREFIX, prefix) == 0) {
+            const char *text = line + prefix;
+            bool is_about_primary = strncmp(text, primary, name) == 0 && text[name] == ':';
+            add(problems,
+                (struct impact){"hook", is_about_primary ? primary : NULL,
+                                is_about_primary ? MUST_START : NULL, "Fix what the hook reports first.",
+                                false},
+                "hook %s: %.*s", hook, (int)(length - prefix), text);
+            n_lines++;
+        }
+        line += length;
+    }
+}
+
+void impact_of_findings(json_t *problems, const char *cluster, const char *node,
+                        const struct finding *findings, unsigned n_findings)
+{
+    char hint[LINE_SIZE];
+    (void)snprintf(hint, sizeof hint, "Run \"pgregent check %s\" for the fix.", cluster);
+    for (const struct finding *it = findings; it < findings + n_findings; it++) {
+        if (strcmp(it->node, node) == 0 &&
+            (it->level == FINDING_ERROR || (it->effects & EFFECT_SHOWN) != 0)) {
+            add(problems, (struct impact){"check", node, .hint = hint}, "%s: %s", node, it->what);
+        }
+    }
+}
+
+void impact_of_impairment(json_t *problems, const char *node, const char *obstacle)
+{
+    add(problems,
+        (struct impact){
+            "impaired", node,
+            "A switchover ends the queries that hold up replay. The standby follows the new primary only "
+            "when it has replayed its WAL and its settings can be changed.",
+            "Fix that first.", false},
+        "standby %s is impaired: %s", node, obstacle);
+}
+
+void impact_unknown(json_t *problems, const char *node, const char *what, const char *why)
+{
+    add(problems, (struct impact){"unknown", node, why, "Check that by hand.", true}, "could not look for %s",
+        what);
+}

@@ -1,0 +1,42 @@
+/* One piece of asynchronous work. Its owner looks at it in each tick, and so always acts on the present cluster state. */
+#ifndef RESTART_JOB_H
+#define RESTART_JOB_H
+
+#include "controller/act/action/action.h"
+#include "controller/reconcilers/reconciler.h"
+#include "controller/reconcilers/restart/plan.h"
+
+enum job_state { JOB_IDLE, JOB_RUNNING, JOB_DONE };
+
+struct job {
+    enum job_state state;
+    struct action *action; /* Of job_run(), while it runs. */
+    int code;              /* enum error_code */
+    char text[PLAN_WHY_SIZE];
+    uint64_t patience_ms;                  /* For run_await_readers(). */
+    nodeset nodes;                         /* For run_survey_restart(), */
+    struct restart_facts facts[NODES_MAX]; /* and its result. */
+};
+
+/* Gives an action of the leader what its hooks are told about the cluster. */
+void job_equip(struct action *action, const struct core *core);
+
+/* Runs @run, which finds @job in action->data. @claims: it begins with run_claim() on @node. */
+void job_run(struct job *job, const struct reconciler_host *host, const struct core *core, routine run,
+             uint32_t node, uint64_t deadline_ms, bool claims);
+
+/* Ends the action of job_run(), if there is one. The job is done a little later. */
+void job_cancel(struct job *job);
+
+/* For job_request(), once the caller has filled in the rest. */
+struct request *job_new_request(const struct core *core, enum request_kind kind, const char *operator_name);
+/* Sends @request and frees it. */
+void job_request(struct job *job, const struct reconciler_host *host, struct request *request);
+
+/* A reconciler_reply_cb for a struct job. */
+void job_end(void *data, int code, const char *text);
+
+/* Has the request failed only because of the moment: a change of leader, or another request? */
+bool job_may_repeat(const struct job *job);
+
+#endif

@@ -1,0 +1,369 @@
+#include "controller/reconcilers/restart/order.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/units.h"
+#include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/restart/impact.h"
+#include "controller/reconcilers/restart/steps.h"
+#include "controller/reconcilers/restart/view.h"
+
+enum { PREFLIGHT_DEADLINE_MS = 45000, CANCEL_DEADLINE_MS = 5000 };
+
+static void reply(struct order *order, int code, const char *text)
+{
+    reconciler_reply_cb done = order->done;
+    char *answer = order->answer;
+    order->done = NULL;
+    order->answer = NULL;
+    done(order->ctx, code, text);
+    free(answer);
+}
+
+__attribute__((format(printf, 2, 3))) static void refuse(struct order *order, const char *format, ...)
+{
+    char text[PLAN_WHY_SIZE + 32];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    reply(order, ERR_REFUSED, text);
+}
+
+/* Takes over @answer. */
+static void set_answer(struct order *order, json_t *answer)
+{
+    free(order->answer);
+    order->answer = json_dumps(answer, JSON_COMPACT);
+    json_decref(answer);
+    if (order->answer == NULL) {
+        abort();
+    }
+}
+
+static void store(struct order *order, const struct reconciler_host *host, const struct core *core,
+                  const struct restart *next, const char *what)
+{
+    struct request *request = job_new_request(core, REQUEST_RESTART_STEP, order->operator_name);
+    request->restart = *next;
+    (void)snprintf(request->text, sizeof request->text, "%s %s", order->operator_name, what);
+    job_request(&order->job, host, request);
+}
+
+/* --- The plan, as the operator sees it */
+
+__attribute__((format(printf, 2, 3))) static void warn(json_t *warnings, const char *format, ...)
+{
+    char text[2 * TEXT_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    (void)json_array_append_new(warnings, json_string(text));
+}
+
+static bool has_pause_hook(const struct reconciler_host *host, const struct core *core)
+{
+    const struct executor_options *options = &host->executor->options;
+    bool found = false;
+    for (unsigned i = 0; i < options->n_hooks; i++) {
+        found |= hook_serves(&options->hooks[i], core->cluster, HOOK_PAUSE);
+    }
+    return found;
+}
+
+static void warn_of_commits(json_t *warnings, const struct settings *settings, const char *name)
+{
+    char after[UNITS_TEXT_SIZE];
+    if (settings->on_shortage == ON_SHORTAGE_BLOCK) {
+        warn(warnings, "commits wait while %s is down, because no other standby can take its place", name);
+    } else {
+        warn(warnings,
+             "commits wait while %s is down, because no other standby can take its place; after %s "
+             "(durability.degrade_after) they go on without it",
+             name, duration_format(settings->degrade_after_ms, after, sizeof after));
+    }
+}
+
+static void warn_of_activities(json_t *warnings, const char *name, const struct restart_facts *facts)
+{
+    json_t *problems = json_array(), *problem;
+    size_t i;
+    impact_of_activities(problems, name, FATE_RESTARTED, facts->activities);
+    json_array_foreach(problems, i, problem)
+    {
+        (void)json_array_append_new(
+            warnings, json_sprintf("%s. %s", json_string_value(json_object_get(problem, "message")),
+                                   json_string_value(json_object_get(problem, "detail"))));
+    }
+    json_decref(problems);
+}
+
+static json_t *list_warnings(const struct order *order, const struct reconciler_host *host,
+                             const struct core *core, const struct plan *plan)
+{
+    const struct record *record = &core->record;
+    json_t *warnings = json_array();
+    nodeset restarted = 0;
+    for (unsigned i = 0; i < plan->n_steps; i++) {
+        restarted |= NODE_BIT(record_find(record, plan->steps[i].node));
+    }
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const char *name = record->nodes[i].spec.name;
+        if (*name != '\0' && !record->nodes[i].leaving && !order->job.facts[i].is_read) {
+            warn(warnings,
+                 "%s is left out, because it is fenced, or drained and down; its settings were not checked",
+                 name);
+        } else if ((plan->postponed & NODE_BIT(i)) != 0) {
+            warn(
+                warnings,
+                "%s is delayed, and cannot start with lower limits until it has replayed the primary's restart; then "
+                "run \"pgregent restart %s --node %s\"",
+                name, core->cluster, name);
+        } else if ((restarted & NODE_BIT(i)) != 0 && fitness_commits_need(core, i)) {
+            warn_of_commits(warnings, &record->settings, name);
+        } else if ((restarted & NODE_BIT(i)) != 0 && i == record->primary && !has_pause_hook(host, core)) {
+            warn(warnings, "no hook pauses the clients, so they get errors while the primary %s restarts",
+                 name);
+        }
+        if ((restarted & NODE_BIT(i)) != 0) {
+            warn_of_activities(warnings, name, &order->job.facts[i]);
+        }
+    }
+    return warnings;
+}
+
+static json_t *list_steps(const struct order *order, const struct core *core, const struct plan *plan)
+{
+    json_t *steps = json_array();
+    for (unsigned i = 0; i < plan->n_steps; i++) {
+        const uint32_t node = record_find(&core->record, plan->steps[i].node);
+        const struct restart_facts *facts = &order->job.facts[node];
+        bool is_second = false;
+        for (unsigned earlier = 0; earlier < i; earlier++) {
+            is_second |= strcmp(plan->steps[earlier].node, plan->steps[i].node) == 0;
+        }
+        json_t *pending = restart_split_names(facts->pending), *settings = json_array(),
+               *holds = json_array(), *name;
+        size_t index;
+        json_array_foreach(pending, index, name)
+        {
+            bool falls = false;
+            for (enum limit limit = 0; limit < LIMIT_NR; limit++) {
+                falls |= limit_falls(&facts->limits[limit]) &&
+                         strcmp(json_string_value(name), limit_names[limit]) == 0;
+            }
+            if (falls || !is_second) {
+                (void)json_array_append(falls && plan->steps[i].holds ? holds : settings, name);
+            }
+        }
+        json_decref(pending);
+        (void)json_array_append_new(steps,
+                                    json_pack("{s:s, s:s, s:o, s:o}", "node", plan->steps[i].node, "role",
+                                              node == core->record.primary ? "primary" : "standby",
+                                              "settings", settings, "holds", holds));
+    }
+    return steps;
+}
+
+/* What the operator confirms: the primary, then the slot of each step. */
+static void identify_plan(const struct core *core, const struct plan *plan, char *ret_text, size_t size)
+{
+    (void)snprintf(ret_text, size, "%s", core->record.nodes[core->record.primary].spec.name);
+    for (unsigned i = 0; i < plan->n_steps; i++) {
+        size_t used = strlen(ret_text);
+        (void)snprintf(ret_text + used, size - used, ".%u%s", record_find(&core->record, plan->steps[i].node),
+                       plan->steps[i].holds ? "h" : "");
+    }
+}
+
+/* --- Beginning */
+
+/* Returns false after refusing the order. */
+static bool is_acceptable(struct order *order, const struct core *core)
+{
+    const struct restart *restart = &core->record.restart;
+    const uint32_t node = record_find(&core->record, order->node);
+    char why[PLAN_WHY_SIZE];
+    if (core->format < 2) {
+        refuse(order, "a rolling restart is not supported by every controller. HINT: Upgrade the older ones; "
+                      "\"pgregent controller list\" shows their versions.");
+    } else if (restart->phase != RESTART_NONE) {
+        refuse(
+            order,
+            "a rolling restart by %s is in progress. HINT: Follow it with \"pgregent status %s --wait\", or run "
+            "\"pgregent restart %s --cancel\".",
+            restart->operator_name, core->cluster, core->cluster);
+    } else if (order->node[0] != '\0' && node == NO_NODE) {
+        refuse(order, "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.",
+               order->node, core->cluster);
+    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
+        refuse(order, "cannot restart: %s", why);
+    } else if (node != NO_NODE && (fitness_in_service(core) & NODE_BIT(node)) == 0) {
+        refuse(order, "%s is out of service. HINT: Start or unfence it first.", order->node);
+    } else if (restart->held[0] != '\0') {
+        refuse(order,
+               "the last restart has yet to restore the settings of %s. HINT: Run \"pgregent status %s\".",
+               restart->held_node, core->cluster);
+    }
+    return order->done != NULL;
+}
+
+static nodeset select_nodes(const struct order *order, const struct core *core)
+{
+    nodeset selected = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct restart_facts *facts = &order->job.facts[i];
+        /* A broken file may hide what is pending, so such a node is selected, and refused. */
+        bool is_pending = facts->pending[0] != '\0' || facts->fault[0] != '\0';
+        if (facts->is_read && (is_pending || !order->pending_only) &&
+            (order->node[0] == '\0' || i == record_find(&core->record, order->node))) {
+            selected |= NODE_BIT(i);
+        }
+    }
+    return selected;
+}
+
+/* Both a restart and the primary's would resume it. NO_NODE: none, or PostgreSQL has paused it for want of a restart. */
+static uint32_t find_paused_replay(const struct order *order, const struct core *core, nodeset selected)
+{
+    const struct restart_facts *facts = order->job.facts;
+    const uint32_t primary = core->record.primary;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        bool is_selected = (selected & NODE_BIT(i)) != 0;
+        bool is_affected = is_selected || ((selected & NODE_BIT(primary)) != 0 && !core_keeps_delay(core, i));
+        if (facts[i].is_read && is_affected && status.latest != NULL &&
+            status.latest->observation.replay_paused &&
+            !(is_selected && plan_is_too_low(&facts[i], &facts[primary]))) {
+            return i;
+        }
+    }
+    return NO_NODE;
+}
+
+static void begin(struct order *order, const struct reconciler_host *host, const struct core *core)
+{
+    const struct record *record = &core->record;
+    const struct plan_input input = {.record = record,
+                                     .facts = order->job.facts,
+                                     .selected = select_nodes(order, core),
+                                     .delayed = fitness_delayed(core)};
+    const uint32_t paused = find_paused_replay(order, core, input.selected);
+    struct plan plan;
+    char why[PLAN_WHY_SIZE], identity[TEXT_SIZE];
+    if (order->job.nodes != fitness_in_service(core)) {
+        refuse(order, "the nodes changed while they were checked. HINT: Run the command again.");
+        return;
+    }
+    if (paused != NO_NODE) {
+        refuse(order,
+               "cannot restart: WAL replay is paused on %s. HINT: Run SELECT pg_wal_replay_resume() there.",
+               record->nodes[paused].spec.name);
+        return;
+    }
+    if (!plan_make(&input, &plan, why)) {
+        refuse(order, "cannot restart: %s", why);
+        return;
+    }
+    identify_plan(core, &plan, identity, sizeof identity);
+    if (order->confirmed[0] != '\0' && strcmp(order->confirmed, identity) != 0) {
+        refuse(order, "the plan has changed since it was shown. HINT: Run the command again.");
+        return;
+    }
+    struct restart next = {.id = record->restart.id + 1,
+                           .version = record->restart.version,
+                           .phase = RESTART_WAITING,
+                           .n_steps = plan.n_steps};
+    const bool starts = plan.n_steps > 0 && !order->is_dry_run;
+    set_answer(order, json_pack("{s:s, s:o, s:s, s:o, s:o}", "message",
+                                starts              ? "the rolling restart has begun"
+                                : plan.n_steps == 0 ? "there is no node to restart"
+                                                    : "nothing was changed",
+                                "id", starts ? json_integer((json_int_t)next.id) : json_null(), "plan",
+                                identity, "steps", list_steps(order, core, &plan), "warnings",
+                                list_warnings(order, host, core, &plan)));
+    if (!starts) {
+        reply(order, ERR_OK, order->answer);
+        return;
+    }
+    (void)memcpy(next.steps, plan.steps, sizeof next.steps);
+    (void)memcpy(next.primary, record->nodes[record->primary].spec.name, sizeof next.primary);
+    (void)memcpy(next.operator_name, order->operator_name, sizeof next.operator_name);
+    store(order, host, core, &next, "began a rolling restart");
+}
+
+/* --- Cancelling */
+
+static void cancel(struct order *order, const struct reconciler_host *host, const struct core *core)
+{
+    struct restart next = core->record.restart;
+    const bool runs = next.phase != RESTART_NONE;
+    if (!runs && (next.failure[0] == '\0' || next.is_cancelled)) {
+        refuse(order, "no rolling restart is in progress");
+        return;
+    }
+    next.is_cancelled = true;
+    set_answer(
+        order,
+        json_pack("{s:s}", "message",
+                  runs ? "the rolling restart is cancelled; a node that is being restarted still comes back"
+                       : "the failed rolling restart is no longer reported"));
+    store(order, host, core, &next,
+          runs ? "cancelled the rolling restart" : "dismissed the failed rolling restart");
+}
+
+void order_take(struct order *order, const struct reconciler_host *host, const struct core *core,
+                const struct request *request, reconciler_reply_cb done, void *ctx)
+{
+    if (order->done != NULL || order->job.state == JOB_RUNNING) {
+        done(ctx, ERR_REFUSED, "another restart is being planned. HINT: Try again in a moment.");
+        return;
+    }
+    *order = (struct order){.done = done,
+                            .ctx = ctx,
+                            .is_dry_run = request->flag,
+                            .pending_only = request->pending_only,
+                            .cancels = request->cancels,
+                            .since_ms = core->now_ms};
+    (void)memcpy(order->node, request->node, sizeof order->node);
+    (void)memcpy(order->operator_name, request->operator_name, sizeof order->operator_name);
+    (void)memcpy(order->confirmed, request->text, sizeof order->confirmed);
+    if (order->cancels) {
+        cancel(order, host, core);
+    } else if (is_acceptable(order, core)) {
+        order->job.nodes = fitness_in_service(core);
+        job_run(&order->job, host, core, run_preflight_restart, NO_NODE, PREFLIGHT_DEADLINE_MS, false);
+    }
+}
+
+void order_tick(struct order *order, const struct reconciler_host *host, const struct core *core)
+{
+    const struct job *job = &order->job;
+    if (order->done == NULL || job->state != JOB_DONE) {
+        return;
+    }
+    if (order->cancels && job->code == ERR_REFUSED && core->leads &&
+        core->now_ms - order->since_ms < CANCEL_DEADLINE_MS) {
+        cancel(order, host, core); /* The restart has moved on meanwhile. */
+    } else if (order->answer != NULL) {
+        reply(order, job->code, job->code == ERR_OK ? order->answer : job->text);
+    } else if (!core->leads) {
+        refuse(order, "this controller is no longer the leader. HINT: Run the command again.");
+    } else if (job->code != ERR_OK) {
+        refuse(order, "cannot restart: %s", job->text);
+    } else if (is_acceptable(order, core)) {
+        begin(order, host, core);
+    }
+}
+
+void order_abandon(struct order *order, const char *why)
+{
+    if (order->done != NULL) {
+        reply(order, order->answer == NULL ? ERR_REFUSED : ERR_UNKNOWN, why);
+    }
+}

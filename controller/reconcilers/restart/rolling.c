@@ -1,0 +1,444 @@
+#include "controller/reconcilers/restart/rolling.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "controller/diagnosis/check/check.h"
+#include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/restart/steps.h"
+
+enum {
+    PATIENCE_MS = 60000,           /* For the cluster to become fit, and for readers to finish. */
+    LONG_PATIENCE_MS = 30 * 60000, /* For a checkpoint, for recovery after a start, and for catching up. */
+    SQL_TIMEOUT_MS = 15000,
+    RETRY_MS = 500,
+    START_RETRY_MS = 3000, /* Time for systemd to bring back an agent. */
+    START_ATTEMPTS = 3,
+    /* The primary's shutdown and start may each take so long. Then it is started again, or replaced. */
+    PRIMARY_DEADLINE_MS = 60000,
+};
+
+/* One tick. */
+struct turn {
+    struct rolling *rolling;
+    const struct reconciler_host *host;
+    const struct core *core;
+    const struct restart *restart;
+    const struct restart_step *step;
+    uint32_t node; /* Of the step. */
+    struct job *job;
+    bool has_result; /* The job has just ended. */
+};
+
+/* --- Changing record.restart */
+
+static void store(const struct turn *turn, const struct restart *next, const char *notice)
+{
+    struct request *request = job_new_request(turn->core, REQUEST_RESTART_STEP, next->operator_name);
+    request->restart = *next;
+    (void)snprintf(request->text, sizeof request->text, "%s", notice);
+    turn->rolling->is_storing = true;
+    job_request(turn->job, turn->host, request);
+}
+
+static void enter(const struct turn *turn, enum restart_phase phase)
+{
+    struct restart next = *turn->restart;
+    next.phase = phase;
+    store(turn, &next, "");
+}
+
+/* Ends the restart. No server may be down because of it, unless the message says so. */
+__attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, const char *format, ...)
+{
+    struct restart next = *turn->restart;
+    char why[2 * PLAN_WHY_SIZE], notice[TEXT_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    const char *hint = strstr(why, " HINT: "); /* `status` has its own. */
+    size_t length = hint == NULL ? strlen(why) : (size_t)(hint - why);
+    (void)snprintf(next.failure, sizeof next.failure, "%.*s", (int)length, why);
+    next.phase = RESTART_NONE;
+    next.is_cancelled = false; /* That would dismiss the failure. */
+    log_warning("restart.failed", "cluster=%s node=%s msg=\"the rolling restart stopped: %s\"",
+                turn->core->cluster, turn->step->node, next.failure);
+    (void)snprintf(notice, sizeof notice, "the rolling restart stopped: %.220s", next.failure);
+    store(turn, &next, notice);
+}
+
+/* Says what is waited for, or fails after @patience_ms. */
+static void wait_for(const struct turn *turn, uint64_t patience_ms, const char *why)
+{
+    const char *hint = strstr(why, " HINT: ");
+    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%.*s",
+                   (int)(hint == NULL ? strlen(why) : (size_t)(hint - why)), why);
+    if (turn->core->now_ms - turn->rolling->since_ms > patience_ms) {
+        fail(turn, "%s", why);
+    }
+}
+
+static void run(const struct turn *turn, routine step, uint64_t deadline_ms, bool claims, const char *what)
+{
+    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%s", what);
+    job_run(turn->job, turn->host, turn->core, step, turn->node, deadline_ms, claims);
+}
+
+static void retry_after(const struct turn *turn, uint64_t pause_ms)
+{
+    turn->rolling->retry_ms = turn->core->now_ms + pause_ms;
+}
+
+/* Why no further server may be stopped; NULL: the restart goes on. */
+static const char *find_interruption(const struct record *record)
+{
+    if (record_is_unsettled(record) || record_find(record, record->restart.primary) != record->primary) {
+        return "a failover began";
+    }
+    return record->paused ? "the cluster was paused" : NULL;
+}
+
+/* For the phases in which every server runs. Returns whether it has ended the restart. */
+static bool end_if_interrupted(const struct turn *turn)
+{
+    const char *interruption = find_interruption(&turn->core->record);
+    if (turn->restart->is_cancelled) {
+        enter(turn, RESTART_NONE);
+    } else if (interruption != NULL) {
+        fail(turn, "%s", interruption);
+    }
+    return turn->restart->is_cancelled || interruption != NULL;
+}
+
+static bool is_primary_step(const struct turn *turn)
+{
+    return strcmp(turn->step->node, turn->restart->primary) == 0;
+}
+
+/* --- WAITING: for a fit cluster, and a last look at the files */
+
+/* Clients stay held until standbys follow the restarted primary, so the controllers must be able to manage them. */
+static void on_rechecked(void *data, const struct finding *findings, unsigned n_findings)
+{
+    char why[PLAN_WHY_SIZE] = "";
+    for (unsigned i = 0; i < n_findings; i++) {
+        if ((findings[i].effects & EFFECT_NO_FREEZE) != 0) {
+            (void)snprintf(why, sizeof why, "%s: %s", findings[i].node, findings[i].what);
+        }
+    }
+    job_end(data, why[0] == '\0' ? ERR_OK : ERR_REFUSED, why);
+}
+
+static void begin_step(const struct turn *turn)
+{
+    const struct restart_facts *facts = &turn->job->facts[turn->node];
+    struct restart next = *turn->restart;
+    char notice[TEXT_SIZE];
+    next.phase = is_primary_step(turn) ? RESTART_STOPPING : RESTART_LEAVING;
+    next.started_us = facts->started_us;
+    next.recovery_id = turn->core->record.recovery.id;
+    if (turn->step->holds) {
+        (void)snprintf(next.held_node, sizeof next.held_node, "%s", turn->step->node);
+        plan_format_held(facts, next.held, sizeof next.held);
+    }
+    (void)snprintf(notice, sizeof notice, "restarting %s (step %" PRIu32 " of %u)%s", turn->step->node,
+                   next.n_done + 1, next.n_steps,
+                   fitness_commits_need(turn->core, turn->node) ? "; commits wait for it while it is down"
+                                                                : "");
+    log_info("restart.step", "cluster=%s node=%s msg=\"%s\"", turn->core->cluster, turn->step->node, notice);
+    turn->rolling->error[0] = '\0';
+    store(turn, &next, notice);
+}
+
+static void tick_waiting(const struct turn *turn)
+{
+    enum { FIT, SURVEYED, PREPARED };
+    struct rolling *rolling = turn->rolling;
+    const struct plan_input input = {.record = &turn->core->record, .facts = turn->job->facts};
+    char why[PLAN_WHY_SIZE];
+    if (end_if_interrupted(turn)) {
+        return;
+    }
+    if (!fitness_of_cluster(turn->core, 0, why, sizeof why)) {
+        rolling->since_ms = rolling->stage == PREPARED ? turn->core->now_ms : rolling->since_ms;
+        rolling->stage = FIT;
+        wait_for(turn, PATIENCE_MS, why);
+    } else if (!turn->has_result) {
+        rolling->stage = SURVEYED;
+        turn->job->nodes = fitness_in_service(turn->core);
+        run(turn, run_survey_restart, SQL_TIMEOUT_MS, false, "reading the configuration files");
+    } else if (turn->job->code != ERR_OK && rolling->stage == SURVEYED) {
+        retry_after(turn, RETRY_MS);
+        wait_for(turn, PATIENCE_MS, turn->job->text);
+    } else if (turn->job->code != ERR_OK) {
+        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
+    } else if (!plan_allows(&input, turn->step, why)) {
+        fail(turn, "%s", why);
+    } else if (rolling->stage == PREPARED) {
+        begin_step(turn);
+    } else if (is_primary_step(turn)) {
+        rolling->stage = PREPARED;
+        turn->job->state = JOB_RUNNING;
+        executor_recheck(turn->host->executor, turn->core, NULL, on_rechecked, turn->job);
+    } else {
+        rolling->stage = PREPARED;
+        run(turn, run_prepare_standby, LONG_PATIENCE_MS, false, "it catches up and writes a restartpoint");
+    }
+}
+
+/* --- A standby. From LEAVING to STARTING the core keeps it out of the synchronous set and the read pools. */
+
+static void tick_leaving(const struct turn *turn)
+{
+    const struct core *core = turn->core;
+    const bool is_needed = fitness_commits_need(core, turn->node);
+    struct node_status status;
+    char why[PLAN_WHY_SIZE];
+    core_node_status(core, turn->node, &status);
+    if (end_if_interrupted(turn)) {
+        return;
+    }
+    /* Its absence counts towards durability.degrade_after from now on. */
+    const uint64_t spare_ms = core->record.settings.degrade_after_ms / 3;
+    const uint64_t patience_ms = is_needed && spare_ms < PATIENCE_MS ? spare_ms : PATIENCE_MS;
+    if (!fitness_of_cluster(core, NODE_BIT(turn->node), why, sizeof why)) {
+        wait_for(turn, patience_ms, why);
+    } else if (status.synchronous && !is_needed) {
+        wait_for(turn, patience_ms, "it is still in synchronous_standby_names");
+    } else if (status.readable || core->hooks[HOOK_REPLICAS].state == TASK_RUNNING ||
+               core->hooks[HOOK_REPLICAS].state == TASK_FAILED) {
+        wait_for(turn, patience_ms, "the replicas hooks have not taken it out of the read pools");
+    } else if (!turn->has_result) {
+        turn->job->patience_ms = patience_ms;
+        run(turn, run_await_readers, patience_ms + SQL_TIMEOUT_MS, false,
+            "its readers finish their transactions");
+    } else if (turn->job->code != ERR_OK) {
+        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
+    } else {
+        enter(turn, RESTART_STOPPING);
+    }
+}
+
+static void note_error(const struct turn *turn)
+{
+    (void)snprintf(turn->rolling->error, sizeof turn->rolling->error, "%.255s", turn->job->text);
+}
+
+/* After any doubt the standby is started: an earlier leader may have stopped it. */
+static void tick_stopping_standby(const struct turn *turn)
+{
+    if (turn->has_result) {
+        note_error(turn);
+        enter(turn, turn->job->code == ERR_OK ? RESTART_RETURNING : RESTART_STARTING);
+    } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
+        enter(turn, RESTART_STARTING);
+    } else {
+        run(turn, run_restart_standby, LONG_PATIENCE_MS, true, "it stops and starts");
+    }
+}
+
+static void tick_starting(const struct turn *turn)
+{
+    struct node_status status;
+    core_node_status(turn->core, turn->node, &status);
+    if (!turn->has_result) {
+        run(turn, run_start_node, LONG_PATIENCE_MS, false, "it starts");
+    } else if (turn->job->code == ERR_OK) {
+        enter(turn, RESTART_RETURNING);
+    } else if (fitness_is_starting_up(turn->core, turn->node)) {
+        retry_after(turn, START_RETRY_MS);
+        wait_for(turn, LONG_PATIENCE_MS, "it replays WAL before it accepts connections");
+    } else if (++turn->rolling->failures < START_ATTEMPTS) {
+        retry_after(turn, START_RETRY_MS);
+    } else if (status.verdict == VERDICT_UP) { /* What could not start it could not stop it either. */
+        note_error(turn);
+        enter(turn, RESTART_RETURNING);
+    } else {
+        fail(turn, "%s is down and did not start: %s", turn->step->node, turn->job->text);
+    }
+}
+
+/* --- The primary */
+
+static void tick_stopping_primary(const struct turn *turn)
+{
+    const struct record *record = &turn->core->record;
+    if (record->recovery.id != turn->restart->recovery_id) {
+        enter(turn, RESTART_RETURNING);
+    } else if (end_if_interrupted(turn)) {
+        return;
+    } else if (turn->has_result && !job_may_repeat(turn->job)) {
+        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
+    } else if (turn->has_result) {
+        retry_after(turn, RETRY_MS);
+    } else {
+        char why[PLAN_WHY_SIZE];
+        if (!fitness_of_cluster(turn->core, 0, why, sizeof why)) {
+            wait_for(turn, PATIENCE_MS, why);
+            return;
+        }
+        struct request *request =
+            job_new_request(turn->core, REQUEST_RESTART_PRIMARY, turn->restart->operator_name);
+        request->committed_epoch = record->committed_epoch;
+        request->duration_ms = PRIMARY_DEADLINE_MS;
+        (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "it writes a checkpoint");
+        job_request(turn->job, turn->host, request);
+    }
+}
+
+/* --- RETURNING */
+
+enum { UNVERIFIED, CATCHING_UP, CAUGHT_UP }; /* The stages. */
+
+static void complete_step(const struct turn *turn)
+{
+    struct restart next = *turn->restart;
+    bool is_last = ++next.n_done == next.n_steps;
+    next.phase = is_last || next.is_cancelled ? RESTART_NONE : RESTART_WAITING;
+    next.is_cancelled &= !is_last;
+    store(turn, &next, is_last ? "the rolling restart is complete" : "");
+}
+
+static void judge_postmaster(const struct turn *turn)
+{
+    const char *cause = is_primary_step(turn) ? turn->core->record.recovery.again : turn->rolling->error;
+    if (turn->job->code == ERR_OK) {
+        turn->rolling->stage = CATCHING_UP;
+    } else if (turn->job->code != ERR_REFUSED) {
+        retry_after(turn, RETRY_MS);
+        wait_for(turn, PATIENCE_MS, turn->job->text);
+    } else if (!end_if_interrupted(turn)) {
+        fail(turn, "%s was not restarted: %s", turn->step->node, *cause != '\0' ? cause : turn->job->text);
+    }
+}
+
+static void await_fitness(const struct turn *turn)
+{
+    const struct core *core = turn->core;
+    struct node_status status;
+    char why[PLAN_WHY_SIZE];
+    core_node_status(core, turn->node, &status);
+    if (!fitness_of_node(core, turn->node, why, sizeof why)) {
+        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, why);
+    } else if (turn->rolling->stage == CATCHING_UP) {
+        turn->rolling->stage = CAUGHT_UP;
+        turn->rolling->since_ms = core->now_ms;
+    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
+        wait_for(turn, PATIENCE_MS, why);
+    } else {
+        complete_step(turn);
+    }
+}
+
+static void tick_returning(const struct turn *turn)
+{
+    const struct core *core = turn->core;
+    const struct record *record = &core->record;
+    if (is_primary_step(turn) && record_is_unsettled(record)) {
+        turn->rolling->since_ms = core->now_ms; /* The core has its own deadlines. */
+        wait_for(turn, PATIENCE_MS, "it stops and starts");
+    } else if (is_primary_step(turn) && record->primary != turn->node) {
+        fail(turn, "%s did not come back, so %s is the primary now. The PostgreSQL log of %s has the cause",
+             turn->step->node, record->nodes[record->primary].spec.name, turn->step->node);
+    } else if (turn->rolling->stage == UNVERIFIED && turn->has_result) {
+        judge_postmaster(turn);
+    } else if (turn->rolling->stage == UNVERIFIED) {
+        run(turn, run_verify_restart, SQL_TIMEOUT_MS, false, "");
+    } else if (turn->restart->is_cancelled || find_interruption(record) != NULL) {
+        complete_step(turn); /* The next step, if any, says why it ends. */
+    } else {
+        await_fitness(turn);
+    }
+}
+
+/* Also after the restart has ended, as soon as the node answers again. */
+static void release_limits(const struct turn *turn)
+{
+    const struct core *core = turn->core;
+    const uint32_t node = record_find(&core->record, turn->restart->held_node);
+    struct node_status status = {0};
+    if (node == NO_NODE || (turn->has_result && turn->job->code == ERR_OK)) {
+        struct restart next = *turn->restart;
+        next.held[0] = next.held_node[0] = '\0';
+        store(turn, &next, "");
+        return;
+    }
+    core_node_status(core, node, &status);
+    if (!turn->has_result && status.verdict == VERDICT_UP && !core->record.paused &&
+        !record_is_unsettled(&core->record)) {
+        job_run(turn->job, turn->host, core, run_release_limits, node, SQL_TIMEOUT_MS, true);
+        return;
+    }
+    retry_after(turn, turn->has_result ? START_RETRY_MS : 0);
+    if (turn->restart->phase != RESTART_NONE && !end_if_interrupted(turn)) {
+        wait_for(turn, PATIENCE_MS,
+                 turn->has_result ? turn->job->text : "it does not answer after its start");
+    }
+}
+
+static void tick_phase(const struct turn *turn)
+{
+    const struct restart *restart = turn->restart;
+    if (restart->held[0] != '\0' && (restart->phase == RESTART_NONE || restart->phase == RESTART_RETURNING)) {
+        release_limits(turn);
+        return;
+    }
+    if (restart->phase != RESTART_NONE && turn->node == NO_NODE) {
+        fail(turn, "%s was removed from the specification", turn->step->node);
+        return;
+    }
+    switch (restart->phase) {
+    case RESTART_WAITING: tick_waiting(turn); return;
+    case RESTART_LEAVING: tick_leaving(turn); return;
+    case RESTART_STOPPING:
+        (is_primary_step(turn) ? tick_stopping_primary : tick_stopping_standby)(turn);
+        return;
+    case RESTART_STARTING: tick_starting(turn); return;
+    case RESTART_RETURNING: tick_returning(turn); return;
+    case RESTART_NONE:
+    case RESTART_PHASE_NR: return;
+    }
+}
+
+void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core)
+{
+    const struct restart *restart = &core->record.restart;
+    bool is_preparing = restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING;
+    if (is_preparing && (restart->is_cancelled || find_interruption(&core->record) != NULL)) {
+        job_cancel(&rolling->job); /* A new primary may need the standby that is leaving. */
+    }
+    if (!core->leads || rolling->job.state == JOB_RUNNING) {
+        return;
+    }
+    if (rolling->term != core->term || rolling->version != restart->version) {
+        rolling->term = core->term;
+        rolling->version = restart->version;
+        rolling->since_ms = core->now_ms;
+        rolling->retry_ms = rolling->stage = rolling->failures = 0;
+        rolling->waits_for[0] = '\0';
+        rolling->job.state = JOB_IDLE;
+    } else if (rolling->is_storing) { /* It was not stored. The phase finds out again what to do. */
+        rolling->retry_ms = core->now_ms + RETRY_MS;
+        rolling->job.state = JOB_IDLE;
+    }
+    rolling->is_storing = false;
+    if (core->now_ms < rolling->retry_ms) {
+        return;
+    }
+    const struct restart_step *step =
+        &restart->steps[restart->n_done < restart->n_steps ? restart->n_done : 0];
+    const struct turn turn = {.rolling = rolling,
+                              .host = host,
+                              .core = core,
+                              .restart = restart,
+                              .step = step,
+                              .node = record_find(&core->record, step->node),
+                              .job = &rolling->job,
+                              .has_result = rolling->job.state == JOB_DONE};
+    rolling->job.state = JOB_IDLE;
+    tick_phase(&turn);
+}

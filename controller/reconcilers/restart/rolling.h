@@ -1,0 +1,29 @@
+/* Carries out the rolling restart in record.restart, at the leader. For each step of its plan:
+ *
+ *     standby:  WAITING ─► LEAVING ─► STOPPING ─┬─────────────┬► RETURNING
+ *                                               └► STARTING ──┘
+ *     primary:  WAITING ────────────► STOPPING ────────────────► RETURNING
+ *
+ * Each phase is in the Raft log before its first action, so the next leader continues it. The primary is restarted by
+ * the core, as a switchover that turns back: that holds and releases the clients, and suspends failure detection. */
+#ifndef RESTART_ROLLING_H
+#define RESTART_ROLLING_H
+
+#include "controller/reconcilers/restart/job.h"
+
+/* What the leader remembers of the present phase. Zeroed at first. */
+struct rolling {
+    struct job job;
+    uint64_t term, version; /* For which the rest holds. */
+    uint64_t since_ms;      /* The phase began, or was taken over. */
+    uint64_t retry_ms;      /* Nothing is done before. */
+    unsigned stage;         /* Within the phase. */
+    unsigned failures;
+    bool is_storing;           /* The job is a change of record.restart. */
+    char waits_for[TEXT_SIZE]; /* For `status`. */
+    char error[TEXT_SIZE];     /* Of stopping or starting the present node. */
+};
+
+void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core);
+
+#endif

@@ -1,0 +1,124 @@
+#include "controller/reconcilers/restart/shutdown_state.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/fields.h"
+
+#define MEMO "shutdown"
+
+static const char *const phase_names[] = {"none", "stopping", "stopped", "starting", NULL};
+
+static const struct field state_fields[] = {
+    FIELD_ENUM(struct shutdown_state, phase, phase_names),
+    FIELD_U64(struct shutdown_state, serial),
+    FIELD_TEXT(struct shutdown_state, operator_name),
+    FIELD_I64(struct shutdown_state, time_ms),
+    FIELD_TEXT(struct shutdown_state, failure),
+    FIELD_TEXT(struct shutdown_state, reason),
+    FIELD_U32(struct shutdown_state, left),
+    FIELD_TEXT(struct shutdown_state, earlier_reason),
+    FIELD_TEXT(struct shutdown_state, earlier_operator),
+    FIELD_I64(struct shutdown_state, earlier_end_ms),
+    FIELD_END,
+};
+static const struct schema state_schema = SCHEMA("shutdown", struct shutdown_state, state_fields);
+
+bool shutdown_state_exists(const struct reconciler_host *host, const struct core *core)
+{
+    return host->memo(host->data, core->cluster, MEMO) != NULL;
+}
+
+void shutdown_state_load(const struct reconciler_host *host, const struct core *core,
+                         struct shutdown_state *ret_state)
+{
+    const json_t *memo = host->memo(host->data, core->cluster, MEMO);
+    struct error err = {0};
+    *ret_state = (struct shutdown_state){.phase = SHUTDOWN_NONE};
+    if (memo != NULL && fields_decode(&state_schema, memo, ret_state, &err) != ERR_OK) {
+        *ret_state = (struct shutdown_state){.phase = SHUTDOWN_NONE}; /* What is left is an ordinary pause. */
+    }
+}
+
+void shutdown_state_save(const struct reconciler_host *host, const struct core *core,
+                         const struct shutdown_state *state, reconciler_reply_cb done, void *ctx)
+{
+    host->save_memo(host->data, core->cluster, MEMO,
+                    state->phase == SHUTDOWN_NONE ? json_null() : fields_encode(&state_schema, state), done,
+                    ctx);
+}
+
+bool shutdown_owns_pause(const struct shutdown_state *state, const struct record *record)
+{
+    return record->paused && record->pause_for_ms == 0 && state->reason[0] != '\0' &&
+           strcmp(record->pause_reason, state->reason) == 0;
+}
+
+/* null for an empty text. */
+static json_t *encode(const char *text)
+{
+    return *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
+}
+
+static void report_failure(const struct shutdown_state *state, const struct core *core,
+                           struct reconciler_report *report)
+{
+    const bool is_stop = state->phase == SHUTDOWN_STOPPING;
+    char hint[2 * TEXT_SIZE];
+    (void)snprintf(hint, sizeof hint, "Fix the cause, then run \"pgregent %s %s\" again.",
+                   is_stop ? "stop" : "start", core->cluster);
+    size_t used = strlen(hint);
+    if (is_stop) {
+        (void)snprintf(hint + used, sizeof hint - used, " To go back, run \"pgregent start %s\".",
+                       core->cluster);
+    } else if (core->record.paused) {
+        (void)snprintf(hint + used, sizeof hint - used,
+                       " To go on without the missing nodes, run \"pgregent resume %s\".", core->cluster);
+    }
+    report_problem(report, REPORT_ERROR, NULL,
+                   is_stop ? "the cluster could not be stopped" : "the cluster could not be started",
+                   state->failure, hint);
+}
+
+static void report_phase(const struct shutdown_state *state, const struct core *core, const char *waits_for,
+                         const char *time, struct reconciler_report *report)
+{
+    char message[TEXT_SIZE], hint[TEXT_SIZE];
+    if (state->phase == SHUTDOWN_STOPPED) {
+        (void)snprintf(message, sizeof message, "the cluster was stopped by %s at %.10s %.8s UTC",
+                       state->operator_name, time, time + sizeof "2026-01-31");
+        (void)snprintf(hint, sizeof hint, "Run \"pgregent start %s\".", core->cluster);
+        report_problem(report, REPORT_WARNING, NULL, message,
+                       "Nothing fails over or is repaired, even if a host boots and starts its server.",
+                       hint);
+        return;
+    }
+    (void)snprintf(message, sizeof message, "%s is %s the cluster", state->operator_name,
+                   phase_names[state->phase]);
+    (void)snprintf(hint, sizeof hint, "To follow it, run \"pgregent %s %s\".",
+                   state->phase == SHUTDOWN_STOPPING ? "stop" : "start", core->cluster);
+    report_problem(report, REPORT_NOTICE, NULL, message, *waits_for == '\0' ? NULL : waits_for, hint);
+}
+
+void shutdown_report(const struct shutdown_state *state, const struct core *core, const char *waits_for,
+                     struct reconciler_report *report)
+{
+    char time[CLOCK_TEXT_SIZE];
+    report_gauge(report, "pgregent_stopped", "1 from \"pgregent stop\" until the cluster has been started.",
+                 NULL, state->reason[0] != '\0');
+    if (state->phase == SHUTDOWN_NONE) {
+        report_member(report, "shutdown", json_null());
+        return;
+    }
+    (void)clock_format(state->time_ms, time, sizeof time);
+    report_member(report, "shutdown",
+                  json_pack("{s:s, s:o, s:s, s:o, s:o}", "state", phase_names[state->phase], "operator",
+                            fields_encode_text(state->operator_name, sizeof state->operator_name), "time",
+                            time, "step", encode(waits_for), "failure", encode(state->failure)));
+    if (state->failure[0] != '\0') {
+        report_failure(state, core, report);
+    } else {
+        report_phase(state, core, waits_for, time, report);
+    }
+}

@@ -1,0 +1,54 @@
+/* What is known about the slots of one cluster. The decisions in this directory are pure functions of it. */
+#ifndef SLOTS_WORLD_H
+#define SLOTS_WORLD_H
+
+#include "controller/act/steps/slot_view.h"
+
+struct carried;
+
+struct slots_world {
+    const struct record *record;
+    /* NULL: there is no recent view of the node in its recorded role. */
+    const struct slot_view *views[NODES_MAX];
+    const struct carried *carried;
+    nodeset streaming;      /* Standbys that are up and stream from the primary under their present name. */
+    nodeset keeping_up;     /* See pace.h. */
+    nodeset unsynchronized; /* Standbys whose slot synchronization worker has been missing for a while. */
+    uint32_t upstreams[NODES_MAX]; /* Where each standby streams from; NO_NODE: nowhere. */
+    bool is_memo_current;          /* This leader has updated it, so a slot that it lacks is new. */
+    uint64_t now_ms;
+    int64_t wall_ms;
+};
+
+static inline bool world_has(const struct slots_world *world, uint32_t node)
+{
+    return world->record->nodes[node].spec.name[0] != '\0' && !world->record->nodes[node].leaving;
+}
+
+/* A standby that may be promoted, if not now then once it is undrained or repaired. */
+static inline bool world_is_candidate(const struct slots_world *world, uint32_t node)
+{
+    return world_has(world, node) && node != world->record->primary &&
+           world->record->nodes[node].spec.promote != PROMOTE_NEVER;
+}
+
+static inline uint64_t slot_retained(const struct slot_view *view, const struct slot *slot)
+{
+    return slot->lsn != 0 && view->lsn > slot->lsn ? view->lsn - slot->lsn : 0;
+}
+
+/* Does it retain more than slots.max_wal, with no limit of the server's own? */
+static inline bool world_is_too_large(const struct slots_world *world, const struct slot_view *view,
+                                      const struct slot *slot)
+{
+    return !view->is_bounded &&
+           slot_retained(view, slot) > settings_slots_max_wal_bytes(&world->record->settings);
+}
+
+static inline bool world_is_abandoned(const struct slots_world *world, const struct slot *slot)
+{
+    return !slot->is_active &&
+           world->now_ms - slot->idle_since_ms >= settings_slots_idle_timeout_ms(&world->record->settings);
+}
+
+#endif

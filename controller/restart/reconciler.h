@@ -1,8 +1,0 @@
-#ifndef RESTART_RECONCILER_H
-#define RESTART_RECONCILER_H
-
-#include "controller/reconcile/reconciler.h"
-
-extern const struct reconciler restart_reconciler;
-
-#endif

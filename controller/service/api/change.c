@@ -1,0 +1,494 @@
+/* What changes something, or asks the nodes themselves. The core decides; here words become requests and its
+ * replies answers. */
+#include <openssl/sha.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/address.h"
+#include "base/units.h"
+#include "controller/service/api/internal.h"
+#include "controller/service/config/specification.h"
+
+/* --- Requests about a cluster */
+
+void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done)
+{
+    (void)snprintf(request->cluster, sizeof request->cluster, "%s", exchange->cluster);
+    (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", exchange->call.caller);
+    exchange->api->source.request(exchange->api->source.data, request, done, exchange);
+}
+
+static void on_request_done(void *ctx, int code, const char *text)
+{
+    struct exchange *exchange = ctx;
+    char to[NAME_SIZE];
+    const struct core *core = exchange->api->source.cluster(exchange->api->source.data, exchange->cluster);
+    bool is_move = exchange->route->what == REQUEST_SWITCHOVER || exchange->route->what == REQUEST_FAILOVER;
+    if (code != ERR_OK) {
+        const char *node = *exchange->item != '\0' ? exchange->item : argument(exchange, "to", to, sizeof to);
+        answer_error(exchange, code, *node == '\0' ? NULL : node, NULL, "%s", text);
+        return;
+    }
+    if (exchange->route->what == REQUEST_SWITCHOVER && argument_is_true(exchange, "dry_run")) {
+        answer_text(exchange, 200, text);
+        return;
+    }
+    /* Whoever asked may follow it in the history. */
+    json_t *recovery =
+        is_move && core != NULL ? json_integer((json_int_t)core->record.recovery.id) : json_null();
+    answer_json(
+        exchange, 200,
+        json_pack("{s:o, s:o}", "message", fields_encode_text(text, strlen(text) + 1), "recovery", recovery));
+}
+
+/* false: answered that there is no such hook or event. */
+static bool take_event(struct exchange *exchange, enum hook_event *ret_event)
+{
+    /* The others stop, cut off or replace a server, or hold clients back: outside a recovery nobody would put that
+     * right again. */
+    static const enum hook_event events[] = {HOOK_SWITCH, HOOK_RESUME, HOOK_REPLICAS, HOOK_NOTIFY};
+    const struct api_source *source = &exchange->api->source;
+    char word[NAME_SIZE];
+    (void)argument(exchange, "event", word, sizeof word);
+    for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
+        *ret_event = strcmp(hook_event_names[events[i]], word) == 0 ? events[i] : *ret_event;
+    }
+    if (*ret_event == HOOK_NONE) {
+        answer_error(
+            exchange, ERR_INVALID, NULL,
+            "The other events run only as part of a failover, switchover or repair. \"pgregent check\" runs the check hooks.",
+            "event: expected one of switch, resume, replicas, notify, not \"%s\"", word);
+        return false;
+    }
+    if (!source->has_hook(source->data, exchange->cluster, exchange->item, *ret_event)) {
+        answer_error(exchange, ERR_NOT_FOUND, NULL, "Name a hook with run_on: every as NAME@CONTROLLER.",
+                     "the leader has no hook %s for %s of %s", exchange->item, word, exchange->cluster);
+        return false;
+    }
+    return true;
+}
+
+static bool is_known_hook(const struct api_source *source, const struct core *core, const char *name)
+{
+    const struct record *record = &core->record;
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    char own[TEXT_SIZE + NAME_SIZE]; /* As a hook with run_on: every is called. */
+    size_t length = strlen(name);
+    bool is_known = false;
+    unsigned n_members = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
+    (void)snprintf(own, sizeof own, "%s@%s", name, n_members == 0 ? "" : members[0].name);
+    for (int event = HOOK_NONE + 1; event < HOOK_EVENT_NR; event++) {
+        is_known |= source->has_hook(source->data, core->cluster, name, (enum hook_event)event) ||
+                    source->has_hook(source->data, core->cluster, own, (enum hook_event)event);
+    }
+    for (unsigned i = 0; i < record->settings.n_frontends; i++) {
+        is_known |= strcmp(record->settings.frontends[i].name, name) == 0;
+    }
+    for (unsigned i = 0; i < record->n_ledger; i++) { /* It may be configured on other controllers only. */
+        const char *run = record->ledger[i].name;
+        is_known |= strncmp(run, name, length) == 0 && (run[length] == '\0' || run[length] == '@');
+    }
+    return is_known;
+}
+
+/* false: answered that a name is neither a hook nor a frontend. A misspelt one would skip nothing. */
+static bool take_skipped_hooks(struct exchange *exchange, const struct core *core, struct request *request)
+{
+    char names[sizeof request->skip_hooks], *rest = names;
+    (void)argument(exchange, "skip_hooks", request->skip_hooks, sizeof request->skip_hooks);
+    (void)memcpy(names, request->skip_hooks, sizeof names);
+    while (rest != NULL && *rest != '\0') {
+        const char *name = strsep(&rest, ",");
+        if (!is_known_hook(&exchange->api->source, core, name)) {
+            answer_error(
+                exchange, ERR_NOT_FOUND, NULL,
+                "Use a name from hooks in the controller's configuration, or from frontends in the specification.",
+                "cannot skip \"%s\": cluster %s has no hook or frontend of that name", name, core->cluster);
+            return false;
+        }
+    }
+    return true;
+}
+
+void change_request(struct exchange *exchange)
+{
+    char text[UNITS_TEXT_SIZE];
+    struct request request = {.kind = (enum request_kind)exchange->route->what};
+    const struct core *core = exchange_cluster(exchange);
+    if (core == NULL || !take_skipped_hooks(exchange, core, &request)) {
+        return;
+    }
+    /* arguments_read() has checked both, and left a duration in milliseconds. */
+    (void)argument(exchange, request.kind == REQUEST_PAUSE ? "for" : "deadline", text, sizeof text);
+    request.duration_ms = strtoull(text, NULL, 10);
+    request.committed_epoch =
+        (uint32_t)strtoul(argument(exchange, "committed_epoch", text, sizeof text), NULL, 10);
+    if (*argument(exchange, "keeps", text, sizeof text) != '\0' && !lsn_parse(text, &request.kept_lsn)) {
+        answer_error(exchange, ERR_INVALID, NULL, NULL,
+                     "keeps: expected an LSN such as 0/5000000, not \"%s\"", text);
+        return;
+    }
+    (void)argument(exchange, "reason", request.text, sizeof request.text);
+    (void)argument(exchange, "to", request.node, sizeof request.node);
+    if (request.kind == REQUEST_PAUSE && *request.text == '\0') {
+        answer_error(exchange, ERR_INVALID, NULL, NULL, "a pause needs a reason");
+        return;
+    }
+    if (request.kind == REQUEST_RETRY_HOOK) {
+        (void)snprintf(request.text, sizeof request.text, "%s", exchange->item);
+        if (*exchange->route->arguments != '\0' && !take_event(exchange, &request.event)) {
+            return;
+        }
+    } else if (*exchange->item != '\0') {
+        (void)snprintf(request.node, sizeof request.node, "%.*s", NAME_SIZE - 1, exchange->item);
+    }
+    request.flag = request.kind == REQUEST_DRAIN ? !argument_is_true(exchange, "undo")
+                                                 : argument_is_true(exchange, "dry_run") ||
+                                                       argument_is_true(exchange, "accept_data_loss") ||
+                                                       argument_is_true(exchange, "release");
+    char at[TEXT_SIZE];
+    if (*argument(exchange, "at", at, sizeof at) != '\0') {
+        schedule_switchover(exchange, &request, at);
+    } else {
+        exchange_request(exchange, &request, on_request_done);
+    }
+}
+
+/* --- Specifications */
+
+void specification_in_force(const struct record *record, struct spec *ret_spec)
+{
+    (void)memset(ret_spec, 0, sizeof *ret_spec);
+    ret_spec->settings = record->settings;
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        if (record->nodes[slot].spec.name[0] != '\0' && !record->nodes[slot].leaving) {
+            ret_spec->nodes[ret_spec->n_nodes++] = record->nodes[slot].spec;
+        }
+    }
+}
+
+char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE])
+{
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    struct spec *spec = malloc(sizeof *spec);
+    if (spec != NULL) {
+        specification_in_force(record, spec);
+    }
+    char *text = spec == NULL ? NULL : spec_write(spec);
+    free(spec);
+    *ret_revision = '\0';
+    if (text == NULL || SHA256((const unsigned char *)text, strlen(text), digest) == NULL) {
+        free(text);
+        return NULL;
+    }
+    for (size_t i = 0; i < REVISION_SIZE / 2; i++) {
+        (void)snprintf(ret_revision + 2 * i, 3, "%02x", digest[i]);
+    }
+    return text;
+}
+
+static bool is_conditional(const struct exchange *exchange)
+{
+    char revision[REVISION_SIZE];
+    return *argument(exchange, "if_revision", revision, sizeof revision) != '\0';
+}
+
+/* false: answered that `if_revision` does not hold. An apply takes effect only after its settings were tried on the
+ * servers, so a conditional one must not overlap with another. */
+static bool meets_condition(struct exchange *exchange, const struct core *core)
+{
+    char expected[REVISION_SIZE], actual[REVISION_SIZE] = "none";
+    for (const struct exchange *other = exchange->api->applying; other != NULL;
+         other = other->next_applying) {
+        if (strcmp(other->cluster, exchange->cluster) == 0 &&
+            (is_conditional(exchange) || is_conditional(other))) {
+            answer_error(exchange, ERR_REFUSED, NULL, "Run the command again.",
+                         "another specification of %s is being applied", exchange->cluster);
+            return false;
+        }
+    }
+    if (*argument(exchange, "if_revision", expected, sizeof expected) == '\0') {
+        return true;
+    }
+    if (core != NULL) {
+        free(specification_text(&core->record, actual));
+    }
+    if (strcmp(expected, actual) != 0) {
+        answer_error(exchange, ERR_REFUSED, NULL, "Read it again, and repeat your change.",
+                     "the specification of %s has changed since it was read", exchange->cluster);
+        return false;
+    }
+    return true;
+}
+
+static void add_difference(void *data, const char *path, const char *before, const char *after)
+{
+    (void)json_array_append_new(
+        data, json_pack("{s:s, s:s?, s:s?}", "key", path, "before", before, "after", after));
+}
+
+/* Against nothing, only the cluster's name is new: the rest is in the file. */
+static json_t *show_differences(const struct core *core, const struct spec *spec)
+{
+    json_t *differences = json_array();
+    struct spec *before = malloc(sizeof *before);
+    if (core == NULL) {
+        add_difference(differences, "cluster", NULL, spec->settings.cluster);
+    } else if (before != NULL) {
+        specification_in_force(&core->record, before);
+        spec_compare(before, spec, add_difference, differences);
+    }
+    free(before);
+    return differences;
+}
+
+static json_t *show_finding(const struct finding *finding)
+{
+#define X(name, text) text,
+    static const char *const levels[] = {FINDING_LEVEL_MAP(X)};
+#undef X
+    return json_pack("{s:s, s:o, s:o, s:o}", "level", levels[finding->level], "node",
+                     SHOW_TEXT(finding->node), "what", SHOW_TEXT(finding->what), "mend",
+                     SHOW_TEXT(finding->mend));
+}
+
+static json_t *show_findings(const struct finding *findings, unsigned n)
+{
+    json_t *list = json_array();
+    for (unsigned i = 0; i < n; i++) {
+        (void)json_array_append_new(list, show_finding(&findings[i]));
+    }
+    return list;
+}
+
+static bool has_node(const struct record *record, const struct node_spec *node)
+{
+    uint32_t slot = record_find(record, node->name);
+    return slot != NO_NODE && strcmp(record->nodes[slot].spec.host, node->host) == 0 &&
+           record->nodes[slot].spec.port == node->port;
+}
+
+/* Does it ask something of the nodes that the specification in force does not? */
+static bool demands_more(const struct record *record, const struct spec *spec)
+{
+    const struct settings *old = &record->settings, *new = &spec->settings;
+    bool is_larger = false;
+    for (unsigned i = 0; i < spec->n_nodes; i++) {
+        is_larger = is_larger || !has_node(record, &spec->nodes[i]);
+    }
+    return is_larger || new->acks > old->acks || strcmp(new->login_user, old->login_user) != 0 ||
+           strcmp(new->login_dbname, old->login_dbname) != 0 ||
+           strcmp(new->replication_user, old->replication_user) != 0;
+}
+
+/* What is wrong with a node that the cluster already has does not stand in the way of other changes, unless they
+ * may be the cause. Nor does a node that is down: this may be the way to remove it. */
+static const struct finding *find_obstacle(const struct core *core, const struct spec *spec,
+                                           const struct finding *findings, unsigned n)
+{
+    const struct record *record = core != NULL && core->record.adopted ? &core->record : NULL;
+    bool is_cause = record == NULL || demands_more(record, spec);
+    for (unsigned i = 0; i < n; i++) {
+        bool is_known = false;
+        for (unsigned j = 0; record != NULL && j < spec->n_nodes; j++) {
+            is_known = is_known || (strcmp(spec->nodes[j].name, findings[i].node) == 0 &&
+                                    has_node(record, &spec->nodes[j]));
+        }
+        if (findings[i].level == FINDING_ERROR && !(is_known && (findings[i].is_silent || !is_cause))) {
+            return &findings[i];
+        }
+    }
+    return NULL;
+}
+
+static void on_applied(void *ctx, int code, const char *text)
+{
+    struct exchange *exchange = ctx, **at = &exchange->api->applying;
+    while (*at != exchange) {
+        at = &(*at)->next_applying;
+    }
+    *at = exchange->next_applying;
+    if (code != ERR_OK) {
+        answer_error(exchange, code, NULL, NULL, "%s", text);
+        return;
+    }
+    (void)json_object_set_new(exchange->report, "applied", json_true());
+    answer_json(exchange, 200, json_incref(exchange->report));
+}
+
+static void on_spec_checked(void *ctx, const struct finding *findings, unsigned n)
+{
+    struct exchange *exchange = ctx;
+    const struct api_source *source = &exchange->api->source;
+    const struct core *core = source->cluster(source->data, exchange->cluster);
+    if (!meets_condition(exchange, core)) {
+        return;
+    }
+    const struct finding *obstacle = find_obstacle(core, exchange->spec, findings, n);
+    exchange->report = json_pack("{s:s, s:o, s:o, s:b}", "cluster", exchange->cluster, "changes",
+                                 show_differences(core, exchange->spec), "findings",
+                                 show_findings(findings, n), "applied", 0);
+    if (argument_is_true(exchange, "dry_run")) {
+        answer_json(exchange, 200, json_incref(exchange->report));
+        return;
+    }
+    if (obstacle != NULL) {
+        answer_error(exchange, ERR_REFUSED, *obstacle->node == '\0' ? NULL : obstacle->node,
+                     "Run \"pgregent check -f FILE\" to see all problems and their fixes.", "%s",
+                     obstacle->what);
+        return;
+    }
+    if (exchange->api->server == NULL) {
+        answer_error(exchange, ERR_CANCELED, NULL, NULL, "this controller is stopping; nothing was changed");
+        return;
+    }
+    struct request request = {.kind = REQUEST_APPLY, .spec = *exchange->spec};
+    exchange->next_applying = exchange->api->applying;
+    exchange->api->applying = exchange;
+    exchange_request(exchange, &request, on_applied);
+}
+
+/* From the body of the call to exchange->spec; false: answered that it is wrong. */
+static bool take_specification(struct exchange *exchange)
+{
+    char name[PATH_SIZE_MAX];
+    struct error err = {0};
+    (void)argument(exchange, "file", name, sizeof name);
+    exchange->spec = malloc(sizeof *exchange->spec);
+    if (exchange->spec == NULL) {
+        answer_error(exchange, ERR_NOMEM, NULL, NULL, "%s", error_text(ERR_NOMEM));
+        return false;
+    }
+    if (spec_parse(exchange->call.body, exchange->call.length, *name == '\0' ? "specification" : name,
+                   exchange->spec, &err) != ERR_OK) {
+        answer_error(exchange, err.code, NULL, NULL, "%s", err.message);
+        return false;
+    }
+    (void)snprintf(exchange->cluster, NAME_SIZE, "%s", exchange->spec->settings.cluster);
+    (void)argument(exchange, "take_over", exchange->spec->settings.take_over, NAME_SIZE);
+    return true;
+}
+
+void change_specification(struct exchange *exchange)
+{
+    struct error err = {0};
+    if (!take_specification(exchange)) {
+        return;
+    }
+    if (spec_check(exchange->spec, &err) != ERR_OK) {
+        if (!argument_is_true(exchange, "force")) {
+            answer_error(exchange, err.code, NULL, "Change the specification, or apply it with --force.",
+                         "%s", err.message);
+            return;
+        }
+        (void)snprintf(exchange->spec->settings.forced, sizeof exchange->spec->settings.forced, "%.255s",
+                       err.message);
+    }
+    exchange->api->source.check(exchange->api->source.data, exchange->spec, on_spec_checked, exchange);
+}
+
+/* The reconcilers test the frontends that are in force. A file with others may be the fix for those. */
+static const struct core *find_with_same_frontends(const struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    const struct core *core = source->cluster(source->data, exchange->cluster);
+    const struct settings *checked = &exchange->spec->settings;
+    bool is_same = core != NULL && core->record.settings.n_frontends == checked->n_frontends;
+    for (unsigned i = 0; is_same && i < checked->n_frontends; i++) {
+        is_same = strcmp(core->record.settings.frontends[i].dsn, checked->frontends[i].dsn) == 0;
+    }
+    return is_same ? core : NULL;
+}
+
+static void on_rechecked(void *ctx)
+{
+    struct exchange *exchange = ctx;
+    const struct core *core = find_with_same_frontends(exchange);
+    if (core != NULL) {
+        reports_add_findings(&exchange->api->source, core, json_object_get(exchange->report, "findings"));
+    }
+    answer_json(exchange, 200, json_incref(exchange->report));
+}
+
+static void on_checked(void *ctx, const struct finding *findings, unsigned n)
+{
+    struct exchange *exchange = ctx;
+    const struct spec *spec = exchange->spec;
+    json_t *list = show_findings(findings, n);
+    struct error err = {0};
+    if (spec_check(spec, &err) != ERR_OK) { /* `apply` refuses it, unless somebody insists or has done so. */
+        struct finding finding = {.level = *spec->settings.forced == '\0' ? FINDING_ERROR : FINDING_WARNING,
+                                  .mend = "Change the specification."};
+        (void)snprintf(finding.what, sizeof finding.what, "%.255s", err.message);
+        (void)json_array_append_new(list, show_finding(&finding));
+    }
+    exchange->report = json_pack("{s:s, s:o}", "cluster", exchange->cluster, "findings", list);
+    const struct api_source *source = &exchange->api->source;
+    const struct core *core = find_with_same_frontends(exchange);
+    if (core != NULL && source->recheck != NULL) {
+        source->recheck(source->data, core, on_rechecked, exchange);
+    } else {
+        on_rechecked(exchange);
+    }
+}
+
+/* Of the specification in the body, or of the cluster in the path. */
+void change_preflight(struct exchange *exchange)
+{
+    if (*exchange->cluster == '\0') {
+        if (!take_specification(exchange)) {
+            return;
+        }
+    } else {
+        const struct core *core = exchange_cluster(exchange);
+        if (core == NULL) {
+            return;
+        }
+        exchange->spec = malloc(sizeof *exchange->spec);
+        if (exchange->spec == NULL) {
+            answer_error(exchange, ERR_NOMEM, NULL, NULL, "%s", error_text(ERR_NOMEM));
+            return;
+        }
+        specification_in_force(&core->record, exchange->spec);
+    }
+    exchange->api->source.check(exchange->api->source.data, exchange->spec, on_checked, exchange);
+}
+
+/* --- The Raft group */
+
+static void on_member_changed(void *ctx, int code, const char *text)
+{
+    struct exchange *exchange = ctx;
+    if (code != ERR_OK) {
+        answer_error(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, NULL, "%s", text);
+        return;
+    }
+    answer_json(exchange, 200, json_pack("{s:o}", "message", fields_encode_text(text, strlen(text) + 1)));
+}
+
+static bool take_address(struct exchange *exchange, const char *name, char *ret_address, size_t size)
+{
+    char host[HOST_SIZE];
+    uint16_t port;
+    if (address_parse(argument(exchange, name, ret_address, size), host, sizeof host, &port)) {
+        return true;
+    }
+    answer_error(exchange, ERR_INVALID, exchange->item, NULL,
+                 "%s: expected host:port or [address]:port, not \"%s\"", name, ret_address);
+    return false;
+}
+
+void change_members(struct exchange *exchange)
+{
+    struct raftlog_member member = {0};
+    (void)snprintf(member.name, sizeof member.name, "%.*s", NAME_SIZE - 1, exchange->item);
+    if (exchange->route->what == API_MEMBER_ADD &&
+        (!take_address(exchange, "peer", member.peer, sizeof member.peer) ||
+         !take_address(exchange, "api", member.api, sizeof member.api))) {
+        return;
+    }
+    exchange->api->source.member_change(exchange->api->source.data,
+                                        (enum api_member_change)exchange->route->what, &member,
+                                        on_member_changed, exchange);
+}

@@ -1,0 +1,97 @@
+/* The group of controllers as this one sees it. */
+#include "controller/service/api/internal.h"
+
+/* A frozen process keeps its connections, but stops answering the leader's heartbeats. */
+enum { SILENT_AFTER_MS = 3000 };
+
+json_t *member_name(const struct api_source *source, uint32_t id)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        if (members[i].id == id) {
+            return json_string(members[i].name);
+        }
+    }
+    return json_null();
+}
+
+bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
+{
+    return peer->connected && (!raft->is_leader || peer->last_contact_ms < SILENT_AFTER_MS);
+}
+
+void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up)
+{
+    *ret_voters = *ret_up = 1;
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        *ret_voters += raft->peers[i].voter;
+        *ret_up += raft->peers[i].voter && peer_is_up(raft, &raft->peers[i]);
+    }
+}
+
+/* Entries that a controller has yet to store; only the leader knows. */
+static json_t *show_behind(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
+{
+    if (!raft->is_leader || peer == NULL) {
+        return json_null();
+    }
+    return json_integer(
+        raft->last_index > peer->match_index ? (json_int_t)(raft->last_index - peer->match_index) : 0);
+}
+
+static json_t *show_format(uint32_t format)
+{
+    return format == 0 ? json_null() : json_integer(format);
+}
+
+static json_t *show_controller(const struct raftlog_status *raft, const struct raftlog_member *member)
+{
+    static const struct raftlog_release unknown;
+    const struct raftlog_peer_status *peer = NULL;
+    bool is_self = member->id == raft->self_id;
+    for (unsigned i = 0; !is_self && i < raft->n_peers; i++) {
+        peer = raft->peers[i].member.id == member->id ? &raft->peers[i] : peer;
+    }
+    const struct raftlog_release *release = is_self        ? &raft->release
+                                            : peer != NULL ? &peer->release
+                                                           : &unknown;
+    return json_pack("{s:I, s:s, s:s, s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:o}", "id", (json_int_t)member->id,
+                     "name", member->name, "peer", member->peer, "api", member->api, "leader",
+                     member->id == raft->leader_id, "voter", is_self || (peer != NULL && peer->voter),
+                     "connected", is_self || (peer != NULL && peer->connected), "up",
+                     is_self || (peer != NULL && peer_is_up(raft, peer)), "behind", show_behind(raft, peer),
+                     "version", SHOW_TEXT(release->version), "format", show_format(release->format));
+}
+
+json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
+    json_t *list = json_array();
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        (void)json_array_append_new(list, show_controller(raft, &members[i]));
+    }
+    return list;
+}
+
+void view_controllers(struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    struct raftlog_status raft;
+    source->raft(source->data, &raft);
+    answer_json(exchange, 200,
+                json_pack("{s:o, s:I, s:I, s:o, s:o}", "leader", member_name(source, raft.leader_id), "term",
+                          (json_int_t)raft.term, "commit_index", (json_int_t)raft.commit_index, "format",
+                          show_format(raft.group_format), "controllers", show_controllers(source, &raft)));
+}
+
+void view_caller(struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    struct raftlog_status raft;
+    source->raft(source->data, &raft);
+    answer_json(exchange, 200,
+                json_pack("{s:o, s:s, s:o}", "name", SHOW_TEXT(exchange->call.caller), "role",
+                          exchange->call.role, "controller", member_name(source, raft.self_id)));
+}

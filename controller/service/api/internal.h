@@ -1,0 +1,246 @@
+/* Shared by the files of this room. */
+#ifndef API_INTERNAL_H
+#define API_INTERNAL_H
+
+#include <jansson.h>
+
+#include "controller/service/api/api.h"
+#include "controller/service/api/exposition.h"
+
+enum { CLUSTERS_SHOWN_MAX = 64 }; /* More than a daemon takes care of. */
+enum { REVISION_SIZE = 17 };
+
+struct api {
+    struct api_source source;
+    struct server *server; /* NULL: closing. */
+    unsigned n_open;       /* Exchanges, and the server: the last one frees this struct. */
+    void (*closed)(void *data);
+    uint64_t leader_seen_ms;
+    struct exchange *applying; /* List of the applies that have been requested and not answered. */
+    struct stream stream;
+    struct feed *own_feed; /* Empty, for a source without one. */
+};
+
+/* One call until it is answered. */
+struct exchange {
+    struct api *api;
+    struct api_call call;
+    const struct route *route;
+    char cluster[NAME_SIZE];   /* From the path, */
+    char item[HOOK_NAME_SIZE]; /* likewise: a node, a hook, a recovery, a controller. */
+    struct spec *spec;         /* Of `apply`, between its steps; */
+    json_t *report;            /* likewise. */
+    struct exchange *next_applying;
+    json_t *body; /* Owns call.body if that was taken out of a JSON object. */
+    api_answer_cb done;
+    void *ctx;
+};
+
+enum access {
+    ACCESS_ANYONE,   /* No certificate. */
+    ACCESS_VIEWER,   /* Any certificate of ours. */
+    ACCESS_OPERATOR, /* OU=operator */
+};
+
+enum place {
+    PLACE_HERE,    /* Each controller answers for itself. */
+    PLACE_PREFERS, /* The leader; without one, whoever was asked tells what it knows. */
+    PLACE_LEADER,  /* The leader alone. */
+};
+
+/* What a balancer may ask about a node. */
+enum node_check {
+    NODE_CHECK_PRIMARY,
+    NODE_CHECK_REPLICA,
+    NODE_CHECK_READ_ONLY,
+    NODE_CHECK_SYNC,
+    NODE_CHECK_ASYNC,
+    NODE_CHECK_HEALTH,
+};
+
+enum { MAINTENANCE_START, MAINTENANCE_CANCEL };
+
+struct route {
+    const char *method;
+    const char *path; /* "/v1/clusters/{cluster}/history/{recovery}" */
+    enum access access;
+    enum place place;
+    void (*handle)(struct exchange *exchange);
+    int what;              /* For handlers with several routes. */
+    const char *arguments; /* "to deadline": those it knows; any other is refused. */
+};
+extern const struct route routes[]; /* Ends with a method of NULL. */
+
+/* Is the body of a call a specification, rather than arguments? */
+bool route_takes_specification(const struct route *route);
+
+/* The value of the Allow header for @path. */
+const char *api_allowed_methods(const char *path);
+
+/* --- Arguments (arguments.c) */
+
+enum argument_kind { ARGUMENT_TEXT, ARGUMENT_LIST, ARGUMENT_BOOLEAN, ARGUMENT_INTEGER, ARGUMENT_DURATION };
+
+struct argument_type {
+    const char *name;
+    enum argument_kind kind;
+    size_t most; /* Bytes of a text or list. */
+};
+
+/* Every argument that a route names has a type. */
+const struct argument_type *argument_type_find(const char *name, size_t length);
+
+/* Checks the arguments in the query and the body, and leaves all of them in exchange->call.query. */
+int arguments_read(struct exchange *exchange, struct error *err);
+
+/* The value of an argument, "" where it is not given. */
+const char *argument(const struct exchange *exchange, const char *name, char *ret_value, size_t size);
+bool argument_is_true(const struct exchange *exchange, const char *name);
+
+/* --- Every exchange is answered once by one of these, which free it. */
+
+void answer_text(struct exchange *exchange, int status, const char *text);
+/* Takes over the reference. */
+void answer_json(struct exchange *exchange, int status, json_t *json);
+/* @code decides on the HTTP status. @node and @hint may be NULL: which node it is about, and what to do. */
+void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
+                  ...) __attribute__((format(printf, 5, 6)));
+
+/* After a start a controller may have nothing to tell until there is a leader. true: so it is, and answered.
+ */
+bool exchange_is_too_early(struct exchange *exchange, const char *of_what);
+
+/* The cluster of the path; NULL: answered that there is none. */
+const struct core *exchange_cluster(struct exchange *exchange);
+
+/* Make @request about the cluster of the call, in the caller's name. @done gets the exchange. */
+void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done);
+
+/* Answers by scheduling @switchover for the time @at. */
+void schedule_switchover(struct exchange *exchange, const struct request *switchover, const char *at);
+
+/* --- Pieces of answers. */
+
+/* null where there is nothing to tell. */
+json_t *show_text(const char *text, size_t size);
+#define SHOW_TEXT(array) show_text((array), sizeof(array))
+json_t *show_lsn(uint64_t lsn);
+json_t *show_time(int64_t wall_ms);
+const char *hook_state(const struct hook_result *hook);
+/* What to call it in a sentence. */
+const char *recovery_title(const struct recovery *recovery);
+/* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
+json_t *show_last_recovery(const struct record *record);
+
+/* The array "discarded" of a recovery. */
+json_t *show_discarded(const struct api_source *source, const struct core *core, uint64_t recovery_id);
+
+/* The hooks that this controller has for @event, by their names in the ledger. */
+json_t *hook_names(const struct api_source *source, const char *cluster, enum hook_event event);
+json_t *show_poolers(const struct api_source *source, const struct core *core);
+
+/* The name of the controller with this Raft id; null where it has left the group. */
+json_t *member_name(const struct api_source *source, uint32_t id);
+json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft);
+bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer);
+/* Both counts include this controller. */
+void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up);
+
+/* primary, standby, down, unknown, fenced or quarantined */
+const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status);
+
+/* How far it is behind the primary, as both last answered. false: one of them never did. */
+bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes);
+
+/* NULL: the node has not answered any controller within the last two probes. */
+const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
+
+/* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
+enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
+/* @ret_failure: why the last attempt failed, or "". */
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
+
+/* Wall clock; 0: the pause lasts until `resume`. A new leader starts the period again. */
+int64_t pause_end_ms(const struct core *core);
+
+enum writes_state { WRITES_UNKNOWN, WRITES_ACCEPTED, WRITES_BLOCKED };
+
+struct writes {
+    enum writes_state state;
+    char reason[TEXT_SIZE]; /* Unless they are accepted. */
+    bool is_short_of_standbys;
+    bool has_setting;              /* The primary has answered, so that the next two are known. */
+    char standby_names[LIST_SIZE]; /* The synchronous_standby_names in force on it. */
+    unsigned acks;                 /* How many standbys that makes each commit wait for. */
+};
+
+void writes_judge(const struct core *core, struct writes *ret);
+
+/* The array "problems", errors first. Those that have always been listed as "warnings" are added to @warnings too. */
+json_t *problems_find(const struct api_source *source, const struct core *core,
+                      const struct readiness *readiness, const struct writes *writes, json_t *warnings);
+
+/* Only those that are about the controllers. */
+json_t *problems_of_controllers(const struct api_source *source, const struct core *core);
+
+/* The one answer to "can it fail over now?" for status, explain and metrics. */
+void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret);
+
+/* The specification as it was last accepted, though a recovery may delay its effect. */
+void specification_in_force(const struct record *record, struct spec *ret_spec);
+
+/* Its text, for free(), and a hash of that. NULL, with an empty @ret_revision: out of memory. */
+char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE]);
+
+/* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
+json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
+
+/* Adds the reconcilers' members and problems to @cluster. Unless @gauges is NULL, their gauges are added to that
+ * object, grouped by name. */
+void reports_merge(const struct api_source *source, const struct core *core, json_t *cluster, json_t *gauges);
+void reports_add_findings(const struct api_source *source, const struct core *core, json_t *findings);
+void reports_write_gauges(FILE *out, json_t *gauges);
+
+/* --- Handlers, by file. */
+
+void view_clusters(struct exchange *exchange);
+void view_cluster(struct exchange *exchange);
+void view_explanation(struct exchange *exchange);
+void view_specification(struct exchange *exchange);
+void view_controllers(struct exchange *exchange);
+void view_revocations(struct exchange *exchange);
+void view_caller(struct exchange *exchange);
+void view_description(struct exchange *exchange);
+
+void view_history(struct exchange *exchange);
+void view_hooks(struct exchange *exchange);
+void view_events(struct exchange *exchange);
+
+void change_request(struct exchange *exchange);
+void change_restart(struct exchange *exchange);
+void change_cancel_switchover(struct exchange *exchange);
+void change_specification(struct exchange *exchange);
+void change_preflight(struct exchange *exchange);
+void change_members(struct exchange *exchange);
+void change_revoke(struct exchange *exchange);
+void change_restore(struct exchange *exchange);
+
+void check_live(struct exchange *exchange);
+void check_ready(struct exchange *exchange);
+void check_leader(struct exchange *exchange);
+void check_node(struct exchange *exchange);
+void metrics_show(struct exchange *exchange);
+void stream_subscribe(struct exchange *exchange);
+
+/* How long no leader has been known, as far as callers have asked; 0: there is one. */
+uint64_t api_leaderless_ms(struct api *api);
+
+/* --- The listener (server.c). */
+
+int server_new(uv_loop_t *loop, const struct api_options *options, struct api *api,
+               struct server **ret_server, struct error *err);
+int server_reload(struct server *server, const char *ca, const char *certificate, const char *key,
+                  struct error *err);
+void server_close(struct server *server, void (*closed)(void *data), void *data);
+
+#endif

@@ -1,0 +1,404 @@
+/* What people and scripts see of a cluster: the record and the observations in the words of docs/api.md.
+ * Unknown is null. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "controller/core/hold.h"
+#include "controller/service/api/internal.h"
+
+enum { RETRY_PROVES_MS = 10000 };
+
+json_t *show_text(const char *text, size_t size)
+{
+    return *text == '\0' ? json_null() : fields_encode_text(text, size);
+}
+
+json_t *show_lsn(uint64_t lsn)
+{
+    char text[LSN_TEXT_SIZE];
+    return lsn == 0 ? json_null() : json_string(lsn_format(lsn, text, sizeof text));
+}
+
+json_t *show_time(int64_t wall_ms)
+{
+    char text[CLOCK_TEXT_SIZE];
+    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
+}
+
+/* --- GET /v1/clusters/{cluster} */
+
+const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status)
+{
+    const struct node *node = &core->record.nodes[slot];
+    if (node->fenced) {
+        return "fenced";
+    }
+    if (node->duty == DUTY_RECLONE) {
+        return "quarantined";
+    }
+    if (status->verdict == VERDICT_DOWN || status->verdict == VERDICT_HUNG) {
+        return "down";
+    }
+    if (status->latest == NULL) {
+        return "unknown";
+    }
+    if (status->latest->observation.in_recovery) {
+        return "standby";
+    }
+    /* A former primary that is back by itself is fenced until it has been rewound (R11). */
+    return slot == record_acting_primary(&core->record) ? "primary"
+           : node->duty == DUTY_REJOIN                  ? "fenced"
+                                                        : "unknown";
+}
+
+bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes)
+{
+    uint32_t primary = record_acting_primary(&core->record);
+    struct node_status of_primary = {0};
+    if (primary != NO_NODE) {
+        core_node_status(core, primary, &of_primary);
+    }
+    if (of_primary.latest == NULL || status->latest == NULL) {
+        return false;
+    }
+    uint64_t last = of_primary.latest->observation.position.lsn,
+             own = status->latest->observation.position.lsn;
+    *ret_bytes = last > own ? last - own : 0;
+    return true;
+}
+
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
+{
+    const struct record *record = &core->record;
+    const struct node *node = &record->nodes[slot];
+    const struct task *task = &core->tasks[COMMAND_REJOIN][slot];
+    *ret_failure = "";
+    if (node->duty == DUTY_NONE) {
+        return REPAIR_NONE;
+    }
+    if (record_find_hold(record, slot) != NULL) {
+        return REPAIR_WAITING;
+    }
+    /* A rewind that fails for good is followed by a re-clone, so only a re-clone can end the attempts. */
+    for (unsigned i = 0; node->duty == DUTY_RECLONE && i < record->n_ledger; i++) {
+        const struct hook_result *hook = &record->ledger[i];
+        if (hook->event == HOOK_RECLONE && hook->final && !hook->done && hook->epoch == record->epoch &&
+            strcmp(hook->node, node->spec.name) == 0) {
+            *ret_failure = hook->output;
+            return REPAIR_FAILED;
+        }
+    }
+    /* A retry counts as running once it has lasted longer than the failures that come at once. */
+    bool is_running = task->state == TASK_RUNNING &&
+                      (task->failures == 0 || core->now_ms - task->started_ms > RETRY_PROVES_MS);
+    if (!is_running && task->failures > 0) {
+        *ret_failure = task->text;
+        return REPAIR_RETRYING;
+    }
+    return is_running ? REPAIR_RUNNING : REPAIR_WAITING;
+}
+
+static json_t *show_repair(const struct core *core, uint32_t slot)
+{
+    static const char *const names[] = {[REPAIR_WAITING] = "waiting",
+                                        [REPAIR_RUNNING] = "running",
+                                        [REPAIR_RETRYING] = "retrying",
+                                        [REPAIR_FAILED] = "failed"};
+    const char *failure;
+    enum repair repair = node_repair(core, slot, &failure);
+    return repair == REPAIR_NONE ? json_null() : json_string(names[repair]);
+}
+
+static json_t *show_node(const struct core *core, uint32_t slot)
+{
+    const struct node *node = &core->record.nodes[slot];
+    struct node_status status;
+    core_node_status(core, slot, &status);
+    const struct observation *seen = status.latest == NULL ? NULL : &status.latest->observation;
+    uint64_t lag_bytes;
+    bool lag_is_known = node_lag(core, &status, &lag_bytes);
+    uint64_t received = seen == NULL ? 0 : seen->in_recovery ? seen->receive_lsn : seen->position.lsn;
+    return json_pack(
+        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:b, s:o, s:b, s:s?}",
+        "name", node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
+        node_role(core, slot, &status), "health", verdict_names[status.verdict], "timeline",
+        seen == NULL ? json_null() : json_integer(seen->position.timeline), "receive_lsn", show_lsn(received),
+        "replay_lsn", show_lsn(seen == NULL ? 0 : seen->position.lsn), "lag_bytes",
+        lag_is_known ? json_integer((json_int_t)lag_bytes) : json_null(), "sync", status.synchronous,
+        "reachable", status.verdict == VERDICT_UP, "streaming", status.streaming, "drained", node->drained,
+        "duty", duty_names[node->duty], "duty_why", SHOW_TEXT(node->duty_why), "repair",
+        show_repair(core, slot), "held", record_find_hold(&core->record, slot) != NULL,
+        "site", SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot),
+        "upstream",
+        status.streaming && status.upstream < NODES_MAX ? core->record.nodes[status.upstream].spec.name
+                                                        : NULL);
+}
+
+static const struct rule *newest_rule(const struct record *record)
+{
+    return record->n_rules == 0 ? NULL : &record->rules[record->n_rules - 1];
+}
+
+static json_t *show_rule(const struct record *record)
+{
+    const struct rule *rule = newest_rule(record);
+    if (rule == NULL) {
+        return json_null();
+    }
+    json_t *names = json_array();
+    for (unsigned i = 0; i < rule->n_names; i++) {
+        (void)json_array_append_new(names, json_string(record->nodes[rule->names[i]].spec.name));
+    }
+    char list[LIST_SIZE];
+    return json_pack("{s:I, s:s, s:i, s:o, s:s, s:i}", "number", (json_int_t)rule->number, "method",
+                     method_names[rule->method], "acks", (int)rule->acks, "names", names, "list",
+                     rule_format(record, rule, list, sizeof list), "in_force", (int)record->n_rules);
+}
+
+static const char *phase_of(const struct core *core, bool is_ready)
+{
+    const struct record *record = &core->record;
+    const struct rule *rule = newest_rule(record);
+    if (record_is_recovering(record)) {
+        return recovery_kind_names[record->recovery.kind];
+    }
+    if (record->paused) {
+        return "paused";
+    }
+    if (rule != NULL && rule->acks < record->settings.acks) {
+        return "degraded";
+    }
+    return is_ready ? "steady" : "not-ready";
+}
+
+static bool is_last_run(const struct record *record, unsigned i)
+{
+    for (unsigned j = 0; j < record->n_ledger; j++) {
+        int64_t later_ms = record->ledger[j].time_ms - record->ledger[i].time_ms;
+        if (strcmp(record->ledger[j].name, record->ledger[i].name) == 0 &&
+            (later_ms > 0 || (later_ms == 0 && j > i))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static json_t *show_last_hooks(const struct record *record)
+{
+    json_t *hooks = json_array();
+    for (unsigned i = 0; i < record->n_ledger; i++) {
+        const struct hook_result *hook = &record->ledger[i];
+        if (is_last_run(record, i)) {
+            (void)json_array_append_new(hooks, json_pack("{s:s, s:s, s:i, s:s}", "name", hook->name, "event",
+                                                         hook_event_names[hook->event], "epoch",
+                                                         (int)hook->epoch, "state", hook_state(hook)));
+        }
+    }
+    return hooks;
+}
+
+void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
+{
+    (void)memset(ret, 0, sizeof *ret);
+    if (source->readiness != NULL) {
+        source->readiness(source->data, core, ret);
+    } else {
+        ret->is_ready = core_failover_ready(core, ret->reason, sizeof ret->reason);
+    }
+    struct raftlog_status raft;
+    source->raft(source->data, &raft);
+    if (ret->is_ready && raft.leader_id == 0) {
+        ret->is_ready = false;
+        (void)snprintf(ret->reason, sizeof ret->reason, "the controllers have no leader");
+    }
+}
+
+static json_t *show_ready(const struct readiness *readiness)
+{
+    return json_pack("{s:b, s:o}", "ready", readiness->is_ready, "reason", SHOW_TEXT(readiness->reason));
+}
+
+static json_t *show_nodes(const struct core *core)
+{
+    json_t *nodes = json_array();
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        if (core->record.nodes[slot].spec.name[0] != '\0') {
+            (void)json_array_append_new(nodes, show_node(core, slot));
+        }
+    }
+    return nodes;
+}
+
+int64_t pause_end_ms(const struct core *core)
+{
+    uint64_t for_ms = core->record.pause_for_ms, past_ms = core->last_tick_ms - core->pause_since_ms;
+    return for_ms == 0 ? 0 : core->wall_ms + (int64_t)(for_ms - past_ms);
+}
+
+static json_t *show_pause(const struct core *core)
+{
+    const struct record *record = &core->record;
+    return !record->paused
+               ? json_null()
+               : json_pack("{s:o, s:o, s:o, s:o}", "reason", SHOW_TEXT(record->pause_reason), "operator",
+                           SHOW_TEXT(record->pause_operator), "since", show_time(record->pause_time_ms),
+                           "until", show_time(pause_end_ms(core)));
+}
+
+static json_t *show_writes(const struct writes *writes)
+{
+    bool is_known = writes->has_setting;
+    return json_pack("{s:o, s:o, s:o, s:o}", "accepted",
+                     writes->state == WRITES_UNKNOWN ? json_null()
+                                                     : json_boolean(writes->state == WRITES_ACCEPTED),
+                     "reason", SHOW_TEXT(writes->reason), "synchronous_standby_names",
+                     is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
+                     is_known ? json_integer(writes->acks) : json_null());
+}
+
+/* Is the leader changing a server, or about to? */
+static bool is_busy(const struct core *core)
+{
+    const struct record *record = &core->record;
+    bool busy =
+        !record->adopted || record_is_recovering(record) || record->n_rules > 1 || core->proposal_id != 0;
+    for (unsigned kind = 0; kind < COMMAND_KIND_NR; kind++) {
+        for (uint32_t slot = 0; kind != COMMAND_REJOIN && slot < NODES_MAX; slot++) {
+            busy |= core->tasks[kind][slot].state == TASK_RUNNING && core->tasks[kind][slot].failures == 0;
+        }
+    }
+    return busy;
+}
+
+json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
+{
+    const struct api_source *source = &api->source;
+    const struct record *record = &core->record;
+    uint32_t primary = record_acting_primary(record);
+    struct raftlog_status raft;
+    struct readiness readiness;
+    struct writes writes;
+    source->raft(source->data, &raft);
+    cluster_readiness(source, core, &readiness);
+    writes_judge(core, &writes);
+    json_t *warnings = json_array(), *problems = problems_find(source, core, &readiness, &writes, warnings);
+    json_t *cluster = json_pack(
+        "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
+        "cluster", core->cluster, "epoch", (int)record->epoch, "committed_epoch",
+        (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
+        primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
+        member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule", show_rule(record),
+        "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
+        "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy",
+        is_busy(core), "pause", show_pause(core), "problems", problems, "controllers",
+        show_controllers(source, &raft));
+    (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
+    reports_merge(source, core, cluster, gauges);
+    return cluster;
+}
+
+char *api_describe(struct api *api, const struct core *core)
+{
+    json_t *json = show_cluster(api, core, NULL);
+    char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+    return text;
+}
+
+void view_cluster(struct exchange *exchange)
+{
+    const struct core *core = exchange_cluster(exchange);
+    if (core != NULL) {
+        answer_json(exchange, 200, show_cluster(exchange->api, core, NULL));
+    }
+}
+
+void view_clusters(struct exchange *exchange)
+{
+    const struct core *cores[CLUSTERS_SHOWN_MAX];
+    const struct api_source *source = &exchange->api->source;
+    unsigned n = source->clusters(source->data, cores, CLUSTERS_SHOWN_MAX);
+    if (n == 0 && exchange_is_too_early(exchange, "of any cluster")) {
+        return;
+    }
+    json_t *clusters = json_array();
+    for (unsigned i = 0; i < n && i < CLUSTERS_SHOWN_MAX; i++) {
+        (void)json_array_append_new(clusters, show_cluster(exchange->api, cores[i], NULL));
+    }
+    answer_json(exchange, 200, clusters);
+}
+
+/* What each controller says of each node. */
+static json_t *show_evidence(struct api *api, const struct core *core)
+{
+    json_t *evidence = json_array();
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+            const struct opinion *opinion = &core->opinions[c][slot];
+            if (core->record.nodes[slot].spec.name[0] != '\0' && opinion->at_ms != 0) {
+                (void)json_array_append_new(evidence,
+                                            json_pack("{s:o, s:s, s:s, s:o, s:I}", "controller",
+                                                      member_name(&api->source, core->controllers[c]), "node",
+                                                      core->record.nodes[slot].spec.name, "health",
+                                                      verdict_names[opinion->verdict], "message",
+                                                      SHOW_TEXT(opinion->message), "age_ms",
+                                                      (json_int_t)(core->now_ms - opinion->at_ms)));
+            }
+        }
+    }
+    return evidence;
+}
+
+/* Of a forced failover to @wanted. */
+static json_t *show_price(const struct core *core, uint32_t wanted)
+{
+    char loss[TEXT_SIZE], kept[LSN_TEXT_SIZE];
+    (void)lsn_format(core_loss_bound(core, wanted, loss, sizeof loss), kept, sizeof kept);
+    return json_pack("{s:o, s:s}", "loses", SHOW_TEXT(loss), "keeps", kept);
+}
+
+/* The same, by the node that it is to lead to. */
+static json_t *show_prices(const struct core *core)
+{
+    json_t *prices = json_object();
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        if (core->record.nodes[slot].spec.name[0] != '\0') {
+            (void)json_object_set_new(prices, core->record.nodes[slot].spec.name, show_price(core, slot));
+        }
+    }
+    return prices;
+}
+
+void view_explanation(struct exchange *exchange)
+{
+    const struct core *core = exchange_cluster(exchange);
+    if (core == NULL) {
+        return;
+    }
+    struct readiness readiness;
+    cluster_readiness(&exchange->api->source, core, &readiness);
+    json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
+    answer_json(exchange, 200,
+                json_pack("{s:s, s:s, s:o, s:b, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
+                          phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason), "waiting",
+                          core_is_waiting(core), "failover_ready", ready, "forced_failover_loses",
+                          json_object_get(price, "loses"), "forced_failover_keeps",
+                          json_object_get(price, "keeps"), "forced_failover_to", show_prices(core),
+                          "evidence", show_evidence(exchange->api, core)));
+    json_decref(price);
+}
+
+void view_specification(struct exchange *exchange)
+{
+    const struct core *core = exchange_cluster(exchange);
+    if (core == NULL) {
+        return;
+    }
+    char revision[REVISION_SIZE], *text = specification_text(&core->record, revision);
+    answer_json(exchange, 200,
+                json_pack("{s:s, s:I, s:s, s:s}", "cluster", core->cluster, "version",
+                          (json_int_t)core->record.version, "revision", revision, "specification", text));
+    free(text);
+}

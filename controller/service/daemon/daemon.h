@@ -1,0 +1,73 @@
+/* The daemon: one loop, and on it everything a controller consists of.
+ *
+ *     health ──observations──► core ──commands──► executor ──► PostgreSQL, hooks
+ *        │                     ▲  │                  │
+ *        └──► other controllers┘  └─entries─► raftlog┘ results
+ *
+ * This file only carries things from one room to the next; who decides is the core.
+ *
+ * Only daemon.c and main.c know struct daemon. Every other part is given the parts below it that it needs, and
+ * reports upwards through callbacks:
+ *
+ *     api_source > gate > machine, requests, proposals, everywhere, preflight, monitor, reconcilers > clusters, peers */
+#ifndef DAEMON_DAEMON_H
+#define DAEMON_DAEMON_H
+
+#include "controller/service/daemon/api_source.h"
+#include "controller/service/daemon/clusters.h"
+#include "controller/service/daemon/proposals.h"
+#include "controller/service/daemon/story.h"
+#include "controller/service/daemon/upgrade.h"
+#include "health/health.h"
+
+/* The exit status for a problem that a restart cannot fix. */
+enum { EXIT_REFUSED = 2 };
+
+struct everywhere;
+
+struct daemon {
+    uv_loop_t *loop;
+    const char *config_path;
+    struct config config;
+    struct membership membership;
+    struct clusters clusters;
+    struct proposals proposals;
+    struct requests requests;
+    struct executor *executor;
+    struct health *health;
+    struct api *api;
+    struct peers *peers;
+    struct everywhere *everywhere;
+    struct monitor *monitor;
+    struct reconcilers *reconcilers;
+    struct preflights preflights;
+    struct api_parts api_parts;
+    uv_timer_t tick;
+    char group[NAME_SIZE]; /* Id of the Raft group. */
+    struct quorum_story quorum_story;
+    struct raftlog_change farewell;
+    uint32_t successor_id; /* Whom a core wants to lead; 0: nobody. */
+    struct raftlog_change transfer;
+    int exit_code;
+    struct upgrade upgrade;
+    struct raftlog_change yield; /* To an old controller; its data is set while that is under way. */
+    struct raftlog_submit raise; /* The format entry; its data is set while it is being committed. */
+    struct error open_error;     /* Why the Raft log stopped before the daemon had started. */
+};
+
+/* Connect the parts that the Raft log needs while it opens. @daemon is zeroed but for config_path and config. */
+void daemon_init(struct daemon *daemon, uv_loop_t *loop);
+
+/* The step of daemon_start() that connects the parts which need the executor. Tests call it without a log. */
+int daemon_open_parts(struct daemon *daemon);
+
+/* After daemon_init(). */
+int daemon_start(struct daemon *daemon, bool bootstrap, bool recover, struct error *err);
+
+/* Hands leadership over, ends hooks, closes everything, and stops the loop. */
+void daemon_stop(struct daemon *daemon, int exit_code);
+
+/* Read configuration and certificates again; on an error the running ones stay. */
+void daemon_reload(struct daemon *daemon);
+
+#endif

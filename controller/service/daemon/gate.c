@@ -1,0 +1,280 @@
+#include "controller/service/daemon/gate.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "controller/core/status.h"
+#include "controller/diagnosis/check/readiness.h"
+#include "controller/reconcilers/restart/forecast.h"
+#include "controller/reconcilers/restart/impact.h"
+
+struct gate {
+    struct gate_options options;
+    struct request request;
+    requests_reply_cb done;
+    void *ctx;
+    unsigned pending;         /* The checks and the search for backups run at the same time. */
+    struct finding *findings; /* Owned. NULL: not checked, because leadership was lost. */
+    unsigned n_findings;
+    nodeset backed_up; /* Standbys that are being backed up. */
+    json_t *answer;    /* Of a dry run; else NULL. */
+};
+
+static const struct core *find_core(const struct gate *gate)
+{
+    return gate->options.membership->is_stopping
+               ? NULL
+               : clusters_find(gate->options.clusters, gate->request.cluster);
+}
+
+static uint32_t find_target(const struct gate *gate, const struct core *core)
+{
+    uint32_t wanted = record_find(&core->record, gate->request.node);
+    return wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0);
+}
+
+static void reply(struct gate *gate, int code, const char *text)
+{
+    gate->done(gate->ctx, code, text);
+    json_decref(gate->answer);
+    free(gate->findings);
+    free(gate);
+}
+
+/* The first finding about @node with one of @effects. A node that does not answer is left to the core. */
+static const struct finding *find_problem(const struct core *core, const struct finding *findings, unsigned n,
+                                          uint32_t node, unsigned effects)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if ((findings[i].effects & effects) != 0 && !findings[i].is_silent &&
+            record_find(&core->record, findings[i].node) == node) {
+            return &findings[i];
+        }
+    }
+    return NULL;
+}
+
+static const struct finding *find_unfitness(const struct core *core, const struct finding *findings,
+                                            unsigned n, uint32_t node)
+{
+    /* Weak durability is an obstacle only if the switchover would introduce it. */
+    bool is_durable = core->record.settings.acks > 0 &&
+                      find_problem(core, findings, n, core->record.primary, EFFECT_NOT_DURABLE) == NULL;
+    return find_problem(core, findings, n, node,
+                        EFFECT_NO_SWITCHOVER_TO | (is_durable ? EFFECT_NOT_DURABLE : 0));
+}
+
+/* A switchover has to detach enough synchronous standbys from the old primary. */
+static const struct finding *find_stuck_standby(const struct core *core, const struct finding *findings,
+                                                unsigned n)
+{
+    const struct rule *rule = record_newest_rule(&core->record);
+    const struct finding *first = NULL;
+    nodeset usable = 0;
+    for (uint32_t i = 0; rule != NULL && rule->acks > 0 && i < NODES_MAX; i++) {
+        const struct finding *problem = (rule_members(rule) & NODE_BIT(i)) != 0
+                                            ? find_problem(core, findings, n, i, EFFECT_NO_FREEZE)
+                                            : NULL;
+        usable |= problem == NULL ? NODE_BIT(i) : 0;
+        first = first == NULL ? problem : first;
+    }
+    return first != NULL && !rule_is_blocked(rule, usable) ? first : NULL;
+}
+
+/* Returns true if @node is unfit to become the primary; @ret_why then says why. */
+static bool is_unfit(const struct gate *gate, const struct core *core, const struct finding *findings,
+                     unsigned n, uint32_t node, char *ret_why, size_t size)
+{
+    const struct finding *finding = find_unfitness(core, findings, n, node);
+    if (finding != NULL) {
+        (void)finding_format(finding, core->cluster, ret_why, size);
+        return true;
+    }
+    return reconcilers_bar_switchover(gate->options.reconcilers, core, node, gate->request.skip_hooks,
+                                      ret_why, size);
+}
+
+/* A backup is no reason to take a standby that is in another site, shunned, or further behind. */
+static bool is_as_good(const struct core *core, uint32_t node, uint32_t best)
+{
+    const struct node_spec *spec = &core->record.nodes[node].spec,
+                           *best_spec = &core->record.nodes[best].spec;
+    struct node_status status, best_status;
+    core_node_status(core, node, &status);
+    core_node_status(core, best, &best_status);
+    return status.streaming && (status.synchronous || !best_status.synchronous) &&
+           strcmp(spec->site, best_spec->site) == 0 &&
+           (spec->promote != PROMOTE_PREFER_NOT || best_spec->promote == PROMOTE_PREFER_NOT);
+}
+
+/* For a request that names no node. NO_NODE: all are @unfit. */
+static uint32_t choose(const struct gate *gate, const struct core *core, nodeset unfit)
+{
+    uint32_t best = core_switchover_candidate(core, unfit);
+    nodeset avoided = unfit | gate->backed_up;
+    if (best == NO_NODE || (avoided & NODE_BIT(best)) == 0) {
+        return best;
+    }
+    for (uint32_t other; (other = core_switchover_candidate(core, avoided)) != NO_NODE;
+         avoided |= NODE_BIT(other)) {
+        if (is_as_good(core, other, best)) {
+            return other;
+        }
+    }
+    return best;
+}
+
+/* Returns true if something stands in the way, and describes it. May choose the request's node. */
+static bool is_barred(struct gate *gate, const struct core *core, const struct finding *findings, unsigned n,
+                      char *ret_why, size_t size)
+{
+    struct request *request = &gate->request;
+    nodeset candidates = core_candidates(core), unfit = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(gate, core, findings, n, i, ret_why, size)) {
+            unfit |= NODE_BIT(i);
+        }
+    }
+    uint32_t wanted = record_find(&core->record, request->node);
+    if (request->node[0] == '\0' && (unfit | gate->backed_up) != 0) {
+        wanted = choose(gate, core, unfit);
+        if (wanted == NO_NODE && unfit != 0) {
+            wanted = (uint32_t)__builtin_ctz(unfit); /* Refused below, with its reason. */
+        }
+        if (wanted != NO_NODE) {
+            (void)snprintf(request->node, sizeof request->node, "%s", core->record.nodes[wanted].spec.name);
+        }
+    }
+    if (wanted != NO_NODE && (unfit & NODE_BIT(wanted)) != 0) {
+        return is_unfit(gate, core, findings, n, wanted, ret_why, size);
+    }
+    const struct finding *stuck = find_stuck_standby(core, findings, n);
+    if (stuck != NULL) {
+        (void)finding_format(stuck, core->cluster, ret_why, size);
+    }
+    return stuck != NULL;
+}
+
+static void on_forecast(void *data)
+{
+    struct gate *gate = data;
+    char *text = json_dumps(gate->answer, JSON_COMPACT);
+    if (text == NULL) {
+        abort();
+    }
+    reply(gate, ERR_OK, text);
+    free(text);
+}
+
+/* The forecast comes last, so it delays no refusal, and no other request waits for it. */
+static void on_decided(void *data, int code, const char *text)
+{
+    struct gate *gate = data;
+    if (code != ERR_OK || gate->answer == NULL) {
+        reply(gate, code, text);
+        return;
+    }
+    const struct core *core = find_core(gate);
+    uint32_t target = core == NULL ? NO_NODE : find_target(gate, core);
+    if (target == NO_NODE) {
+        reply(gate, ERR_REFUSED, "the cluster changed during the dry run. Run the command again.");
+        return;
+    }
+    (void)json_object_set_new(gate->answer, "message", fields_encode_text(text, strlen(text) + 1));
+    (void)json_object_set_new(gate->answer, "candidate", json_string(core->record.nodes[target].spec.name));
+    forecast_switchover(gate->options.executor, core, target, gate->request.skip_hooks,
+                        json_object_get(gate->answer, "problems"), on_forecast, gate);
+}
+
+static void note_findings(struct gate *gate, const struct core *core, const struct finding *findings,
+                          unsigned n)
+{
+    const uint32_t target = find_target(gate, core);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (i == core->record.primary || i == target) {
+            impact_of_findings(json_object_get(gate->answer, "problems"), core->cluster,
+                               core->record.nodes[i].spec.name, findings, n);
+        }
+        if (core->fitness[i].is_impaired && core->fitness[i].obstacle[0] != '\0') {
+            impact_of_impairment(json_object_get(gate->answer, "problems"), core->record.nodes[i].spec.name,
+                                 core->fitness[i].obstacle);
+        }
+    }
+}
+
+static void decide(struct gate *gate)
+{
+    if (--gate->pending > 0) {
+        return;
+    }
+    const struct finding *findings = gate->findings;
+    const unsigned n = gate->n_findings;
+    const struct core *core = find_core(gate);
+    /* Otherwise the findings are outdated, and the core refuses the request. */
+    bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
+                      core->record.committed_epoch == gate->request.committed_epoch;
+    char why[READINESS_TEXT_SIZE - 32];
+    bool is_refused = is_current && is_barred(gate, core, findings, n, why, sizeof why);
+    if (findings == NULL || !gate->options.membership->is_leader || gate->options.membership->is_stopping) {
+        reply(gate, ERR_REFUSED, "this controller is no longer the leader. Run the command again.");
+    } else if (is_refused) {
+        char text[READINESS_TEXT_SIZE];
+        (void)snprintf(text, sizeof text, "cannot switch over: %s", why);
+        reply(gate, ERR_REFUSED, text);
+    } else {
+        if (is_current && gate->answer != NULL) {
+            note_findings(gate, core, findings, n);
+        }
+        requests_ask(gate->options.requests, &gate->request, on_decided, gate);
+    }
+}
+
+static void on_checked(void *data, const struct finding *findings, unsigned n)
+{
+    struct gate *gate = data;
+    gate->findings = allocate_copy(findings, n * sizeof *findings);
+    gate->n_findings = n;
+    decide(gate);
+}
+
+static void on_prepared(void *data)
+{
+    struct gate *gate = data;
+    const struct core *core = find_core(gate);
+    if (core == NULL || !core->leads || !core->record.adopted) {
+        decide(gate);
+        return;
+    }
+    executor_recheck(gate->options.executor, core, NULL, on_checked, gate);
+}
+
+static void on_backups_known(void *data, nodeset backed_up)
+{
+    struct gate *gate = data;
+    gate->backed_up = backed_up;
+    decide(gate);
+}
+
+void gate_switchover(const struct gate_options *options, const struct request *request,
+                     requests_reply_cb done, void *ctx)
+{
+    struct gate *gate = allocate(sizeof *gate);
+    *gate = (struct gate){.options = *options, .request = *request, .done = done, .ctx = ctx};
+    gate->answer = request->flag ? json_pack("{s:n, s:n, s:[]}", "message", "recovery", "problems") : NULL;
+    const struct core *core = find_core(gate);
+    if (core == NULL || !core->leads || !core->record.adopted || core->record.paused ||
+        record_is_unsettled(&core->record) || core_switchover_candidate(core, 0) == NO_NODE) {
+        requests_ask(options->requests, request, on_decided, gate); /* It is refused there. */
+        return;
+    }
+    if (request->committed_epoch == 0) { /* The request is about this primary, not about a successor. */
+        gate->request.committed_epoch = core->record.committed_epoch;
+    }
+    const nodeset candidates = core_candidates(core) & recheck_nodes(core);
+    const bool has_choice = request->node[0] == '\0' && __builtin_popcount(candidates) > 1;
+    gate->pending = 2;
+    forecast_backups(options->executor, core, has_choice ? candidates : 0, on_backups_known, gate);
+    reconcilers_prepare_switchover(options->reconcilers, core, on_prepared, gate);
+}

@@ -1,0 +1,22 @@
+/* Checks the nodes before a switchover, or its dry run, reaches the core. Failovers never pass through here. */
+#ifndef DAEMON_GATE_H
+#define DAEMON_GATE_H
+
+#include "controller/act/executor/executor.h"
+#include "controller/service/daemon/reconcilers.h"
+#include "controller/service/daemon/requests.h"
+
+struct gate_options {
+    const struct membership *membership;
+    const struct clusters *clusters;
+    struct requests *requests;
+    struct executor *executor;
+    struct reconcilers *reconcilers;
+};
+
+/* Like requests_ask(). Refuses an unfit candidate; if the request names none, prefers a fit one that is
+ * not being backed up. A dry run that passes is answered with a JSON object (docs/api.md). */
+void gate_switchover(const struct gate_options *options, const struct request *request,
+                     requests_reply_cb done, void *ctx);
+
+#endif

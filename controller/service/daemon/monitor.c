@@ -1,0 +1,416 @@
+/* Every controller checks the nodes for itself, so a new leader has a result at once. Each tells the others
+ * what only it can know: whether its own logins work, and what its hooks say. */
+#include "controller/service/daemon/monitor.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "controller/act/executor/executor.h"
+
+enum {
+    NODES_EVERY_MS = 10000,
+    NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
+    HOOKS_EVERY_MS = 15000,
+    RETRY_MS = 3000, /* While something is wrong, so that a fix is noticed soon. */
+    /* Between two checks of one kind, over all clusters. An overload makes verdicts change, and each change
+     * asks for a check, which must not add to the overload. */
+    LEAST_GAP_MS = 500,
+    STALE_MS = 60000,
+    CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
+};
+
+/* One of the two periodic checks of a cluster. */
+struct job {
+    bool is_running;
+    uint64_t started_ms, due_ms;
+    uint64_t ended_ms; /* 0: there is no result. */
+    uint32_t epoch;    /* In which it was started. */
+    struct problems problems;
+};
+
+struct watch {
+    struct watch *next;
+    struct monitor *monitor;
+    char cluster[NAME_SIZE];
+    struct job nodes, hooks;
+    /* The state in which the nodes were last checked. */
+    uint64_t version;
+    nodeset checked, streaming;
+    nodeset silent; /* These did not answer then. */
+    struct trial_login logins[NODES_MAX];
+    struct report {
+        uint32_t from_id;
+        uint64_t at_ms;
+        struct peer_problem problem;
+    } reports[RAFTLOG_MEMBERS_MAX];
+};
+
+struct monitor {
+    struct monitor_options options;
+    struct watch *watches; /* Owned. */
+    uint64_t nodes_started_ms, hooks_started_ms;
+};
+
+static struct watch *find_watch(const struct monitor *monitor, const char *cluster)
+{
+    struct watch *watch = monitor->watches;
+    while (watch != NULL && strcmp(watch->cluster, cluster) != 0) {
+        watch = watch->next;
+    }
+    return watch;
+}
+
+static void free_watch(struct watch *watch)
+{
+    free(watch->nodes.problems.list);
+    free(watch->hooks.problems.list);
+    free(watch);
+}
+
+/* --- Other controllers */
+
+static const struct finding *find_own_problem(const struct watch *watch, bool *ret_blocks)
+{
+    *ret_blocks = true;
+    for (unsigned i = 0; i < watch->hooks.problems.n; i++) {
+        if (watch->hooks.problems.list[i].level == FINDING_ERROR) {
+            return &watch->hooks.problems.list[i];
+        }
+    }
+    *ret_blocks = false; /* A failover needs the logins of the leader only, which judges its own. */
+    for (unsigned i = 0; i < watch->nodes.problems.n; i++) {
+        if ((watch->nodes.problems.list[i].effects & EFFECT_NO_LOGIN) != 0) {
+            return &watch->nodes.problems.list[i];
+        }
+    }
+    return NULL;
+}
+
+static void tell_peers(const struct watch *watch)
+{
+    const struct monitor_options *options = &watch->monitor->options;
+    char text[READINESS_TEXT_SIZE] = "";
+    bool blocks;
+    const struct finding *finding = find_own_problem(watch, &blocks);
+    if (finding != NULL && blocks) {
+        (void)snprintf(text, sizeof text, HOOK_FAILURE_PREFIX "%s", finding->what);
+    } else if (finding != NULL) {
+        (void)snprintf(text, sizeof text, "controller %s cannot manage %s: %s. Run \"pgregent check %s\".",
+                       options->config->name, finding->node, finding->what, watch->cluster);
+    }
+    struct raftlog_status raft;
+    raftlog_status(options->membership->raftlog, &raft);
+    for (unsigned i = 0; i < raft.n_peers; i++) {
+        (void)peers_send(options->peers, raft.peers[i].member.id,
+                         json_pack("{s:s, s:s, s:b, s:o}", "kind", "check-report", "cluster", watch->cluster,
+                                   "blocks", blocks, "text", fields_encode_text(text, sizeof text)));
+    }
+}
+
+void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json)
+{
+    const char *cluster = json_string_value(json_object_get(json, "cluster"));
+    const char *text = json_string_value(json_object_get(json, "text"));
+    struct watch *watch = cluster == NULL || text == NULL ? NULL : find_watch(monitor, cluster);
+    if (watch == NULL) {
+        return;
+    }
+    struct report *report = &watch->reports[0]; /* The sender's, or else the oldest. */
+    for (unsigned i = 1; i < RAFTLOG_MEMBERS_MAX && report->from_id != from_id; i++) {
+        struct report *other = &watch->reports[i];
+        report = other->from_id == from_id || other->at_ms < report->at_ms ? other : report;
+    }
+    report->from_id = from_id;
+    report->at_ms = clock_now_ms();
+    report->problem.blocks = json_is_true(json_object_get(json, "blocks"));
+    (void)snprintf(report->problem.text, sizeof report->problem.text, "%s", text);
+}
+
+/* --- Results */
+
+static bool is_serious(const struct finding *finding)
+{
+    return finding->level == FINDING_ERROR || (finding->effects & ~(unsigned)EFFECT_SHOWN) != 0;
+}
+
+static bool has_finding(const struct problems *problems, const struct finding *finding)
+{
+    for (unsigned i = 0; i < problems->n; i++) {
+        if (strcmp(problems->list[i].node, finding->node) == 0 &&
+            strcmp(problems->list[i].what, finding->what) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void log_changes(const struct watch *watch, const struct problems *before, const struct problems *now)
+{
+    char text[READINESS_TEXT_SIZE];
+    for (unsigned i = 0; i < now->n; i++) {
+        if (is_serious(&now->list[i]) && !has_finding(before, &now->list[i])) {
+            log_warning("check.failed", "cluster=%s msg=\"%s\"", watch->cluster,
+                        finding_format(&now->list[i], watch->cluster, text, sizeof text));
+        }
+    }
+    for (unsigned i = 0; i < before->n; i++) {
+        const struct finding *finding = &before->list[i];
+        if (is_serious(finding) && !has_finding(now, finding)) {
+            log_info("check.cleared", "cluster=%s msg=\"no longer found: %s%s%s\"", watch->cluster,
+                     finding->node, finding->node[0] == '\0' ? "" : ": ", finding->what);
+        }
+    }
+}
+
+static bool is_steady(const struct core *core)
+{
+    return core != NULL && core->record.adopted && !core->record.released &&
+           !record_is_unsettled(&core->record);
+}
+
+/* Returns the cluster, or NULL if the result is void: a check that overlaps a failover sees its side effects. */
+static const struct core *end_job(struct watch *watch, struct job *job, const struct finding *findings,
+                                  unsigned n)
+{
+    const struct monitor_options *options = &watch->monitor->options;
+    const struct core *core =
+        options->membership->is_stopping ? NULL : clusters_find(options->clusters, watch->cluster);
+    job->is_running = false;
+    if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
+        job->due_ms = 0;
+        return NULL;
+    }
+    return core;
+}
+
+/* Takes over @problems. */
+static void keep_result(struct watch *watch, struct job *job, struct problems problems)
+{
+    for (unsigned i = 0; i < problems.n; i++) {
+        if (is_serious(&problems.list[i]) && job->due_ms > job->started_ms + RETRY_MS) {
+            job->due_ms = job->started_ms + RETRY_MS;
+        }
+    }
+    if (watch->monitor->options.membership->is_leader) {
+        log_changes(watch, &job->problems, &problems);
+    }
+    free(job->problems.list);
+    job->problems = problems;
+    job->ended_ms = clock_now_ms();
+    tell_peers(watch);
+}
+
+static void on_nodes_checked(void *data, const struct finding *findings, unsigned n)
+{
+    struct watch *watch = data;
+    const struct core *core = end_job(watch, &watch->nodes, findings, n);
+    if (core == NULL) {
+        return;
+    }
+    /* A node that does not answer is probably going down, which the probes report. It counts here only if it
+     * refuses new connections twice in a row while the probes' old ones work. */
+    struct problems problems = {.list = allocate((n + 1) * sizeof *findings)};
+    nodeset silent = 0;
+    for (unsigned i = 0; i < n; i++) {
+        uint32_t node = findings[i].is_silent ? record_find(&core->record, findings[i].node) : NO_NODE;
+        silent |= node == NO_NODE ? 0 : NODE_BIT(node);
+        if (node == NO_NODE || (watch->silent & NODE_BIT(node)) != 0) {
+            problems.list[problems.n++] = findings[i];
+        } else {
+            watch->nodes.due_ms = clock_now_ms() + RETRY_MS;
+        }
+    }
+    watch->silent = silent;
+    keep_result(watch, &watch->nodes, problems);
+}
+
+static void on_hooks_checked(void *data, const struct finding *findings, unsigned n)
+{
+    struct watch *watch = data;
+    if (end_job(watch, &watch->hooks, findings, n) != NULL) {
+        keep_result(
+            watch, &watch->hooks,
+            (struct problems){.n = n, .list = n == 0 ? NULL : allocate_copy(findings, n * sizeof *findings)});
+    }
+}
+
+/* --- Schedule */
+
+/* @latest_ms: when a job of this kind was last started for any cluster. */
+static bool start_job(struct job *job, uint64_t *latest_ms, const struct core *core, bool has_changed,
+                      uint64_t every_ms)
+{
+    uint64_t now_ms = clock_now_ms();
+    if (job->is_running || now_ms < *latest_ms + LEAST_GAP_MS || (now_ms < job->due_ms && !has_changed)) {
+        return false;
+    }
+    job->is_running = true;
+    job->started_ms = *latest_ms = now_ms;
+    job->due_ms = now_ms + every_ms;
+    job->epoch = core->record.epoch;
+    return true;
+}
+
+static nodeset find_streaming(const struct core *core, nodeset nodes)
+{
+    nodeset streaming = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct node_status status = {0};
+        if ((nodes & NODE_BIT(i)) != 0) {
+            core_node_status(core, i, &status);
+        }
+        streaming |= status.streaming ? NODE_BIT(i) : 0;
+    }
+    return streaming;
+}
+
+static void attend(struct watch *watch, const struct core *core)
+{
+    struct monitor *monitor = watch->monitor;
+    const struct monitor_options *options = &monitor->options;
+    nodeset nodes = recheck_nodes(core), streaming = find_streaming(core, nodes);
+    /* Without the primary a failover may be about to begin, and must not compete for WAL senders or locks. */
+    bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
+    bool has_changed =
+        core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
+    bool is_old = watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
+    uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
+    every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
+    if ((is_primary_up || (is_old && nodes != 0)) &&
+        start_job(&watch->nodes, &monitor->nodes_started_ms, core, has_changed, every_ms)) {
+        watch->version = core->record.version;
+        watch->checked = nodes;
+        watch->streaming = streaming;
+        executor_recheck(options->executor, core, watch->logins, on_nodes_checked, watch);
+    }
+    /* The hooks are busy until a recovery is closed, and while a switchover is being prepared. */
+    bool are_hooks_idle = !record_is_recovering(&core->record) && core->waiting.id == 0;
+    if (is_primary_up && are_hooks_idle &&
+        start_job(&watch->hooks, &monitor->hooks_started_ms, core, false, HOOKS_EVERY_MS) &&
+        !executor_recheck_hooks(options->executor, core, on_hooks_checked, watch)) {
+        on_hooks_checked(watch, NULL, 0);
+    }
+}
+
+static void drop_forgotten(struct monitor *monitor)
+{
+    for (struct watch **at = &monitor->watches; *at != NULL;) {
+        struct watch *watch = *at;
+        const struct core *core = clusters_find(monitor->options.clusters, watch->cluster);
+        if ((core == NULL || !core->record.adopted) && !watch->nodes.is_running && !watch->hooks.is_running) {
+            *at = watch->next;
+            free_watch(watch);
+        } else {
+            at = &watch->next;
+        }
+    }
+}
+
+void monitor_tick(struct monitor *monitor)
+{
+    const struct monitor_options *options = &monitor->options;
+    drop_forgotten(monitor);
+    uint64_t first = clock_now_ms() / LEAST_GAP_MS; /* The clusters take turns at being asked first. */
+    for (unsigned i = 0; i < options->clusters->n_cores && !options->membership->is_stopping; i++) {
+        const struct core *core = options->clusters->cores[(first + i) % options->clusters->n_cores];
+        bool is_new =
+            core->record.recovery.id != 0 && clock_now_ms() < core->step_since_ms + CLIENTS_FIRST_MS;
+        if (!is_steady(core) || is_new) {
+            continue;
+        }
+        struct watch *watch = find_watch(monitor, core->cluster);
+        if (watch == NULL) {
+            watch = allocate(sizeof *watch);
+            watch->monitor = monitor;
+            watch->next = monitor->watches;
+            monitor->watches = watch;
+            (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
+        }
+        attend(watch, core);
+    }
+}
+
+void monitor_hurry(struct monitor *monitor, const char *cluster)
+{
+    struct watch *watch = find_watch(monitor, cluster);
+    if (watch != NULL) {
+        watch->nodes.due_ms = watch->hooks.due_ms = 0;
+    }
+}
+
+/* --- The rest of the interface */
+
+struct monitor *monitor_new(const struct monitor_options *options)
+{
+    struct monitor *monitor = allocate(sizeof *monitor);
+    monitor->options = *options;
+    return monitor;
+}
+
+void monitor_free(struct monitor *monitor)
+{
+    while (monitor != NULL && monitor->watches != NULL) {
+        struct watch *watch = monitor->watches;
+        monitor->watches = watch->next;
+        free_watch(watch);
+    }
+    free(monitor);
+}
+
+const struct finding *monitor_find_problem(const struct monitor *monitor, const struct core *core,
+                                           uint32_t node, unsigned effects)
+{
+    const struct watch *watch = find_watch(monitor, core->cluster);
+    for (unsigned i = 0; watch != NULL && i < watch->nodes.problems.n; i++) {
+        const struct finding *finding = &watch->nodes.problems.list[i];
+        if ((finding->effects & effects) != 0 && record_find(&core->record, finding->node) == node) {
+            return finding;
+        }
+    }
+    return NULL;
+}
+
+static bool is_connected(const struct raftlog_status *raft, uint32_t id)
+{
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        if (raft->peers[i].member.id == id) {
+            return raft->peers[i].connected;
+        }
+    }
+    return false;
+}
+
+void monitor_readiness(const struct monitor *monitor, const struct core *core,
+                       struct readiness *ret_readiness)
+{
+    const struct config *config = monitor->options.config;
+    const struct watch *watch = find_watch(monitor, core->cluster);
+    const struct peer_problem *peer_problems[RAFTLOG_MEMBERS_MAX];
+    struct raftlog_status raft;
+    raftlog_status(monitor->options.membership->raftlog, &raft);
+    struct readiness_input input = {
+        .core = core, .raft = &raft, .own_peer_address = "", .peer_problems = peer_problems};
+    for (unsigned i = 0; i < config->n_controllers; i++) {
+        if (strcmp(config->controllers[i].name, config->name) == 0) {
+            input.own_peer_address = config->controllers[i].peer;
+        }
+    }
+    if (watch != NULL) {
+        uint64_t now_ms = clock_now_ms();
+        input.is_checked = watch->nodes.ended_ms != 0 && now_ms - watch->nodes.ended_ms < STALE_MS;
+        input.nodes = watch->nodes.problems;
+        input.hooks = watch->hooks.problems;
+        for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {
+            const struct report *report = &watch->reports[i];
+            if (report->problem.text[0] != '\0' && now_ms - report->at_ms < STALE_MS &&
+                is_connected(&raft, report->from_id)) {
+                peer_problems[input.n_peer_problems++] = &report->problem;
+            }
+        }
+    }
+    readiness_judge(&input, ret_readiness);
+}

@@ -1,0 +1,238 @@
+#include "controller/service/daemon/preflight.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "controller/core/schema.h"
+#include "controller/core/status.h"
+
+/* First this controller looks, then all others at the same time. Mostly they see the same, and say nothing
+ * new. */
+
+enum {
+    OTHERS_DEADLINE_MS = 15000, /* A silent server takes 5 s; hooks have a say, too. */
+    OTHERS_FINDINGS_MAX = 200,
+};
+
+struct preflight {
+    struct preflight *next;
+    struct preflights *preflights;
+    uint64_t id;
+    json_t *spec;
+    unsigned n_asked;
+    struct raftlog_member asked[RAFTLOG_MEMBERS_MAX]; /* Who has yet to answer. */
+    unsigned n_findings, n_allocated;
+    struct finding *findings; /* Owned. */
+    executor_check_cb cb;
+    void *data;
+    uv_timer_t deadline; /* Runs while others are asked. */
+};
+
+/* Not the stamp's: a server that was restored from a backup has an old one. */
+static uint32_t epoch_of(const struct preflights *preflights, const struct spec *spec)
+{
+    const struct core *core = clusters_find(preflights->clusters, spec->settings.cluster);
+    return core != NULL && core->record.adopted ? core->record.epoch : 0;
+}
+
+/* --- At the leader. */
+
+static void on_closed(uv_handle_t *handle)
+{
+    free(handle->data);
+}
+
+static void finish(struct preflight *it)
+{
+    struct preflight **at = &it->preflights->running;
+    while (*at != it) {
+        at = &(*at)->next;
+    }
+    *at = it->next;
+    it->cb(it->data, it->findings, it->n_findings);
+    free(it->findings);
+    json_decref(it->spec);
+    uv_close((uv_handle_t *)&it->deadline, on_closed);
+}
+
+/* What another controller found, unless it is known. */
+static void add_theirs(struct preflight *it, const char *controller, const struct finding *theirs)
+{
+    bool is_known = it->n_findings == it->n_allocated;
+    for (unsigned i = 0; i < it->n_findings; i++) {
+        is_known |= strcmp(it->findings[i].node, theirs->node) == 0 &&
+                    strcmp(it->findings[i].what, theirs->what) == 0;
+    }
+    if (!is_known) {
+        struct finding *finding = &it->findings[it->n_findings++];
+        *finding = *theirs;
+        (void)snprintf(finding->what, sizeof finding->what, "from controller %s: %.195s", controller,
+                       theirs->what);
+    }
+}
+
+static void add_silent(struct preflight *it, const char *controller)
+{
+    struct finding finding = {.level = FINDING_WARNING,
+                              .mend = "Start pgregentd on that host, and run the check again."};
+    (void)snprintf(finding.what, sizeof finding.what, "controller %s does not answer", controller);
+    if (it->n_findings < it->n_allocated) {
+        it->findings[it->n_findings++] = finding;
+    }
+}
+
+/* From the probes: a query of the check's own would hang with the disk. No error, so that `apply` can remove the node. */
+static void add_missing_data(struct preflight *it)
+{
+    const char *cluster = json_string_value(json_object_get(json_object_get(it->spec, "settings"), "cluster"));
+    const struct core *core = cluster != NULL ? clusters_find(it->preflights->clusters, cluster) : NULL;
+    for (uint32_t i = 0; core != NULL && i < NODES_MAX; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        if (status.latest != NULL && status.latest->observation.missing_data[0] != '\0') {
+            struct finding *finding = &it->findings[it->n_findings++];
+            *finding = (struct finding){
+                .level = FINDING_WARNING,
+                .mend = "Check its mounts and disks. If data is lost there, run \"pgregent node reclone\"."};
+            (void)memcpy(finding->node, core->record.nodes[i].spec.name, sizeof finding->node);
+            (void)memcpy(finding->what, status.latest->observation.missing_data, sizeof finding->what);
+        }
+    }
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct preflight *it = timer->data;
+    for (unsigned i = 0; i < it->n_asked; i++) {
+        add_silent(it, it->asked[i].name);
+    }
+    finish(it);
+}
+
+static void on_own(void *data, const struct finding *findings, unsigned n_findings)
+{
+    struct preflight *it = data;
+    struct raftlog_status status = {0};
+    if (!it->preflights->membership->is_stopping) {
+        raftlog_status(it->preflights->membership->raftlog, &status);
+    }
+    it->n_findings = n_findings;
+    it->n_allocated = n_findings + NODES_MAX + OTHERS_FINDINGS_MAX;
+    it->findings = allocate(it->n_allocated * sizeof *findings);
+    (void)memcpy(it->findings, findings, n_findings * sizeof *findings);
+    if (!it->preflights->membership->is_stopping) {
+        add_missing_data(it);
+    }
+    for (unsigned i = 0; i < status.n_peers; i++) {
+        const struct raftlog_member *member = &status.peers[i].member;
+        if (peers_send(it->preflights->peers, member->id,
+                       json_pack("{s:s, s:I, s:O}", "kind", "check", "id", (json_int_t)it->id, "spec",
+                                 it->spec)) == ERR_OK) {
+            it->asked[it->n_asked++] = *member;
+        } else {
+            add_silent(it, member->name);
+        }
+    }
+    if (it->n_asked == 0) {
+        finish(it);
+    } else {
+        (void)uv_timer_start(&it->deadline, on_deadline, OTHERS_DEADLINE_MS, 0);
+    }
+}
+
+static void take_answer(struct preflight *it, uint32_t from_id, const json_t *findings)
+{
+    unsigned from = 0;
+    while (from < it->n_asked && it->asked[from].id != from_id) {
+        from++;
+    }
+    if (from == it->n_asked) {
+        return;
+    }
+    size_t i;
+    const json_t *json;
+    json_array_foreach(findings, i, json)
+    {
+        struct finding finding = {0};
+        struct error err;
+        if (fields_decode(&finding_schema, json, &finding, &err) == ERR_OK) {
+            add_theirs(it, it->asked[from].name, &finding);
+        }
+    }
+    it->asked[from] = it->asked[--it->n_asked];
+    if (it->n_asked == 0) {
+        finish(it);
+    }
+}
+
+void preflight_start(struct preflights *preflights, const struct spec *spec, executor_check_cb cb, void *data)
+{
+    struct preflight *it = allocate(sizeof *it);
+    *it = (struct preflight){.next = preflights->running,
+                             .preflights = preflights,
+                             .id = ++preflights->next_id,
+                             .spec = fields_encode(&spec_schema, spec),
+                             .cb = cb,
+                             .data = data};
+    preflights->running = it;
+    (void)uv_timer_init(preflights->loop, &it->deadline);
+    it->deadline.data = it;
+    executor_check_in_epoch(preflights->executor, spec, epoch_of(preflights, spec), true, on_own, it);
+}
+
+void preflight_stop(struct preflights *preflights)
+{
+    for (struct preflight *it = preflights->running, *next; it != NULL; it = next) {
+        next = it->next;
+        if (uv_is_active((uv_handle_t *)&it->deadline)) { /* Else its own check ends soon. */
+            finish(it);
+        }
+    }
+}
+
+/* --- At the others. */
+
+struct visit {
+    struct preflights *preflights;
+    uint32_t leader_id;
+    json_int_t id;
+};
+
+static void on_asked(void *data, const struct finding *findings, unsigned n_findings)
+{
+    struct visit *visit = data;
+    json_t *problems = json_array();
+    for (unsigned i = 0; i < n_findings; i++) {
+        if (findings[i].level != FINDING_OK) {
+            (void)json_array_append_new(problems, fields_encode(&finding_schema, &findings[i]));
+        }
+    }
+    (void)peers_send(visit->preflights->peers, visit->leader_id,
+                     json_pack("{s:s, s:I, s:o}", "kind", "checked", "id", visit->id, "findings", problems));
+    free(visit);
+}
+
+/* --- Both. */
+
+void preflight_take(struct preflights *preflights, uint32_t from_id, const char *kind, const json_t *json)
+{
+    json_int_t id = json_integer_value(json_object_get(json, "id"));
+    struct spec spec;
+    struct error err;
+    if (strcmp(kind, "checked") == 0) {
+        for (struct preflight *it = preflights->running; it != NULL; it = it->next) {
+            if (it->id == (uint64_t)id) {
+                take_answer(it, from_id, json_object_get(json, "findings"));
+                return;
+            }
+        }
+    } else if (!preflights->membership->is_stopping &&
+               fields_decode(&spec_schema, json_object_get(json, "spec"), &spec, &err) == ERR_OK) {
+        struct visit *visit = allocate(sizeof *visit);
+        *visit = (struct visit){.preflights = preflights, .leader_id = from_id, .id = id};
+        executor_check_in_epoch(preflights->executor, &spec, epoch_of(preflights, &spec), false, on_asked,
+                                visit);
+    }
+}

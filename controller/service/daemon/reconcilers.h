@@ -1,0 +1,39 @@
+/* Runs all reconcilers (controller/reconcilers/reconciler.h). */
+#ifndef DAEMON_RECONCILERS_H
+#define DAEMON_RECONCILERS_H
+
+#include "controller/reconcilers/reconciler.h"
+
+struct reconcilers;
+
+/* @host is copied. */
+struct reconcilers *reconcilers_new(const struct reconciler_host *host);
+
+/* Call it after the executor has closed. */
+void reconcilers_free(struct reconcilers *reconcilers);
+
+void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core);
+void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster);
+void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
+                        struct reconciler_report *report);
+
+/* @done is called once, when all are prepared. */
+void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
+                                    void (*done)(void *ctx), void *ctx);
+
+/* Is @name one that --skip-hook can name? */
+bool reconcilers_include(const char *name);
+
+/* @ret_why is the reason of the first reconciler that objects, apart from those in the comma-separated @skipped. */
+bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
+                                const char *skipped, char *ret_why, size_t size);
+
+/* Returns false, without calling @done, if the request is for the core. */
+bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,
+                              const struct request *request, reconciler_reply_cb done, void *ctx);
+
+/* Calls @done once, when the findings of every reconciler are fresh. */
+void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *core, void (*done)(void *ctx),
+                         void *ctx);
+
+#endif

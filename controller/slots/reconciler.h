@@ -1,8 +1,0 @@
-#ifndef SLOTS_RECONCILER_H
-#define SLOTS_RECONCILER_H
-
-#include "controller/reconcile/reconciler.h"
-
-extern const struct reconciler slots_reconciler;
-
-#endif
