@@ -2,7 +2,7 @@
  *
  * Release 0.2.0 had an auth_query and the entry `*` instead. Only a restart gets rid of them: a reload keeps both, and
  * PgBouncer 1.18 dies when a role that it has looked up logs in by the auth_file. The primary's agent then drops the
- * query's function (agent/old_lookup.c). */
+ * query's function (agent/process/old_lookup.c). */
 #include "cluster/pool_lists.h"
 
 #include <signal.h>

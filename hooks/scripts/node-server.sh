@@ -318,7 +318,7 @@ stop_at_once() {
     [[ -z $node_service ]] || systemctl stop --no-block "$node_service"
 }
 
-# As archive_disown() in agent/archive.c: after a promotion, the node archives nothing that it has from an earlier role.
+# As archive_disown() in agent/worker/archive.c: after a promotion, the node archives nothing that it has from an earlier role.
 disown_wal() {
     local file statuses=$node_data/pg_wal/archive_status
     [[ $(show_setting archive_mode) == on ]] || return 0

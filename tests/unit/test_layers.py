@@ -11,12 +11,15 @@ LAYERS = [
     "base",
     "cluster yaml raftlog web",
     "health hooks agent setup",
-    "cli controller/core",
-    "controller/service/config controller/act/action controller/core/format1",
-    "controller/act/steps controller/reconcilers",
+    "agent/worker cli controller/core",
+    "agent/process controller/service/config controller/act/action controller/core/format1",
+    "controller/act/steps",
     "controller/diagnosis/check",
-    "controller/act/executor controller/service/api controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads controller/reconcilers/restart"
-    " controller/reconcilers/agents controller/reconcilers/path controller/reconcilers/fitness",
+    "controller/diagnosis controller/act/executor",
+    "controller/reconcilers",
+    "controller/service/api controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
+    " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
+    " controller/reconcilers/fitness",
     "controller/service/daemon",
 ]
 # These use the product, and the product does not use them.

@@ -15,7 +15,7 @@ struct archiver_hold {
     struct agent_call call;
 };
 
-/* Has the node's agent hold the archiver (agent/archiver.h), and waits for its file. Needs action->look. Never fails for
+/* Has the node's agent hold the archiver (agent/worker/archiver.h), and waits for its file. Needs action->look. Never fails for
  * the agent: `demote` then waits for the file. If no stop follows, the agent lets the archiver go on. */
 void run_hold_archiver(struct action *action, int step);
 

@@ -85,7 +85,7 @@ static json_t *list_peers(const struct watch *watch)
     return peers;
 }
 
-/* For agent/routing.h. */
+/* For agent/process/routing.h. */
 static json_t *compose_view(const struct core *core, uint32_t node, json_t *peers)
 {
     const struct record *record = &core->record;
@@ -133,7 +133,7 @@ static bool is_startable(const struct core *core, uint32_t node)
            !(record_is_unsettled(record) && node == record->primary && core->fence_required);
 }
 
-/* For agent/restarter.c. */
+/* For agent/process/restarter.c. */
 static void add_orders(json_t *view, const struct contact *contact, bool starts, bool is_startable)
 {
     (void)json_object_set_new(view, "start", json_boolean(starts));
@@ -175,7 +175,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
                                       .arguments =
                                           compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     add_orders(order.arguments, contact, starts, is_startable(core, node));
-    (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/revocations.h. */
+    (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/process/revocations.h. */
     (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
     contact->is_wanted = false;
     contact->told_view = view;

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "agent/fork.h"
-#include "agent/kept.h"
-#include "agent/waldump.h"
+#include "agent/worker/fork.h"
+#include "agent/worker/kept.h"
+#include "agent/worker/waldump.h"
 #include "base/json_stream.h"
 
 enum { FORK_LSN = 0x100 };

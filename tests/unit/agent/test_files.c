@@ -7,12 +7,12 @@
 #include <cmocka.h>
 
 #include "agent/config.h"
-#include "agent/copy.h"
 #include "agent/postmaster.h"
-#include "agent/program.h"
 #include "agent/settings.h"
-#include "agent/unit.h"
-#include "agent/wal.h"
+#include "agent/worker/copy.h"
+#include "agent/worker/program.h"
+#include "agent/worker/unit.h"
+#include "agent/worker/wal.h"
 #include "base/file.h"
 
 static char directory[] = "/tmp/pgregent-agent-XXXXXX";

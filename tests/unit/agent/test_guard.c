@@ -6,8 +6,8 @@
 #include <cmocka.h>
 
 #include "agent/files.h"
-#include "agent/guard.h"
-#include "agent/routes.h"
+#include "agent/process/guard.h"
+#include "agent/process/routes.h"
 
 #define PEERS                                                                                                \
     "'peers': [{'name': 'pg1', 'address': 'a:1', 'server': 'a 5432'}, {'name': 'pg2', 'address': 'b:1', 'server': 'b 5432'}, {'name': 'pg3', 'address': 'c:1', 'server': 'c 5432'}]"

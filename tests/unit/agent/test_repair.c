@@ -7,11 +7,11 @@
 #include <cmocka.h>
 
 #include "agent/activity.h"
-#include "agent/archiver.h"
-#include "agent/backoff.h"
-#include "agent/places.h"
-#include "agent/proof.h"
-#include "agent/source.h"
+#include "agent/worker/archiver.h"
+#include "agent/worker/backoff.h"
+#include "agent/worker/places.h"
+#include "agent/worker/proof.h"
+#include "agent/worker/source.h"
 
 #define NO_CHECKPOINT "pg_rewind: error: could not find previous WAL record at 0/3000100"
 #define NO_SEGMENT    "pg_rewind: error: could not open file \"/d/pg_wal/000000010000000000000003\": "

@@ -1,0 +1,67 @@
+/* pgregent-agent: what its parts share. One libuv loop serves controllers (control.c) and health checks
+ * (health.c), guards PgBouncer (pooler.c) and watches for the end of the server (restarter.c). Everything that changes
+ * the node happens in worker processes (job.h). */
+#ifndef AGENT_AGENT_H
+#define AGENT_AGENT_H
+
+#include <jansson.h>
+
+#include "agent/config.h"
+#include "agent/process/routing.h"
+#include "base/tls.h"
+
+struct agent {
+    uv_loop_t *loop;
+    struct agent_config config;
+    struct tls_context *tls;        /* Mutual. */
+    struct tls_context *public_tls; /* For health checks; NULL unless they use TLS. */
+};
+
+/* Listens for controllers and for the cluster's other agents. */
+int control_open(struct agent *agent, struct error *err);
+
+/* The certificates have changed: every peer has to show its own again. */
+void control_disconnect_all(void);
+
+/* The other agents that are connected to this one. */
+bool control_has_peers(void);
+void control_tell_peers(const json_t *report);
+
+void health_open(struct agent *agent);
+
+/* The arguments of a `status` request. */
+void health_hear_controller(const json_t *view);
+
+const struct routing *health_routing(void);
+uint64_t health_awake_ms(void); /* When the agent started, or last came out of a stall. */
+bool health_is_connected(void); /* To the local server, right now. */
+
+/* At the start, and after each reload. */
+void pooler_configure(struct agent *agent);
+
+/* Keeps PgBouncer's users and databases. Every second. */
+void pools_tick(const struct agent *agent);
+
+/* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
+void own_roles_tick(const struct agent *agent);
+
+/* Drops the password lookup of release 0.2.0. Every second, and with the reports to and from the other agents. */
+void old_lookup_tick(const struct agent *agent);
+void old_lookup_report(json_t *report);
+void old_lookup_hear_peer(const char *name, const json_t *report);
+
+/* Every second, and with the arguments of each `status` request that is current. */
+void restarter_tick(struct agent *agent);
+void restarter_hear_controller(struct agent *agent, const json_t *view);
+
+/* Every second. */
+void space_tick(const struct agent *agent);
+bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */
+
+/* For the answer to `status`; NULL if there is nothing to tell. */
+json_t *pooler_describe(void);
+json_t *restarter_describe(void);
+json_t *restarter_describe_startup(void);
+json_t *space_describe(void);
+
+#endif

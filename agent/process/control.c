@@ -1,0 +1,227 @@
+/* The port for controllers. The handshake admits any certificate of the CA, and on_opened() decides who may stay. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "agent/lock.h"
+#include "agent/process/agent.h"
+#include "agent/process/operation.h"
+#include "agent/process/revocations.h"
+#include "agent/worker/archiver.h"
+#include "agent/worker/kept.h"
+#include "agent/worker/verbs.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+#include "base/memory.h"
+#include "cluster/agent_protocol.h"
+
+enum {
+    HANDSHAKES_MAX = 32, /* The oldest gives way, so strangers cannot keep a controller out by waiting. */
+    CLIENTS_MAX = 128,
+    REFUSAL_LOG_EVERY_MS = 10000,
+};
+
+enum kind { KIND_UNKNOWN, KIND_CONTROLLER, KIND_PEER, KIND_DISMISSED };
+
+struct client {
+    struct client *next; /* Newest first. */
+    struct agent *agent;
+    struct tls_stream stream;
+    struct json_reader reader;
+    enum kind kind;
+    struct operation *operation; /* For its request, if one is running. */
+    uint64_t told_discarded;     /* For kept_describe(). */
+};
+
+static uv_tcp_t listener;
+static struct client *clients;
+
+static void dismiss(struct client *client)
+{
+    client->kind = KIND_DISMISSED;
+    tls_stream_close(&client->stream, NULL);
+}
+
+static void log_refusal(const char *why)
+{
+    static uint64_t next_ms;
+    if (clock_now_ms() >= next_ms) {
+        next_ms = clock_now_ms() + REFUSAL_LOG_EVERY_MS;
+        log_warning("connection.refused", "message=\"%s\" msg=\"refused a connection\"", why);
+    }
+}
+
+static void on_answer(void *data, const json_t *answer)
+{
+    struct client *client = data;
+    client->operation = NULL;
+    json_stream_write(&client->stream, answer);
+}
+
+static void fail(struct client *client, enum agent_code code, const char *why)
+{
+    json_t *answer = json_pack("{s:i, s:s++}", "code", code, "output", client->agent->config.node, ": ", why);
+    on_answer(client, answer);
+    json_decref(answer);
+}
+
+static void answer_status(struct client *client)
+{
+    json_t *answer =
+        json_pack("{s:i, s:{s:s, s:o*, s:o*, s:o*, s:o*}}", "code", AGENT_DONE, "result", "version",
+                  PGREGENT_VERSION, "progress", lock_read_progress(client->agent->config.state_dir), "server",
+                  restarter_describe(), "pooler", pooler_describe(), "disk", space_describe());
+    (void)json_object_set_new(json_object_get(answer, "result"), "startup", restarter_describe_startup());
+    (void)json_object_set_new(json_object_get(answer, "result"), "suspect",
+                              archiver_describe_suspects(&client->agent->config));
+    json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
+    if (discarded != NULL) {
+        (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);
+    }
+    on_answer(client, answer);
+    json_decref(answer);
+}
+
+static bool on_request(void *data, json_t *request)
+{
+    struct client *client = data;
+    const struct agent_config *config = &client->agent->config;
+    const char *verb = json_text_at(request, "verb");
+    struct error err = {0};
+    if (client->operation != NULL) {
+        dismiss(client);
+        return false;
+    }
+    if (strcmp(json_text_at(request, "cluster"), config->cluster) != 0 ||
+        strcmp(json_text_at(request, "node"), config->node) != 0) {
+        fail(client, AGENT_REFUSED, "the request is for another node or cluster. Nothing was changed");
+    } else if (strcmp(verb, "status") == 0) {
+        revocations_hear_controller(config, json_object_get(request, "arguments"));
+        health_hear_controller(json_object_get(request, "arguments"));
+        answer_status(client);
+    } else if (!verb_exists(verb)) {
+        fail(client, AGENT_REFUSED,
+             "pgregent-agent " PGREGENT_VERSION " does not know this request. Upgrade it");
+    } else {
+        client->operation = operation_start(client->agent->loop, config, request, on_answer, client, &err);
+        if (client->operation == NULL) {
+            fail(client, AGENT_TRY_LATER, err.message);
+        }
+    }
+    return true;
+}
+
+static bool is_peer(const struct client *client, const struct tls_identity *peer)
+{
+    char name[TLS_AGENT_NAME_SIZE];
+    return peer->is_agent && tls_stream_is_for(&client->stream, tls_agent_name(client->agent->config.cluster,
+                                                                               peer->name, name));
+}
+
+static void on_opened(struct tls_stream *stream)
+{
+    struct client *client = stream->data;
+    struct tls_identity peer;
+    tls_stream_peer(stream, &peer);
+    bool is_of_group = strcmp(peer.group, client->agent->config.group) == 0;
+    if (is_of_group && peer.role == TLS_ROLE_CONTROLLER && tls_stream_speaks(stream, AGENT_PROTOCOL)) {
+        client->kind = KIND_CONTROLLER;
+    } else if (is_of_group && is_peer(client, &peer) && tls_stream_speaks(stream, AGENT_PEER_PROTOCOL)) {
+        client->kind = KIND_PEER;
+    } else {
+        log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
+                         client->agent->config.group));
+        fail(client, AGENT_REFUSED, "the agent accepts requests only from the controllers of its group");
+        dismiss(client);
+        return;
+    }
+    tls_stream_settle(stream);
+}
+
+static void on_received(struct tls_stream *stream, const void *bytes, size_t length)
+{
+    struct client *client = stream->data;
+    if (client->kind != KIND_CONTROLLER ||
+        !json_reader_feed(&client->reader, bytes, length, on_request, client)) {
+        dismiss(client);
+    }
+}
+
+static void on_closed(struct tls_stream *stream, const struct error *why)
+{
+    struct client *client = stream->data, **link = &clients;
+    if (client->kind == KIND_UNKNOWN && why->code == ERR_REJECTED) {
+        log_refusal(why->message);
+    }
+    if (client->operation != NULL) {
+        operation_abandon(client->operation);
+    }
+    while (*link != client) {
+        link = &(*link)->next;
+    }
+    *link = client->next;
+    json_reader_release(&client->reader);
+    free(client);
+}
+
+static void make_room(void)
+{
+    unsigned n_handshakes = 0, n = 0;
+    for (struct client *client = clients; client != NULL; client = client->next) {
+        if (client->kind == KIND_UNKNOWN ? ++n_handshakes >= HANDSHAKES_MAX
+                                         : client->operation == NULL && ++n >= CLIENTS_MAX) {
+            dismiss(client);
+        }
+    }
+}
+
+static void on_connection(uv_stream_t *server, int status)
+{
+    static const struct tls_callbacks callbacks = {on_opened, on_received, on_closed};
+    static const struct tls_stream_options options = {.timeout_ms = 5000, .silence_ms = 10000};
+    if (status == 0) {
+        struct client *client = allocate(sizeof *client);
+        make_room();
+        *client = (struct client){.next = clients, .agent = server->data, .stream.data = client};
+        clients = client;
+        tls_stream_accept(&client->stream, client->agent->tls, server, &options, &callbacks);
+    }
+}
+
+int control_open(struct agent *agent, struct error *err)
+{
+    struct sockaddr_storage address;
+    (void)listen_address_parse(agent->config.listen, &address);
+    (void)uv_tcp_init(agent->loop, &listener);
+    listener.data = agent;
+    int rv = uv_tcp_bind(&listener, (const struct sockaddr *)&address, 0);
+    rv = rv == 0 ? uv_listen((uv_stream_t *)&listener, SOMAXCONN, on_connection) : rv;
+    return rv == 0
+               ? ERR_OK
+               : error_set(err, ERR_IO, "could not listen on %s: %s", agent->config.listen, uv_strerror(rv));
+}
+
+bool control_has_peers(void)
+{
+    const struct client *client = clients;
+    while (client != NULL && client->kind != KIND_PEER) {
+        client = client->next;
+    }
+    return client != NULL;
+}
+
+void control_tell_peers(const json_t *report)
+{
+    for (struct client *client = clients; client != NULL; client = client->next) {
+        if (client->kind == KIND_PEER) {
+            json_stream_write(&client->stream, report);
+        }
+    }
+}
+
+void control_disconnect_all(void)
+{
+    for (struct client *client = clients; client != NULL; client = client->next) {
+        dismiss(client);
+    }
+}

@@ -1,0 +1,218 @@
+/* Collects the evidence for routing.h: samples the server every second and before each answer, exchanges reports
+ * with the other agents, and keeps what has to survive a restart. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "agent/process/agent.h"
+#include "agent/process/health_server.h"
+#include "agent/process/peers.h"
+#include "agent/process/sampler.h"
+#include "agent/process/storage.h"
+#include "base/clock.h"
+#include "cluster/storage_report.h"
+
+#define MEMORY_FILE "cluster.json"
+
+enum {
+    TICK_MS = 1000,
+    SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
+    DRAIN_MS = 500,
+};
+
+static struct {
+    struct agent *agent;
+    struct routing routing;
+    struct sampler sampler;
+    uv_timer_t timer;
+    json_t *saved;
+    struct {
+        uv_work_t work;
+        char path[PATH_MAX];
+        char *text; /* Not NULL while it is being written. */
+        int error;
+    } saving;
+    uint64_t ticked_ms, sampled_ms, deaf_until_ms, awake_ms;
+    bool is_report_due, was_primary;
+} health;
+
+static bool serves_checks(void)
+{
+    return *health.agent->config.health_listen != '\0';
+}
+
+/* After the process or its host was paused, the sockets hold messages from before, which would pass for new. */
+static bool is_deaf(void)
+{
+    uint64_t now = clock_now_ms();
+    if (now - health.ticked_ms > TICK_MS + EVIDENCE_MS) {
+        health.ticked_ms = health.awake_ms = now;
+        health.deaf_until_ms = now + DRAIN_MS;
+    }
+    return now < health.deaf_until_ms;
+}
+
+static void save(void);
+
+static void write_memory(uv_work_t *work)
+{
+    (void)work;
+    health.saving.error = file_replace(health.saving.path, health.saving.text, true) ? 0 : errno;
+}
+
+static void on_saved(uv_work_t *work, int status)
+{
+    (void)work;
+    (void)status;
+    if (health.saving.error != 0) {
+        log_warning("health.failed", "message=\"%s\" msg=\"could not write %s\"",
+                    strerror(health.saving.error), health.saving.path);
+    }
+    free(health.saving.text);
+    health.saving.text = NULL;
+    save();
+}
+
+/* In a thread: a hung disk causes the very failover after which the pooler has to close. */
+static void save(void)
+{
+    if (health.saving.text != NULL) {
+        return;
+    }
+    json_t *state = routing_save(&health.routing);
+    health.saving.text = json_equal(state, health.saved) ? NULL : json_dumps(state, JSON_COMPACT);
+    if (health.saving.text != NULL) {
+        (void)text_format(health.saving.path, PATH_MAX, "%s/" MEMORY_FILE, health.agent->config.state_dir);
+        (void)uv_queue_work(health.agent->loop, &health.saving.work, write_memory, on_saved);
+    }
+    json_decref(health.saved);
+    health.saved = state;
+}
+
+static void on_sample(void)
+{
+    uint64_t now = health.sampled_ms = clock_now_ms();
+    bool is_primary = routing_is_primary(&health.routing, now);
+    health_server_answer(&health.routing);
+    if (is_primary != health.was_primary && serves_checks()) {
+        log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"",
+                 is_primary ? "yes" : "no", health.routing.local.epoch, is_primary ? 200 : 503);
+    }
+    if (health.is_report_due || is_primary != health.was_primary) {
+        json_t *report = routing_describe(&health.routing, now);
+        old_lookup_report(report);
+        control_tell_peers(report);
+        json_decref(report);
+    }
+    health.is_report_due = false;
+    health.was_primary = is_primary;
+}
+
+static void on_request(void)
+{
+    if (clock_now_ms() - health.sampled_ms < SAMPLE_KEPT_MS) {
+        health_server_answer(&health.routing);
+    } else {
+        sampler_ask(&health.sampler);
+    }
+}
+
+static void on_peer(const char *name, const json_t *state)
+{
+    uint32_t epoch = health.routing.primary_epoch;
+    if (!is_deaf()) {
+        routing_hear_peer(&health.routing, name, state, clock_now_ms());
+        old_lookup_hear_peer(name, state);
+    }
+    if (health.routing.primary_epoch != epoch) {
+        save();
+    }
+}
+
+void health_hear_controller(const json_t *view)
+{
+    if (is_deaf()) {
+        /* The nodes' addresses are sent only once, and do not age. */
+        json_t *peers = json_pack("{s:O*}", "peers", json_object_get(view, "peers"));
+        routing_hear_controller(&health.routing, peers, clock_now_ms());
+        json_decref(peers);
+    } else {
+        routing_hear_controller(&health.routing, view, clock_now_ms());
+        restarter_hear_controller(health.agent, view);
+    }
+    save();
+}
+
+const struct routing *health_routing(void)
+{
+    return &health.routing;
+}
+
+uint64_t health_awake_ms(void)
+{
+    (void)is_deaf();
+    return health.awake_ms;
+}
+
+bool health_is_connected(void)
+{
+    return health.sampler.session != NULL && health.routing.local.is_running;
+}
+
+/* Returns whether the controllers have to be told something, or that it is over. */
+static bool look_at_storage(void)
+{
+    struct storage_finding finding = storage_tick(health.agent->loop, health.agent->config.data_dir);
+    struct sampler *sampler = &health.sampler;
+    health.routing.lacks_data = finding.lacks_data;
+    const char *fault =
+        finding.kind != NULL ? TEXT("/%s/%u/%u", finding.kind, finding.oid, finding.number) : "";
+    (void)text_format(sampler->name, sizeof sampler->name, AGENT_SESSION_NAME "%s%s%s", fault,
+                      finding.is_wal_busy ? REPORT_WAL_BUSY : "",
+                      finding.is_data_busy ? REPORT_DATA_BUSY : "");
+    return finding.kind != NULL || strcmp(sampler->name, sampler->session_name) != 0;
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    (void)timer;
+    (void)is_deaf();
+    health.ticked_ms = clock_now_ms();
+    if (serves_checks()) {
+        health_server_open(health.agent, on_request);
+    }
+    if (serves_checks() || *health.agent->config.pooler_routes != '\0') {
+        peers_maintain(health.agent, &health.routing, on_peer);
+    }
+    if (look_at_storage() || serves_checks() || *health.agent->config.pooler_routes != '\0' ||
+        control_has_peers()) {
+        health.is_report_due = true;
+        sampler_ask(&health.sampler);
+    }
+    space_tick(health.agent);
+    restarter_tick(health.agent);
+    pools_tick(health.agent);
+    own_roles_tick(health.agent);
+    old_lookup_tick(health.agent);
+}
+
+void health_open(struct agent *agent)
+{
+    health.agent = agent;
+    health.routing.config = &agent->config;
+    health.sampler = (struct sampler){.loop = agent->loop,
+                                      .config = &agent->config,
+                                      .sample = &health.routing.local,
+                                      .on_sample = on_sample,
+                                      .name = AGENT_SESSION_NAME,
+                                      .session_name = AGENT_SESSION_NAME};
+    json_t *saved = json_load_file(TEXT("%s/" MEMORY_FILE, agent->config.state_dir), 0, NULL);
+    routing_load(&health.routing, saved);
+    json_decref(saved);
+    health.saved = routing_save(&health.routing);
+    health.ticked_ms = health.awake_ms = clock_now_ms();
+    (void)uv_timer_init(agent->loop, &health.timer);
+    (void)uv_timer_start(&health.timer, on_tick, TICK_MS, TICK_MS);
+    on_tick(&health.timer);
+}

@@ -1,0 +1,111 @@
+#include "agent/process/lost_hosts.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/pidfd.h>
+#include <unistd.h>
+
+#include "agent/files.h"
+#include "agent/process/reach.h"
+#include "agent/process/routes.h"
+#include "base/clock.h"
+
+enum {
+    OVERDUE_MS =
+        1200, /* An agent reports every second. After this, its server's port is tried once a second. */
+    SILENT_ATTEMPTS = 3, /* One is enough when the hook has taken the server out of the routes. */
+    ROUTES_SIZE = 64 * 1024,
+};
+
+static struct {
+    struct reach reach;
+    unsigned n_handled; /* Of reach.n_silent. */
+} hosts[NODES_MAX];
+
+/* Unlike getpeername(), SO_PEERNAME also answers while the socket is connecting. */
+static bool leads_to(int fd, const struct sockaddr_in6 *server)
+{
+    struct sockaddr_in6 peer = {0};
+    bool is_ipv6 = server->sin6_family == AF_INET6;
+    socklen_t size = is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERNAME, &peer, &size) != 0 ||
+        peer.sin6_family != server->sin6_family || peer.sin6_port != server->sin6_port) {
+        return false;
+    }
+    /* An IPv4 address lies where IPv6 has its flow label. */
+    return is_ipv6 ? memcmp(&peer.sin6_addr, &server->sin6_addr, sizeof peer.sin6_addr) == 0
+                   : peer.sin6_flowinfo == server->sin6_flowinfo;
+}
+
+/* Returns their number, or -errno. A process may borrow the sockets of another one of its user, unless Yama forbids it.
+ * Connecting to AF_UNSPEC also drops unsent data, which shutdown() would deliver if the host came back. */
+static int abort_connections(pid_t pid, const struct sockaddr_in6 *server)
+{
+    int process = pidfd_open(pid, 0);
+    DIR *directory = process < 0 ? NULL : opendir(TEXT("/proc/%d/fd", pid));
+    int n = directory == NULL ? -errno : 0;
+    for (const struct dirent *entry; directory != NULL && n >= 0 && (entry = readdir(directory)) != NULL;) {
+        if (*entry->d_name == '.') {
+            continue;
+        }
+        int fd = pidfd_getfd(process, (int)strtol(entry->d_name, NULL, 10), 0);
+        if (fd < 0) {
+            n = errno == EBADF ? n : -errno; /* It has been closed meanwhile. */
+            continue;
+        }
+        n += leads_to(fd, server) &&
+             connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof(struct sockaddr)) == 0;
+        (void)close(fd);
+    }
+    if (directory != NULL) {
+        (void)closedir(directory);
+    }
+    if (process >= 0) {
+        (void)close(process);
+    }
+    return n;
+}
+
+static void cut_off(const struct peer *peer, const struct sockaddr_in6 *server, pid_t pooler)
+{
+    static bool has_complained;
+    int n = pooler > 0 ? abort_connections(pooler, server) : 0;
+    if (n > 0) {
+        log_warning(
+            "pooler.host_lost",
+            "peer=%s connections=%d msg=\"closed PgBouncer's connections to %s, whose host is silent\"",
+            peer->name, n, peer->name);
+    } else if (n < 0 && n != -ESRCH && n != -ENOENT && !has_complained) {
+        log_warning(
+            "pooler.failed",
+            "message=\"%s\" msg=\"cannot close PgBouncer's connections to %s; the hook will do that\"",
+            strerror(-n), peer->name);
+        has_complained = true;
+    }
+}
+
+static bool is_routed(const struct routing *routing, const struct peer *peer)
+{
+    static char text[ROUTES_SIZE];
+    return routes_lead_to(file_head(routing->config->pooler_routes, text, sizeof text), peer->server);
+}
+
+void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, pid_t (*find_pooler)(void))
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        const struct peer *peer = &routing->peers[i];
+        struct reach *reach = &hosts[i].reach;
+        bool is_overdue = i < routing->n_peers && clock_now_ms() - peer->heard_ms > OVERDUE_MS;
+        reach->loop = loop;
+        reach_tick(reach, is_overdue ? peer->server : "");
+        if (reach->n_silent == 0) {
+            hosts[i].n_handled = 0;
+        } else if (reach->n_silent != hosts[i].n_handled &&
+                   (reach->n_silent >= SILENT_ATTEMPTS || !is_routed(routing, peer))) {
+            hosts[i].n_handled = reach->n_silent;
+            cut_off(peer, &reach->silent_address, find_pooler());
+        }
+    }
+}

@@ -1,0 +1,16 @@
+/* Aborts PgBouncer's connections to a node whose host has gone silent.
+ *
+ * The kernel would retransmit to it for a quarter of an hour. Meanwhile each such connection keeps a client waiting and
+ * takes a place in its pool. PgBouncer's tcp_user_timeout ends them too, but also every transfer whose receiver pauses. */
+#ifndef AGENT_LOST_HOSTS_H
+#define AGENT_LOST_HOSTS_H
+
+#include <sys/types.h>
+#include <uv.h>
+
+#include "agent/process/routing.h"
+
+/* Call it several times a second. @find_pooler returns PgBouncer's process, or 0. */
+void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, pid_t (*find_pooler)(void));
+
+#endif

@@ -1,0 +1,15 @@
+/* Connections to the cluster's other agents, each of which reports its server every second. */
+#ifndef AGENT_PEERS_H
+#define AGENT_PEERS_H
+
+#include "agent/process/agent.h"
+#include "agent/process/routing.h"
+
+typedef void (*peers_state_cb)(const char *name, const json_t *state);
+
+/* Connects to those of routing->peers that are not connected, and drops all others. Call it every few seconds. */
+void peers_maintain(struct agent *agent, const struct routing *routing, peers_state_cb on_state);
+
+void peers_disconnect_all(void);
+
+#endif

@@ -1,0 +1,362 @@
+#include "agent/process/pool_lists.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "base/memory.h"
+#include "cluster/pool_lists.h"
+
+#define BLANKS      " \t\r"
+#define PLAIN_NAME  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
+#define READ_SUFFIX "_ro"
+#define UNTIL       "\"" BARRED_VERIFIER "\" ; until "
+
+enum {
+    NAME_LENGTH_MAX = 63,
+    VERIFIER_LENGTH_MAX = 512, /* Any role can give itself one that is too long for PgBouncer. */
+    BARRED_S = 24 * 3600,      /* Far beyond server_lifetime. */
+    WORD_SIZE = 1024,
+};
+
+/* --- A text with a block */
+
+struct text {
+    FILE *stream;
+    char *bytes;
+    size_t length;
+};
+
+static void text_open(struct text *text)
+{
+    text->stream = open_memstream(&text->bytes, &text->length);
+    if (text->stream == NULL) {
+        abort();
+    }
+}
+
+static char *text_close(struct text *text)
+{
+    if (fclose(text->stream) != 0) {
+        abort();
+    }
+    return text->bytes;
+}
+
+enum place { BEFORE, INSIDE, BEHIND };
+
+/* Returns whether the line stays. One that stays in the block moves behind it. */
+typedef bool (*line_cb)(void *data, const char *line, enum place place);
+
+/* @ret_before and @ret_after are left open, so that the new block can be added to the first. */
+static void take_apart(const char *text, const char *begin, const char *end, line_cb on_line, void *data,
+                       struct text *ret_before, struct text *ret_after)
+{
+    char *copy = allocate_copy(text, strlen(text) + 1), *rest = copy;
+    enum place place = BEFORE;
+    text_open(ret_before);
+    text_open(ret_after);
+    while (rest != NULL && *rest != '\0') {
+        const char *line = strsep(&rest, "\n"), *start = line + strspn(line, BLANKS);
+        if (starts_with(start, begin)) {
+            place = INSIDE;
+        } else if (starts_with(start, end)) {
+            place = place == INSIDE ? BEHIND : place;
+        } else if (on_line(data, start, place)) {
+            (void)fprintf(place == BEFORE ? ret_before->stream : ret_after->stream, "%s\n", line);
+        }
+    }
+    free(copy);
+}
+
+static char *put_together(struct text *before, struct text *after)
+{
+    (void)fputs(text_close(after), before->stream);
+    free(after->bytes);
+    return text_close(before);
+}
+
+static void add_key(json_t *set, const char *key)
+{
+    (void)json_object_set_new_nocheck(set, key, json_true());
+}
+
+/* Reads a word in @quote, in which two stand for one. Returns what follows it; NULL if it is unfinished or too long. */
+static const char *unquote(const char *at, char quote, char ret_word[WORD_SIZE])
+{
+    size_t length = 0;
+    for (at++; *at != '\0' && length < WORD_SIZE; at++) {
+        if (*at == quote && *++at != quote) {
+            ret_word[length] = '\0';
+            return at;
+        }
+        ret_word[length++] = *at;
+    }
+    return NULL;
+}
+
+static bool fits_on_line(const char *word, size_t length_max)
+{
+    for (const unsigned char *at = (const unsigned char *)word; *at != '\0'; at++) {
+        if (*at < ' ' || *at == '\x7f') {
+            return false;
+        }
+    }
+    return *word != '\0' && strlen(word) <= length_max;
+}
+
+/* --- Users
+ *
+ * PgBouncer does not forget a user who has left the file, but gives them the empty password, which its SCRAM accepts.
+ * That would open their pools to anyone, and it still has the keys to log in as them. So a role stays barred for as long
+ * as the server would admit it, and otherwise until its server connections are gone. */
+
+struct users {
+    json_t *operators; /* Names outside the block. */
+    json_t *former;    /* Names in it, and until when they stay if the catalog lacks them. */
+    int64_t now_s;
+};
+
+bool role_is_listable(const char *name)
+{
+    return fits_on_line(name, NAME_LENGTH_MAX);
+}
+
+static bool read_user(void *data, const char *line, enum place place)
+{
+    struct users *users = data;
+    char name[WORD_SIZE];
+    const char *rest = *line == '"' ? unquote(line, '"', name) : NULL;
+    if (rest != NULL && place != INSIDE) {
+        add_key(users->operators, name);
+    } else if (rest != NULL) {
+        int64_t until_s = starts_with(rest, " " UNTIL) ? strtoll(rest + strlen(" " UNTIL), NULL, 10)
+                                                       : users->now_s + BARRED_S;
+        (void)json_object_set_new_nocheck(users->former, name, json_integer(until_s));
+    }
+    return place != INSIDE;
+}
+
+/* False: it gets no line. */
+static bool begin_user(FILE *stream, const struct users *users, const char *name)
+{
+    if (!role_is_listable(name) || json_object_get(users->operators, name) != NULL) {
+        return false;
+    }
+    (void)fputc('"', stream);
+    for (; *name != '\0'; name++) {
+        (void)fprintf(stream, "%s%c", *name == '"' ? "\"" : "", *name);
+    }
+    (void)fputs("\" ", stream);
+    return true;
+}
+
+char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
+{
+    struct users users = {json_object(), json_object(), now_s};
+    struct text before, after;
+    const char *name;
+    json_t *value;
+    take_apart(text, USERS_BEGIN, USERS_END, read_user, &users, &before, &after);
+    (void)fputs(USERS_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n", before.stream);
+    json_object_foreach(roles, name, value)
+    {
+        const char *verifier = json_string_value(value);
+        bool is_usable = fits_on_line(verifier, VERIFIER_LENGTH_MAX) && strchr(verifier, '"') == NULL;
+        if (begin_user(before.stream, &users, name)) {
+            (void)fprintf(before.stream, "\"%s\"\n", is_usable ? verifier : BARRED_VERIFIER);
+        }
+    }
+    json_object_foreach(users.former, name, value)
+    {
+        int64_t until_s = json_integer_value(value);
+        if (until_s > now_s && json_object_get(roles, name) == NULL &&
+            begin_user(before.stream, &users, name)) {
+            (void)fprintf(before.stream, UNTIL "%" PRId64 "\n", until_s);
+        }
+    }
+    (void)fputs(USERS_END "\n", before.stream);
+    json_decref(users.operators);
+    json_decref(users.former);
+    return put_together(&before, &after);
+}
+
+/* --- Databases */
+
+struct entry {
+    char name[WORD_SIZE], host[WORD_SIZE], port[WORD_SIZE], dbname[WORD_SIZE];
+    bool has_other_options, is_ours;
+};
+
+struct pools {
+    json_t *operators;           /* The names of their entries, each with its database. */
+    struct entry writer, reader; /* Whose routes are copied: the first of ours, or else of theirs. */
+    bool is_in_other_section, block_needs_heading, had_wildcard;
+};
+
+/* Whatever its manual says, PgBouncer 1.18 reads no name in quotes. The last two names are the hook's. */
+bool database_is_listable(const char *name)
+{
+    return fits_on_line(name, NAME_LENGTH_MAX) && name[strspn(name, PLAIN_NAME)] == '\0' &&
+           strcmp(name, "pgbouncer") != 0 && strcmp(name, "pgregent_reload_test") != 0 &&
+           strcmp(name, "pgregent_wildcard_test") != 0;
+}
+
+/* Returns what follows the word and the blanks behind it; NULL if there is no word. */
+static const char *read_word(const char *at, const char *stops, char ret_word[WORD_SIZE])
+{
+    at += strspn(at, BLANKS);
+    size_t length = strcspn(at, stops);
+    if (*at == '\'') {
+        at = unquote(at, '\'', ret_word);
+    } else {
+        (void)snprintf(ret_word, WORD_SIZE, "%.*s", (int)length, at);
+        at += length;
+    }
+    return at == NULL || *ret_word == '\0' ? NULL : at + strspn(at, BLANKS);
+}
+
+static bool read_entry(const char *line, struct entry *entry)
+{
+    char key[WORD_SIZE], other[WORD_SIZE];
+    *entry->host = *entry->port = *entry->dbname = '\0';
+    entry->has_other_options = false;
+    line = read_word(line, BLANKS "=", entry->name);
+    if (line == NULL || *line++ != '=') {
+        return false;
+    }
+    while (line != NULL && *line != '\0') {
+        line = read_word(line, BLANKS "=", key);
+        if (line == NULL || *line != '=') {
+            break;
+        }
+        char *value = strcmp(key, "host") == 0     ? entry->host
+                      : strcmp(key, "port") == 0   ? entry->port
+                      : strcmp(key, "dbname") == 0 ? entry->dbname
+                                                   : other;
+        entry->has_other_options |= value == other;
+        line = read_word(line + 1, BLANKS, value);
+    }
+    entry->has_other_options |= line == NULL || *line != '\0';
+    return true;
+}
+
+static bool is_address(const char *word)
+{
+    return *word != '\0' && word[strspn(word, PLAIN_NAME ",:%/@")] == '\0';
+}
+
+/* As the hook sees it with PGBOUNCER_READONLY_SUFFIX. */
+static bool is_reader(const struct entry *entry)
+{
+    return ends_with(entry->name, READ_SUFFIX) && *entry->dbname != '\0' &&
+           strcmp(entry->dbname, entry->name) != 0;
+}
+
+/* An entry that the operator has added to the block, or has given an option, is theirs. */
+static bool is_as_written(const struct entry *entry)
+{
+    size_t length = strlen(entry->dbname);
+    return !entry->has_other_options && (length == 0 || (strncmp(entry->name, entry->dbname, length) == 0 &&
+                                                         strcmp(entry->name + length, READ_SUFFIX) == 0));
+}
+
+static bool read_pool(void *data, const char *line, enum place place)
+{
+    struct pools *pools = data;
+    struct entry entry;
+    if (*line == '[') {
+        pools->is_in_other_section = !starts_with(line, "[databases]");
+        pools->block_needs_heading =
+            place == BEFORE ? pools->is_in_other_section : pools->block_needs_heading;
+    }
+    if (pools->is_in_other_section || strchr("[;#%", *line) != NULL) {
+        return true;
+    }
+    if (place == INSIDE && strcmp(TEXT("%s\n", line), NO_WILDCARD) == 0) {
+        pools->had_wildcard = true;
+        return false;
+    }
+    if (!read_entry(line, &entry)) {
+        return place != INSIDE;
+    }
+    struct entry *model = is_reader(&entry) ? &pools->reader : &pools->writer;
+    entry.is_ours = place == INSIDE && is_as_written(&entry);
+    pools->had_wildcard |= entry.is_ours && strcmp(entry.name, "*") == 0;
+    bool is_better = *model->host == '\0' || (entry.is_ours && !model->is_ours);
+    if (is_better && is_address(entry.host) && is_address(entry.port)) {
+        *model = entry;
+    }
+    if (!entry.is_ours) {
+        (void)json_object_set_new_nocheck(
+            pools->operators, entry.name,
+            json_string_nocheck(*entry.dbname != '\0' ? entry.dbname : entry.name));
+    }
+    return !entry.is_ours;
+}
+
+static void add_pools(FILE *stream, const struct pools *pools, json_t *databases, const char *name)
+{
+    const struct entry *reader = *pools->reader.host != '\0' ? &pools->reader : &pools->writer;
+    const char *read_name = TEXT("%s" READ_SUFFIX, name);
+    const char *operators = json_string_value(json_object_get(pools->operators, name));
+    if (operators == NULL) {
+        (void)fprintf(stream, "%s = host=%s port=%s\n", name, pools->writer.host, pools->writer.port);
+    }
+    if ((operators == NULL || strcmp(operators, name) == 0) && database_is_listable(read_name) &&
+        json_object_get(databases, read_name) == NULL &&
+        json_object_get(pools->operators, read_name) == NULL) {
+        (void)fprintf(stream, "%s = host=%s port=%s dbname=%s\n", read_name, reader->host, reader->port,
+                      name);
+    }
+}
+
+/* Only for a name that cannot be listed: `*` also serves templates and mistyped names. */
+static void add_wildcard(FILE *stream, const struct pools *pools, json_t *databases)
+{
+    const char *name;
+    json_t *value;
+    if (json_object_get(pools->operators, "*") != NULL) {
+        return;
+    }
+    json_object_foreach(databases, name, value)
+    {
+        if (name[strspn(name, PLAIN_NAME)] != '\0' && strcmp(name, "*") != 0) {
+            (void)fprintf(stream, "* = host=%s port=%s\n", pools->writer.host, pools->writer.port);
+            return;
+        }
+    }
+    (void)fputs(pools->had_wildcard ? NO_WILDCARD : "", stream);
+}
+
+char *database_list_merge(const char *text, json_t *databases, const char *settings)
+{
+    struct pools pools = {.operators = json_object()};
+    struct text before, after;
+    const char *name;
+    json_t *value;
+    take_apart(settings, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
+    free(put_together(&before, &after));
+    pools = (struct pools){.operators = pools.operators}; /* The hook does not route those. */
+    take_apart(text, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
+    (void)fprintf(before.stream,
+                  "%s" DATABASES_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n",
+                  pools.block_needs_heading ? "[databases]\n" : "");
+    json_object_foreach(databases, name, value)
+    {
+        if (database_is_listable(name)) {
+            add_pools(before.stream, &pools, databases, name);
+        }
+    }
+    add_wildcard(before.stream, &pools, databases);
+    (void)fputs(DATABASES_END "\n", before.stream);
+    json_decref(pools.operators);
+    char *merged = put_together(&before, &after);
+    if (*pools.writer.host == '\0') {
+        free(merged);
+        return NULL;
+    }
+    return merged;
+}

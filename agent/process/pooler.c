@@ -1,0 +1,303 @@
+/* Guards this host's PgBouncer: finds out where it leads, asks guard.h, and ends the process if it has to close.
+ * gate.h keeps it from starting again until the route is right. */
+#define _GNU_SOURCE /* struct ucred */
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "agent/files.h"
+#include "agent/process/agent.h"
+#include "agent/process/gate.h"
+#include "agent/process/lost_hosts.h"
+#include "agent/process/reach.h"
+#include "agent/process/routes.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+#include "base/pg_session.h"
+
+enum {
+    TICK_MS = 200,
+    ASK_EVERY_MS = 5000, /* While the console's last answer was the right one. */
+    CONSOLE_TIMEOUT_MS = 2000,
+    ROUTES_SIZE = 64 * 1024, /* The first write pool is near the top. */
+};
+
+static struct {
+    struct agent *agent;
+    uv_timer_t timer;
+    struct guard guard;
+    struct guard written; /* What the gate says. */
+    bool has_gate, has_complained;
+    struct stat file_status;
+    struct route file;
+    /* A reload may have failed, so the process can lead elsewhere than its file. Empty: unknown. */
+    char loaded[PEER_ADDRESS_SIZE];
+    struct pg_session *session;
+    struct pg_query query;
+    bool is_asking, is_listening;
+    uint64_t asked_ms;
+    struct reach reach;
+} pooler;
+
+/* --- The process */
+
+/* The kernel accepts the connection and names the process even if that hangs. 0: none listens. */
+static pid_t find_process(void)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    struct ucred owner = {0};
+    socklen_t size = sizeof owner;
+    (void)text_format(address.sun_path, sizeof address.sun_path, "%s", pooler.agent->config.pooler_socket);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) {
+        return 0;
+    }
+    if (connect(fd, (const struct sockaddr *)&address, sizeof address) != 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &owner, &size) != 0) {
+        owner.pid = 0;
+    }
+    (void)close(fd);
+    return owner.pid;
+}
+
+static void complain(const char *what, const char *why)
+{
+    if (!pooler.has_complained) {
+        log_warning("pooler.failed", "message=\"%s\" msg=\"cannot guard PgBouncer: could not %s\"", why,
+                    what);
+    }
+    pooler.has_complained = true;
+}
+
+/* SIGKILL needs no disk, waits for no client, and means the same to every release. */
+static void end_process(void)
+{
+    char name[32];
+    pid_t pid = find_process();
+    if (pid <= 0) {
+        return;
+    }
+    if (strcmp(file_head(TEXT("/proc/%d/comm", pid), name, sizeof name), "pgbouncer\n") != 0) {
+        complain("close it", "another program listens at pooler.socket");
+    } else if (kill(pid, SIGKILL) != 0) {
+        complain("close it", strerror(errno));
+    } else {
+        *pooler.loaded = '\0';
+    }
+}
+
+/* --- Its route */
+
+static void read_file_route(void)
+{
+    static char text[ROUTES_SIZE];
+    const struct agent_config *config = &pooler.agent->config;
+    const struct stat *last = &pooler.file_status;
+    struct stat status = {0};
+    (void)stat(config->pooler_routes, &status);
+    if (status.st_ino != last->st_ino || status.st_ctim.tv_sec != last->st_ctim.tv_sec ||
+        status.st_ctim.tv_nsec != last->st_ctim.tv_nsec || clock_now_ms() - pooler.asked_ms >= ASK_EVERY_MS) {
+        pooler.file_status = status;
+        (void)routes_find(file_head(config->pooler_routes, text, sizeof text), config->pooler_database,
+                          &pooler.file);
+    }
+}
+
+/* One that does not answer keeps the route that it had. */
+static void hang_up(const struct error *err)
+{
+    if (pooler.session != NULL) {
+        pg_session_close(pooler.session);
+    }
+    pooler.session = NULL;
+    pooler.is_asking = false;
+    if (err == NULL || err->code != ERR_TIMEOUT) {
+        *pooler.loaded = '\0';
+        pooler.is_listening = err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0';
+    }
+}
+
+static void on_databases(struct pg_query *query, const struct error *err)
+{
+    if (err != NULL) {
+        hang_up(err);
+        return;
+    }
+    const PGresult *result = query->result;
+    int name = PQfnumber(result, "name"), host = PQfnumber(result, "host"), port = PQfnumber(result, "port");
+    pooler.is_asking = false;
+    pooler.is_listening = true;
+    *pooler.loaded = '\0';
+    for (int row = 0; name >= 0 && host >= 0 && port >= 0 && row < PQntuples(result); row++) {
+        if (strcmp(PQgetvalue(result, row, name), pooler.file.database) == 0) {
+            (void)text_format(pooler.loaded, sizeof pooler.loaded, "%s %s", PQgetvalue(result, row, host),
+                              PQgetvalue(result, row, port));
+        }
+    }
+}
+
+static void send_question(void)
+{
+    if (pg_session_query(pooler.session, &pooler.query, "SHOW DATABASES", CONSOLE_TIMEOUT_MS, on_databases) !=
+        ERR_OK) {
+        hang_up(NULL);
+    }
+}
+
+static void on_end(struct pg_session *session, void *data, const struct error *err)
+{
+    (void)session;
+    (void)data;
+    hang_up(err);
+}
+
+static void on_open(struct pg_session *session, void *data, const struct error *err)
+{
+    if (err != NULL) {
+        hang_up(err);
+        return;
+    }
+    pg_session_on_end(session, on_end, data);
+    send_question();
+}
+
+/* PgBouncer admits its own system user to the console without a password, under the name pgbouncer. */
+static void ask_console(void)
+{
+    char directory[PATH_SIZE_MAX];
+    struct pg_target target = {.host = directory, .dsn = "user=pgbouncer dbname=pgbouncer"};
+    pooler.is_asking = true;
+    pooler.asked_ms = clock_now_ms();
+    if (pooler.session != NULL) {
+        send_question();
+    } else if (!socket_path_parse(pooler.agent->config.pooler_socket, directory, &target.port) ||
+               pg_session_open(pooler.agent->loop, &target, CONSOLE_TIMEOUT_MS, on_open, NULL,
+                               &pooler.session) != ERR_OK) {
+        pooler.session = NULL;
+        hang_up(NULL);
+    }
+}
+
+/* The hook locks the file's directory while it runs. */
+static bool is_hook_running(void)
+{
+    int fd =
+        open(dirname(TEXT("%s", pooler.agent->config.pooler_routes)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    bool is_locked = flock(fd, LOCK_SH | LOCK_NB) != 0;
+    (void)close(fd);
+    return is_locked;
+}
+
+/* --- The verdict */
+
+static bool must_close(const struct guard *guard)
+{
+    return guard->state == GUARD_MISROUTED || guard->state == GUARD_CUT_OFF;
+}
+
+static void publish(void)
+{
+    const struct guard *guard = &pooler.guard;
+    if (pooler.has_gate && guard->state == pooler.written.state &&
+        strcmp(guard->reason, pooler.written.reason) == 0) {
+        return;
+    }
+    pooler.has_gate = gate_write(&pooler.agent->config, guard);
+    if (!pooler.has_gate) {
+        complain("write to run_dir", strerror(errno));
+        return;
+    }
+    if (must_close(guard)) {
+        log_warning("pooler.closed",
+                    "reason=%s msg=\"closing PgBouncer, so that clients try another host: %s\"",
+                    guard_state_names[guard->state], guard->reason);
+    } else if (guard->state == GUARD_OPEN) {
+        log_info("pooler.opened", "msg=\"PgBouncer may admit clients\"");
+    }
+    pooler.written = *guard;
+    pooler.has_complained = false;
+}
+
+/* PgBouncer may have run before the agent's first start, and is then left alone. */
+static void begin(void)
+{
+    if (gate_read(&pooler.agent->config, &pooler.guard)) {
+        pooler.written = pooler.guard;
+        pooler.has_gate = true;
+    } else if (find_process() != 0) {
+        pooler.guard = (struct guard){.state = GUARD_OPEN};
+    } else {
+        pooler.guard = (struct guard){.state = GUARD_UNCONFIRMED,
+                                      .reason = "nothing has confirmed its route since the host booted"};
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    const struct routing *routing = health_routing();
+    uint64_t now = clock_now_ms();
+    (void)timer;
+    read_file_route();
+    lost_hosts_tick(pooler.agent->loop, routing, find_process);
+    const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
+    bool is_misrouted = guard_is_misrouted(routing, route, now);
+    reach_tick(&pooler.reach, guard_needs_probe(routing, route) ? route : "");
+    const struct guard_facts facts = {.route = route,
+                                      .is_unreachable = pooler.reach.has_failed,
+                                      .is_hook_running = is_misrouted && is_hook_running(),
+                                      .awake_ms = health_awake_ms()};
+    bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening;
+    guard_judge(&pooler.guard, routing, &facts, now);
+    publish();
+    if (pooler.has_gate && must_close(&pooler.guard)) { /* Without the gate it would start again at once. */
+        end_process();
+    } else if (!pooler.is_asking && (is_in_doubt || now - pooler.asked_ms >= ASK_EVERY_MS)) {
+        ask_console();
+    }
+}
+
+void pooler_configure(struct agent *agent)
+{
+    if (pooler.agent == NULL) {
+        pooler.agent = agent;
+        pooler.reach.loop = agent->loop;
+        (void)uv_timer_init(agent->loop, &pooler.timer);
+    }
+    if (*agent->config.pooler_routes == '\0') {
+        (void)uv_timer_stop(&pooler.timer);
+        reach_tick(&pooler.reach, "");
+        if (pooler.has_gate) {
+            gate_remove(&agent->config);
+        }
+        pooler.has_gate = false;
+    } else if (!uv_is_active((uv_handle_t *)&pooler.timer)) {
+        begin();
+        (void)uv_timer_start(&pooler.timer, on_tick, 0, TICK_MS);
+    }
+}
+
+json_t *pooler_describe(void)
+{
+    const struct agent_config *config = &pooler.agent->config;
+    char log[4096], error[400];
+    if (*config->pooler_routes == '\0') {
+        return NULL;
+    }
+    if (pooler.guard.state != GUARD_OPEN) {
+        return json_pack("{s:s, s:o*}", "state", "closed", "reason", json_printable(pooler.guard.reason));
+    }
+    if (pooler.is_listening) {
+        return json_pack("{s:s}", "state", "open");
+    }
+    (void)pooler_log_find_error(file_tail(config->pooler_log, log, sizeof log), error, sizeof error);
+    return json_pack("{s:s, s:o*}", "state", "down", "reason", json_printable(error));
+}

@@ -1,0 +1,72 @@
+#include "agent/worker/backoff.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/json_stream.h"
+
+#define BACKOFF_FILE "backoff"
+
+enum { FIRST_PAUSE_S = 5, PAUSE_FACTOR = 4, LONGEST_PAUSE_S = 1800, COPIES_PER_PAUSE_MAX = 4 };
+
+uint64_t backoff_pause_s(uint64_t failures, uint64_t took_s)
+{
+    uint64_t pause_s = FIRST_PAUSE_S, copies = 0;
+    for (; copies + 1 < failures && pause_s < LONGEST_PAUSE_S; copies++) {
+        pause_s *= PAUSE_FACTOR;
+    }
+    pause_s = pause_s < LONGEST_PAUSE_S ? pause_s : LONGEST_PAUSE_S;
+    /* Half an hour would be no relief between copies that take all day. */
+    uint64_t relief_s = took_s * (copies < COPIES_PER_PAUSE_MAX ? copies : COPIES_PER_PAUSE_MAX);
+    return pause_s > relief_s ? pause_s : relief_s;
+}
+
+/* NULL if no copy has failed in this epoch. */
+static json_t *read_failures(const struct job *job)
+{
+    json_t *state = json_load_file(TEXT("%s/" BACKOFF_FILE, job->config->state_dir), 0, NULL);
+    if (json_count_at(state, "epoch") != job->epoch) {
+        json_decref(state);
+        return NULL;
+    }
+    return state;
+}
+
+void backoff_note_failure(struct job *job)
+{
+    if (!job->backs_off) {
+        return;
+    }
+    json_t *last = read_failures(job);
+    uint64_t failures = json_count_at(last, "failures") + 1;
+    uint64_t pause_s = backoff_pause_s(failures, (clock_now_ms() - job->started_ms) / 1000);
+    const char *cause = last_lines(job->output, 1) + strlen(job->node) + strlen(": ");
+    json_t *state = json_pack("{s:I, s:I, s:I, s:I, s:s%}", "epoch", (json_int_t)job->epoch, "failures",
+                              (json_int_t)failures, "time", (json_int_t)time(NULL), "pause",
+                              (json_int_t)pause_s, "cause", cause, strcspn(cause, "\n"));
+    (void)json_dump_file(state, TEXT("%s/" BACKOFF_FILE, job->config->state_dir), 0);
+    json_decref(state);
+    json_decref(last);
+}
+
+void backoff_require_due(struct job *job)
+{
+    json_t *state = read_failures(job);
+    /* A clock that was set back ends the pause. */
+    uint64_t passed_s = (uint64_t)time(NULL) - json_count_at(state, "time");
+    uint64_t pause_s = json_count_at(state, "pause");
+    if (passed_s < pause_s) {
+        job_try_later(job, "%.160s (next copy in %" PRIu64 " s)", json_text_at(state, "cause"),
+                      pause_s - passed_s);
+    }
+    json_decref(state);
+}
+
+void backoff_forget(const struct agent_config *config)
+{
+    (void)unlink(TEXT("%s/" BACKOFF_FILE, config->state_dir));
+}

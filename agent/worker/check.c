@@ -1,0 +1,155 @@
+/* The verb `check`: would the agent be able to stop, start and repair this server? */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "agent/worker/journal.h"
+#include "agent/worker/node.h"
+#include "agent/worker/server.h"
+#include "agent/worker/unit.h"
+
+/* `pgregent restart` looks for these words. */
+#define WOULD_NOT_START "the server would not start: "
+
+/* pg_basebackup and pg_rewind fail on an entry that the source cannot read. */
+static void check_entries(struct job *job)
+{
+    struct names names;
+    char mount_point[PATH_MAX];
+    (void)directory_list(job->data, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *path = TEXT("%s/%s", job->data, names.list[i]);
+        if (!path_is_link(path) && path_exists(path) && access(path, R_OK) != 0) {
+            job_warn(
+                job,
+                "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one. Change its"
+                " owner, or remove it if it is not needed",
+                path);
+        }
+    }
+    names_release(&names);
+    if (journal_find_mount_point(job, mount_point) != NULL) {
+        job_warn(job,
+                 "%s is a mount point, so the node cannot be rewound or cloned. Mount that disk elsewhere and"
+                 " link to it",
+                 mount_point);
+    }
+}
+
+/* Debian and upstream's layouts. Empty if neither fits: libraries are then not checked. */
+static char *find_library_directory(const struct job *job, char ret_directory[PATH_MAX])
+{
+    static const char *const places[] = {"lib", "lib/postgresql", "lib64/pgsql"};
+    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
+        (void)text_format(ret_directory, PATH_MAX, "%s/../%s", job->bin, places[i]);
+        if (path_exists(TEXT("%s/plpgsql.so", ret_directory))) {
+            return ret_directory;
+        }
+    }
+    return text_format(ret_directory, PATH_MAX, "%s", "");
+}
+
+static void check_libraries(struct job *job, char *list)
+{
+    struct program program;
+    char directory[PATH_MAX], *rest = NULL;
+    const char *search_path = *list == '\0' ? NULL : server_show(job, "dynamic_library_path", &program);
+    if (search_path == NULL || strcmp(search_path, "$libdir") != 0 ||
+        *find_library_directory(job, directory) == '\0') {
+        return;
+    }
+    for (const char *name = strtok_r(list, "\", ", &rest); name != NULL;
+         name = strtok_r(NULL, "\", ", &rest)) {
+        const char *path = TEXT("%s/%s", *name == '/' ? "" : directory,
+                                name + (starts_with(name, "$libdir/") ? strlen("$libdir/") : 0));
+        if (!path_exists(path) && !path_exists(TEXT("%s.so", path))) {
+            job_warn(job, WOULD_NOT_START "library %s of shared_preload_libraries is missing", name);
+        }
+    }
+}
+
+static void check_tls_files(struct job *job)
+{
+    static const char *const settings[] = {"ssl_cert_file", "ssl_key_file"};
+    struct program program;
+    const char *value = server_show(job, "ssl", &program);
+    bool has_tls = value != NULL && strcmp(value, "on") == 0;
+    for (size_t i = 0; has_tls && i < sizeof settings / sizeof settings[0]; i++) {
+        value = server_show(job, settings[i], &program);
+        if (value != NULL && access(TEXT("%s/%s", *value == '/' ? "" : job->data, value), R_OK) != 0) {
+            job_warn(job, WOULD_NOT_START "it cannot read its %s, %s", settings[i], value);
+        }
+    }
+}
+
+static uint64_t measure_wal_mb(const char *directory)
+{
+    struct names names;
+    struct stat file;
+    uint64_t bytes = 0;
+    (void)directory_list(directory, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        bytes += stat(TEXT("%s/%s", directory, names.list[i]), &file) == 0 ? (uint64_t)file.st_size : 0;
+    }
+    names_release(&names);
+    return bytes >> 20;
+}
+
+/* The data grows, so limits that fitted once may no longer. `postgres -C` prints megabytes. */
+static void check_wal_room(struct job *job)
+{
+    static const char *const limits[] = {"wal_keep_size", "max_slot_wal_keep_size"};
+    struct program program;
+    struct statvfs disk;
+    char directory[PATH_MAX];
+    if (statvfs(text_format(directory, sizeof directory, "%s/pg_wal", job->data), &disk) != 0) {
+        return;
+    }
+    long room_mb = (long)((disk.f_bavail * disk.f_frsize >> 20) + measure_wal_mb(directory));
+    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+        const char *value = server_show(job, limits[i], &program);
+        if (value != NULL && strtol(value, NULL, 10) > room_mb) {
+            job_warn(job,
+                     "%s is %s MB, but pg_wal has room for only %ld MB, so retained WAL could fill the disk."
+                     " Lower it, or enlarge the disk",
+                     limits[i], value, room_mb);
+        }
+    }
+}
+
+static void check_configuration(struct job *job)
+{
+    struct program program = {0};
+    if (server_show(job, "shared_preload_libraries", &program) != NULL) {
+        check_libraries(job, program.output);
+        check_tls_files(job);
+        check_wal_room(job);
+    } else {
+        (void)server_run_postgres(job, ARGUMENTS("-C", "port"), NULL, &program); /* With the details. */
+        job_warn(job, WOULD_NOT_START "%s", last_lines(program.output, 2));
+    }
+}
+
+void verb_check(struct job *job)
+{
+    const struct agent_config *config = job->config;
+    if (job->epoch != 0) { /* It is 0 before adoption. */
+        node_check_epoch(job);
+    }
+    job_require(job, access(config->state_dir, W_OK) == 0, "write to", config->state_dir);
+    unit_check_permission(job);
+    if (config->n_command > 0 && *config->command[0] == '/' && access(config->command[0], X_OK) != 0) {
+        job_warn(job, "%s of clone.command cannot be executed, so clones use pg_basebackup",
+                 config->command[0]);
+    }
+    if (!journal_has_server(job)) {
+        job_warn(job, "%s holds no server. It is being repaired, or needs \"pgregent node reclone\"",
+                 job->data);
+        return;
+    }
+    node_verify_programs(job);
+    check_entries(job);
+    check_configuration(job);
+}

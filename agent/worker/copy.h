@@ -1,0 +1,33 @@
+/* Fills new/ in WORK_DIRECTORY with a copy of the primary, while the node's own data stays in place. */
+#ifndef AGENT_COPY_H
+#define AGENT_COPY_H
+
+#include "agent/worker/primary.h"
+
+enum copy_outcome {
+    COPY_COMPLETE,
+    COPY_UNUSABLE, /* Only of a restore: pg_basebackup has to do it. */
+    COPY_NO_SPACE,
+};
+
+struct copy {
+    struct primary *primary;
+    uint64_t needed_bytes, free_bytes; /* After COPY_NO_SPACE. The first is 0 if it is not known. */
+
+    /* Private. */
+    bool is_short, has_begun;
+    uint64_t looked_ms, total_bytes;
+    double compression; /* Allocated bytes per byte of data on the node's file system. */
+};
+
+/* Both fail the job if a later request has superseded it. */
+enum copy_outcome copy_base_backup(struct job *job, struct copy *copy);
+enum copy_outcome copy_restore(struct job *job, struct copy *copy);
+
+/* From now on SIGUSR1 tells this worker that a later request waits for its copy to end. */
+void copy_watch_for_successor(void);
+
+/* Replaces %d by @directory and %% by % in an argument of clone.command. */
+char *copy_expand(const char *argument, const char *directory, char ret_text[PATH_MAX]);
+
+#endif

@@ -1,0 +1,101 @@
+#include "agent/worker/crash.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/lock.h"
+#include "agent/worker/planned_stop.h"
+#include "agent/postmaster.h"
+#include "agent/worker/journal.h"
+#include "agent/worker/server.h"
+#include "agent/worker/unit.h"
+#include "agent/worker/wal.h"
+#include "base/clock.h"
+
+enum {
+    LOOK_EVERY_MS = 50,
+    PG_CTL_MS = 2000,     /* Until a postmaster that pg_ctl has forked writes its file. */
+    DIAGNOSIS_MS = 15000, /* A failure that took longer is not repeated: it would hold up a repair. */
+};
+
+bool server_ended_abruptly(const char *data)
+{
+    enum control_state state = control_read_state(data);
+    return state != CONTROL_UNKNOWN && state != CONTROL_SHUT_DOWN && state != CONTROL_SHUT_DOWN_IN_RECOVERY;
+}
+
+/* A postmaster, with or without its file, or an operator's `postgres --single`. Orphans have titles instead. */
+static bool is_in_use(const struct job *job)
+{
+    struct processes all;
+    char command[16];
+    (void)processes_of_server(job->data, &all);
+    for (size_t i = 0; i < all.n; i++) {
+        (void)file_head(TEXT("/proc/%d/cmdline", all.pids[i]), command, sizeof command);
+        if (*command != '\0' && !starts_with(command, "postgres: ")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_down_unplanned(const struct job *job)
+{
+    return journal_has_server(job) && planned_stop_read(job->config, NULL) == STOP_NONE && !is_in_use(job);
+}
+
+/* PostgreSQL refuses to start beside orphans, and with a postmaster.pid that is empty or names a reused pid. */
+static void clear_remains(struct job *job)
+{
+    const char *path = TEXT("%s/postmaster.pid", job->data);
+    server_end_processes(job);
+    job_require(job, tree_remove(path), "remove", path);
+}
+
+static bool has_come_up(struct job *job)
+{
+    struct postmaster postmaster;
+    uint64_t begun_ms = clock_now_ms();
+    bool has_unit = *job->config->service != '\0';
+    while (!postmaster_read(job->data, &postmaster)) {
+        if (clock_now_ms() - begun_ms > PG_CTL_MS && (!has_unit || unit_has_ended(job))) {
+            return false;
+        }
+        job_wait(job, LOOK_EVERY_MS, "PostgreSQL did not start");
+    }
+    lock_release(); /* Recovery can take long, and a fence or a rewind must not wait for it. */
+    while (postmaster_read(job->data, &postmaster) && strcmp(postmaster.status, "ready") != 0 &&
+           strcmp(postmaster.status, "standby") != 0) {
+        job_wait_attended(job, LOOK_EVERY_MS, "PostgreSQL did not accept connections");
+    }
+    return process_runs_in(postmaster.pid, job->data);
+}
+
+static void explain_failure(struct job *job)
+{
+    char reason[START_REASON_SIZE];
+    bool was_broken;
+    lock_release();
+    if (clock_now_ms() - job->started_ms > DIAGNOSIS_MS || !lock_try(job->config->state_dir, &was_broken) ||
+        !server_ended_abruptly(job->data) || !is_down_unplanned(job)) {
+        job_try_later(job, "PostgreSQL ended while it was starting. See its log");
+    }
+    (void)server_diagnose(job, reason);
+    job_try_later(job, "%s", reason);
+}
+
+void verb_restart_crashed(struct job *job)
+{
+    bool has_crashed = is_down_unplanned(job) && (json_is_true(json_object_get(job->arguments, "crashed")) ||
+                                                  (server_ended_abruptly(job->data) && unit_has_failed(job)));
+    bool starts =
+        has_crashed && json_is_true(json_object_get(job->arguments, "start")) && is_down_unplanned(job);
+    job->result = json_pack("{s:b, s:b}", "crashed", has_crashed, "started", starts);
+    if (starts) {
+        clear_remains(job);
+        server_start_without_waiting(job);
+        if (!has_come_up(job)) {
+            explain_failure(job);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+#include "agent/worker/job.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/lock.h"
+#include "base/clock.h"
+#include "base/failpoint.h"
+
+enum { LINE_SIZE = 1024 };
+
+/* Keeps the end, as ASCII: the text may come from any program, in any encoding. */
+static void append(struct job *job, const char *prefix, const char *line)
+{
+    const char *text = TEXT("%s%.*s\n", prefix, LINE_SIZE, line);
+    size_t used = strlen(job->output), length = strlen(text);
+    while (used + length >= sizeof job->output) {
+        const char *rest = strchr(job->output, '\n') + 1;
+        used = strlen(rest);
+        (void)memmove(job->output, rest, used);
+        job->output[used] = '\0';
+    }
+    for (; *text != '\0'; text++) {
+        job->output[used++] = *text >= ' ' && *text < 0x7f ? *text : ' ';
+    }
+    job->output[used - 1] = '\n';
+    job->output[used] = '\0';
+}
+
+__attribute__((format(printf, 3, 0))) static void add_line(struct job *job, const char *prefix,
+                                                           const char *format, va_list args)
+{
+    char line[LINE_SIZE];
+    (void)vsnprintf(line, sizeof line, format, args);
+    for (size_t end = strlen(line); end > 0 && line[end - 1] == '\n'; end--) {
+        line[end - 1] = '\0';
+    }
+    append(job, TEXT("%s%s: ", prefix, job->node), line);
+    log_info("operation.note", "verb=%s msg=\"%s\"", job->verb, line);
+}
+
+void job_say(struct job *job, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_line(job, "", format, args);
+    va_end(args);
+}
+
+void job_warn(struct job *job, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    add_line(job, "warning: ", format, args);
+    va_end(args);
+}
+
+void job_quote(struct job *job, const char *lines)
+{
+    while (*lines != '\0') {
+        size_t length = strcspn(lines, "\n");
+        const char *line = TEXT("%.*s", (int)length, lines);
+        append(job, "", line);
+        log_info("operation.output", "verb=%s msg=\"%s\"", job->verb, line);
+        lines += length + strspn(lines + length, "\n");
+    }
+}
+
+/* --- The end */
+
+void job_finish(struct job *job)
+{
+    if (job->phase != NULL) {
+        (void)unlink(TEXT("%s/" PROGRESS_FILE, job->config->state_dir));
+    }
+    lock_release(); /* The next request may follow the answer at once. */
+    log_line(job->code == AGENT_DONE ? LOG_LEVEL_INFO : LOG_LEVEL_WARNING,
+             job->code == AGENT_DONE ? "operation.completed" : "operation.failed",
+             "verb=%s epoch=%u code=%d took_ms=%llu msg=\"%s of %s %s\"", job->verb, job->epoch, job->code,
+             (unsigned long long)(clock_now_ms() - job->started_ms), job->verb, job->node,
+             job->code == AGENT_DONE ? "completed" : "failed");
+    json_t *answer =
+        json_pack("{s:i, s:s, s:o*}", "code", job->code, "output", job->output, "result", job->result);
+    (void)dprintf(WORKER_FD, "%s\n", json_dumps(answer, JSON_COMPACT));
+    _exit(0);
+}
+
+__attribute__((noreturn)) static void fail(struct job *job, enum agent_code code, const char *why)
+{
+    if (job->code == AGENT_DONE) {
+        job->code = code;
+        job_say(job, "%s", why);
+        if (job->on_failure != NULL) {
+            char output[sizeof job->output];
+            (void)memcpy(output, job->output, sizeof output);
+            job->on_failure(job);
+            (void)memcpy(job->output, output, sizeof output); /* The cause stays the last line. */
+        }
+    }
+    job_finish(job);
+}
+
+void job_try_later(struct job *job, const char *format, ...)
+{
+    char why[LINE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    fail(job, AGENT_TRY_LATER, why);
+}
+
+void job_refuse(struct job *job, const char *format, ...)
+{
+    char why[LINE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    if (job->code == AGENT_DONE && strcmp(job->verb, "rejoin") == 0) {
+        job->result = json_pack("{s:b}", AGENT_NEEDS_CLONE, false);
+    }
+    fail(job, AGENT_REFUSED, why);
+}
+
+void job_ask_for_clone(struct job *job, const char *format, ...)
+{
+    char why[LINE_SIZE];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    fail(job, AGENT_REFUSED, why);
+}
+
+void job_require(struct job *job, bool is_done, const char *action, const char *path)
+{
+    if (!is_done) {
+        job_try_later(job, "could not %s %s: %s", action, path, strerror(errno));
+    }
+}
+
+/* --- Waiting */
+
+bool job_is_abandoned(void)
+{
+    struct pollfd agent = {.fd = WORKER_FD};
+    return poll(&agent, 1, 0) > 0; /* Only a hangup or an error is reported. */
+}
+
+uint64_t job_remaining_ms(const struct job *job)
+{
+    uint64_t now = clock_now_ms();
+    return job->deadline_ms > now ? job->deadline_ms - now : 0;
+}
+
+void job_wait(struct job *job, unsigned ms, const char *what)
+{
+    if (job_remaining_ms(job) == 0) {
+        job_try_later(job, "%s within the timeout", what);
+    }
+    (void)poll(NULL, 0, (int)ms);
+}
+
+void job_wait_attended(struct job *job, unsigned ms, const char *what)
+{
+    if (job_is_abandoned()) {
+        job_try_later(job, "%s before the controller stopped waiting", what);
+    }
+    job_wait(job, ms, what);
+}
+
+/* --- For observers */
+
+void job_progress(struct job *job, const char *phase, uint64_t bytes, uint64_t total_bytes)
+{
+    uint64_t now = clock_now_ms();
+    if (job->phase == NULL || strcmp(job->phase, phase) != 0 || bytes < job->phase_bytes) {
+        job->phase = phase;
+        job->phase_ms = now;
+        job->phase_bytes = bytes;
+    }
+    uint64_t rate = now > job->phase_ms ? (bytes - job->phase_bytes) * 1000 / (now - job->phase_ms) : 0;
+    const char *text =
+        TEXT("{\"operation\": \"%s\", \"phase\": \"%s\", \"bytes\": %llu, \"total_bytes\": %llu, "
+             "\"bytes_per_second\": %llu, \"pid\": %d}\n",
+             strcmp(job->verb, "reclone") == 0 ? "clone" : "rewind", phase, (unsigned long long)bytes,
+             (unsigned long long)total_bytes, (unsigned long long)rate, getpid());
+    (void)file_replace(TEXT("%s/" PROGRESS_FILE, job->config->state_dir), text, false);
+}
+
+void job_step(struct job *job, const char *name)
+{
+    log_debug("operation.step", "verb=%s step=%s", job->verb, name);
+    if (FAILPOINT(name)) {
+        job_try_later(job, "failpoint %s", name);
+    }
+}

@@ -1,0 +1,235 @@
+#include "agent/worker/node.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "agent/postmaster.h"
+#include "agent/settings.h"
+#include "agent/worker/journal.h"
+#include "agent/worker/server.h"
+#include "agent/worker/unit.h"
+#include "agent/worker/wal.h"
+#include "base/json_stream.h"
+
+#define UNCHANGED "Nothing was changed. Check postgres.data_dir in its agent.yaml"
+
+static bool is_check(const struct job *job)
+{
+    return strcmp(job->verb, "check") == 0;
+}
+
+void node_set_version(struct job *job, unsigned version)
+{
+    const char *debian = TEXT("/usr/lib/postgresql/%u/bin", version),
+               *red_hat = TEXT("/usr/pgsql-%u/bin", version);
+    job->version = version;
+    (void)text_format(job->bin, sizeof job->bin, "%s",
+                      *job->config->bin_dir != '\0'                  ? job->config->bin_dir
+                      : !path_exists(debian) && path_exists(red_hat) ? red_hat
+                                                                     : debian);
+}
+
+static bool holds_only_own_files(const struct job *job)
+{
+    struct names own, entries;
+    bool is_empty = directory_list(job->data, &entries);
+    journal_list_own_files(job, &own);
+    for (size_t i = 0; i < entries.n; i++) {
+        is_empty &= names_have(&own, entries.list[i]);
+    }
+    names_release(&own);
+    names_release(&entries);
+    return is_empty;
+}
+
+void node_locate(struct job *job)
+{
+    struct stat status;
+    char version[16] = "";
+    /* Its disk may fail, or not be mounted, for a while. */
+    if (realpath(job->config->data_dir, job->data) == NULL || stat(job->data, &status) != 0) {
+        job_try_later(job, "there is no PostgreSQL data directory at %s: %s. Check that its disk is mounted",
+                      job->config->data_dir, strerror(errno));
+    }
+    /* Another user cannot see the server's processes, and would report a running server as stopped. */
+    if (status.st_uid != geteuid()) {
+        job_try_later(job, "%s belongs to user %u, but the agent runs as %u. Check that its disk is mounted",
+                      job->data, status.st_uid, geteuid());
+    }
+    (void)text_format(job->work, sizeof job->work, "%s/" WORK_DIRECTORY, job->data);
+    enum journal_state state = journal_read(job);
+    bool is_away = !journal_has_server(job) && state != JOURNAL_NONE && state != JOURNAL_INSTALLED;
+    (void)text_format(job->place, sizeof job->place, "%s%s", is_away ? job->work : job->data,
+                      !is_away                      ? ""
+                      : state == JOURNAL_INSTALLING ? "/new"
+                                                    : "/old");
+    (void)file_head(TEXT("%s/PG_VERSION", job->place), version, sizeof version);
+    node_set_version(job, (unsigned)strtoul(version, NULL, 10));
+    if (job->version == 0 && !is_away && !journal_has_server(job)) {
+        /* Only a clone fills an empty directory, and no failure asks for one: the disk may merely be unmounted. */
+        bool is_empty = holds_only_own_files(job);
+        job->place[0] = '\0';
+        if (!is_empty || (strcmp(job->verb, "reclone") != 0 && !is_check(job))) {
+            job_try_later(job,
+                          "there is no PostgreSQL data directory at %s. Check that its disk is mounted%s",
+                          job->data, is_empty ? ", or run \"pgregent node reclone\"" : "");
+        }
+    }
+}
+
+/* Behind address translation the ports cannot be compared. */
+static bool is_local_host(const char *host)
+{
+    struct addrinfo *found = NULL;
+    bool is_local = false;
+    (void)getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found);
+    for (const struct addrinfo *each = found; each != NULL && !is_local; each = each->ai_next) {
+        int fd = socket(each->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        if (fd >= 0) {
+            is_local = bind(fd, each->ai_addr, each->ai_addrlen) == 0;
+            (void)close(fd);
+        }
+    }
+    if (found != NULL) {
+        freeaddrinfo(found);
+    }
+    return is_local;
+}
+
+/* Without a stamp, only the port tells two servers of one cluster on one host apart. */
+static void verify_port(struct job *job, const struct postmaster *running)
+{
+    uint64_t port = json_count_at(job->arguments, "port");
+    if (port == 0 || running->port == port || !is_local_host(json_text_at(job->arguments, "host"))) {
+        return;
+    }
+    const char *finding = TEXT("the server in %s uses port %u, not %" PRIu64, job->data, running->port, port);
+    if (!is_check(job)) {
+        job_refuse(job, "%s. " UNCHANGED, finding);
+    }
+    job_warn(job, "%s. Unless that port is forwarded, check postgres.data_dir in its agent.yaml", finding);
+}
+
+static void verify_stamp(struct job *job, const struct stamp *stamp, bool is_running)
+{
+    if (strcmp(stamp->cluster, job->config->cluster) != 0) {
+        job_refuse(job, "%s is stamped for cluster %s. " UNCHANGED, job->data, stamp->cluster);
+    }
+    if (!is_check(job) && strcmp(stamp->group, job->config->group) != 0 &&
+        strcmp(stamp->group, json_text_at(job->arguments, "take_over")) != 0) {
+        job_refuse(job, "%s is stamped by controller group %s. " UNCHANGED, job->data, stamp->group);
+    }
+    /* A new standby carries the stamp of its source until `apply` has added it. */
+    if (strcmp(stamp->node, job->node) != 0 && !(is_check(job) && is_running)) {
+        job_refuse(job,
+                   "%s is stamped for node %s. " UNCHANGED
+                   "; if it is a copy of %s, see \"Copies\" in ssh-node.md",
+                   job->data, stamp->node, stamp->node);
+    }
+}
+
+/* A running postmaster must not pass for a stopped one. A process of another user has merely reused the pid. */
+static bool is_hidden(pid_t pid)
+{
+    struct stat status;
+    char text[1024];
+    (void)file_head(TEXT("/proc/%d/status", pid), text, sizeof text);
+    return strstr(text, TEXT("\nUid:\t%u\t", geteuid())) != NULL && process_is_postgres(pid) &&
+           stat(TEXT("/proc/%d/cwd", pid), &status) != 0 && errno == EACCES &&
+           *file_head(TEXT("/proc/%d/cmdline", pid), text, sizeof text) != '\0';
+}
+
+void node_verify(struct job *job)
+{
+    struct postmaster postmaster;
+    struct stamp stamp = settings_read_stamp(job->data);
+    bool is_running = postmaster_read(job->data, &postmaster);
+    if (!is_running && is_hidden(postmaster.pid)) {
+        job_try_later(
+            job, "the agent may not inspect the postmaster, process %d. Run both as the same user and group",
+            postmaster.pid);
+    }
+    if (*stamp.node != '\0') {
+        verify_stamp(job, &stamp, is_running);
+    }
+    uint64_t identifier = *job->place == '\0' ? 0 : control_read_identifier(job->place);
+    if (identifier != 0 && job->system_identifier != 0 && identifier != job->system_identifier) {
+        job_refuse(job,
+                   "%s belongs to another cluster: its system identifier is %" PRIu64 ", not %" PRIu64
+                   ". " UNCHANGED,
+                   job->data, identifier, job->system_identifier);
+    }
+    if (is_running && strcmp(stamp.node, job->node) != 0) {
+        verify_port(job, &postmaster);
+    }
+    if (!unit_verify(job) && *job->config->service != '\0' && is_check(job)) {
+        job_warn(job, "cannot tell whether the unit %s runs the server in %s", job->config->service,
+                 job->data);
+    }
+}
+
+void node_verify_programs(struct job *job)
+{
+    static const char *const programs[] = {"postgres",  "pg_ctl",        "pg_controldata",
+                                           "pg_rewind", "pg_basebackup", "pg_waldump"};
+    for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
+        if (access(TEXT("%s/%s", job->bin, programs[i]), X_OK) != 0) {
+            job_try_later(job, "%s/%s does not exist. Check postgres.bin_dir in agent.yaml", job->bin,
+                          programs[i]);
+        }
+    }
+    struct program program = {.arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "--version")};
+    const char *version = program_run(job, &program) == 0 ? strstr(program.output, ") ") : NULL;
+    if (version == NULL || strtoul(version + 2, NULL, 10) != job->version) {
+        job_try_later(job, "%s has %s, but %s needs version %u. Check postgres.bin_dir in agent.yaml",
+                      job->bin, program.output, job->data, job->version);
+    }
+}
+
+/* --- Late requests */
+
+bool node_was_placed_since(const struct job *job)
+{
+    return *job->stamp_text != '\0' && settings_read_stamp(job->data).rule_number > job->stamp.rule_number;
+}
+
+bool node_has_newer_orders(const struct job *job)
+{
+    return settings_read_stamp(job->data).epoch > job->epoch || node_was_placed_since(job);
+}
+
+/* The file has "GROUP EPOCH". Another group counts its epochs anew. */
+static uint64_t read_served_epoch(const struct job *job)
+{
+    char text[128];
+    const char *prefix = TEXT("%s ", job->config->group);
+    return starts_with(file_head(TEXT("%s/epoch", job->config->state_dir), text, sizeof text), prefix)
+               ? strtoull(text + strlen(prefix), NULL, 10)
+               : 0;
+}
+
+void node_check_epoch(struct job *job)
+{
+    uint64_t served = read_served_epoch(job);
+    if (job->epoch < served) {
+        job_refuse(job,
+                   "ignored an outdated request: its epoch is %u, and epoch %" PRIu64
+                   " was already served. If the cluster was re-adopted, remove %s/epoch",
+                   job->epoch, served, job->config->state_dir);
+    }
+}
+
+void node_serve_epoch(struct job *job)
+{
+    const char *path = TEXT("%s/epoch", job->config->state_dir);
+    node_check_epoch(job);
+    if (job->epoch > read_served_epoch(job)) {
+        job_require(job, file_replace(path, TEXT("%s %u\n", job->config->group, job->epoch), true), "write",
+                    path);
+    }
+}

@@ -1,0 +1,35 @@
+/* The WAL and the tablespaces of a server may be on other disks. A clone gets a new directory on each of them,
+ * and the links change together with the other files. The file `places` in WORK_DIRECTORY lists these
+ * directories until the clone is installed. */
+#ifndef AGENT_PLACES_H
+#define AGENT_PLACES_H
+
+#include "agent/worker/job.h"
+
+/* Refuses if a mount point is among the files that a repair has to move. */
+void places_require_movable(struct job *job);
+
+/* Fails unless @place is writable, and every file system that /etc/fstab has on the way to it is mounted. */
+void places_require_mounted(struct job *job, const char *place);
+
+/* A mount point on the way to @place that is in the table @wanted and not in @mounted, or NULL. */
+const char *places_find_unmounted(const char *place, const char *wanted, const char *mounted,
+                                  char ret_path[PATH_MAX]);
+
+/* Records a new directory, not yet created, where the node's @link leads. If the node has no such link, it is in
+ * @location, where the primary has it. */
+char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
+
+/* The bytes available on the disks of the data directory and the recorded places together. */
+uint64_t places_free_bytes(const struct job *job);
+
+/* Forgets the recorded places, and with @removes also their contents. */
+void places_forget(struct job *job, bool removes);
+
+/* Removes what the server in old/ has on other disks. Its links stay. */
+void places_clear_old(struct job *job);
+
+/* Writes the server in @directory to all its disks. */
+void places_sync(struct job *job, const char *directory);
+
+#endif

@@ -1,0 +1,53 @@
+/* How a node that is being repaired logs in to the primary, and what it asks there. */
+#ifndef AGENT_PRIMARY_H
+#define AGENT_PRIMARY_H
+
+#include <libpq-fe.h>
+
+#include "agent/worker/job.h"
+#include "base/pg_conninfo.h"
+#include "base/position.h"
+
+enum { CONNINFO_TEXT_SIZE = 2048 };
+
+struct primary {
+    const char *name;
+    char conninfo[CONNINFO_TEXT_SIZE]; /* The node's next primary_conninfo. */
+    struct pg_conninfo replication;    /* The same, parsed. */
+    struct pg_conninfo database;       /* As rewind.user; empty until primary_database() is called. */
+    struct position position;          /* From primary_identify(). */
+    uint64_t system_identifier;
+    char error[256]; /* Why the last question failed. */
+};
+
+/* Passwords and certificates never leave the host. The controller sends only the route, and the other options
+ * are those that the node has now. Refuses if the node is the primary. */
+void primary_choose_login(struct job *job, struct primary *ret_primary);
+
+/* Sets @position. Refuses a primary of another cluster. */
+void primary_identify(struct job *job, struct primary *primary);
+
+const struct pg_conninfo *primary_database(struct job *job, struct primary *primary);
+
+/* One column of the first row, as rewind.user; "" if there is no row. NULL: see @error. The caller frees it. */
+char *primary_ask(struct job *job, struct primary *primary, const char *sql);
+
+/* The same with all rows, in @database unless that is NULL. It may take as long as a controller waits. The caller
+ * clears them. */
+PGresult *primary_ask_rows(struct job *job, struct primary *primary, const char *database, const char *sql);
+
+/* The primary's history file, "" on timeline 1. The caller frees it. */
+char *primary_history(struct job *job, struct primary *primary);
+
+/* Two promotions can make the same timeline number (R10). Is a server on @timeline whose stamp has @rule_number
+ * on another one than the cluster's? */
+bool primary_has_other_timeline(const struct job *job, uint32_t timeline, uint64_t rule_number);
+
+/* An error of libpq without the address at its start, which would leave no room in a status line for the cause. */
+const char *primary_skip_address(const char *message);
+
+/* @login for a command line: without the password, which is returned or NULL. @name may be NULL. */
+const char *login_format(const struct pg_conninfo *login, const char *name,
+                         char ret_text[CONNINFO_TEXT_SIZE]);
+
+#endif

@@ -1,0 +1,54 @@
+/* Stops, starts and fences the server, through its systemd unit or pg_ctl. */
+#ifndef AGENT_SERVER_H
+#define AGENT_SERVER_H
+
+#include "agent/worker/program.h"
+
+/* Shutdowns (shutdown.c). Both end every process of the server. A fast one becomes immediate if it does not end
+ * in time. An archiver that is in the middle of a file may finish it (archiver.h). */
+void server_stop_fast(struct job *job, uint64_t budget_ms);
+void server_stop_immediately(struct job *job);
+
+/* A fast shutdown whose budget starts anew while its checkpoint makes progress and a controller waits. */
+void server_stop_patiently(struct job *job, uint64_t budget_ms);
+
+/* Only by signals, without telling systemd. */
+void server_end_processes(struct job *job);
+
+/* For a stopped server that is about to start as a standby: see archive_disown(). */
+void server_disown_wal(struct job *job);
+
+void verb_demote(struct job *job);
+void verb_fence(struct job *job);
+
+/* Startups (startup.c). They fail the job if the unit was stopped on purpose. */
+enum start_outcome {
+    START_READY,
+    START_FAILED,        /* The cause may pass. */
+    START_SET_TOO_LOW,   /* A standby's setting is below its primary's. No clone fixes that. */
+    START_NOT_RECOVERED, /* Recovery fails, and nothing proves that its files are the cause. */
+    START_UNRECOVERABLE, /* Recovery fails on its files. */
+};
+
+enum { START_REASON_SIZE = 512 };
+
+/* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. */
+enum start_outcome server_try_start(struct job *job, char ret_reason[START_REASON_SIZE]);
+
+/* The server ended as soon as it was started. Starts it once more to hear why, wherever it logs and whatever its
+ * lc_messages. */
+enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON_SIZE]);
+
+/* Fails the job unless the server accepts connections. */
+void server_start(struct job *job);
+
+void server_start_without_waiting(struct job *job);
+
+/* Runs `postgres FIRST… OPTIONS… LAST…` with the server's last options. Both lists end with NULL. */
+int server_run_postgres(struct job *job, const char *const *first, const char *const *last,
+                        struct program *ret_program);
+
+/* What the configuration files say. NULL if they have an error, which is then in ret_program->output. */
+const char *server_show(struct job *job, const char *name, struct program *ret_program);
+
+#endif

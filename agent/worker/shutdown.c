@@ -1,0 +1,314 @@
+#include <errno.h>
+#include <signal.h>
+#include <string.h>
+
+#include "agent/activity.h"
+#include "agent/postmaster.h"
+#include "agent/settings.h"
+#include "agent/worker/archive.h"
+#include "agent/worker/archiver.h"
+#include "agent/worker/server.h"
+#include "agent/worker/unit.h"
+#include "agent/worker/wal.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+
+enum {
+    KILL_AFTER_MS =
+        1000, /* For a process that is stopped or blocks signals. The postmaster gets twice as long. */
+    FIRST_LOOK_MS = 250, /* Most shutdowns are over by then. */
+    LOOK_EVERY_MS = 100,
+    AFTER_CHECKPOINT_MS = 1000,
+    DEFAULT_DEMOTE_MS = 10000,
+    TITLE_SIZE = 256,
+};
+
+/* What a fast shutdown was waiting for when it was escalated; empty if it was not. */
+struct obstacles {
+    char titles[TITLE_SIZE];
+    bool has_walsender;
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static size_t find_processes(const struct job *job, pid_t spared, struct processes *ret)
+{
+    for (size_t i = processes_of_server(job->data, ret); i > 0; i--) {
+        if (ret->pids[i - 1] == spared) {
+            ret->pids[i - 1] = ret->pids[--ret->n];
+        }
+    }
+    return ret->n;
+}
+
+/* @spared may be 0. */
+static void end_processes(struct job *job, pid_t spared)
+{
+    struct processes left;
+    struct postmaster postmaster;
+    uint64_t begin = clock_now_ms();
+    if (postmaster_read(job->data, &postmaster)) {
+        /* It would pass SIGQUIT on to the archiver's command. */
+        (void)kill(postmaster.pid, spared == 0 ? SIGQUIT : SIGKILL);
+    }
+    while (find_processes(job, spared, &left) > 0) {
+        uint64_t waited = clock_now_ms() - begin;
+        for (size_t i = 0; i < left.n; i++) {
+            /* The postmaster removes its lock files once its children are gone. */
+            bool is_spared = left.pids[i] == postmaster.pid && waited < 2 * KILL_AFTER_MS;
+            (void)kill(left.pids[i], waited < KILL_AFTER_MS || is_spared ? SIGQUIT : SIGKILL);
+        }
+        if (waited > 3 * KILL_AFTER_MS) { /* Even a job whose time is up finishes the escalation. */
+            job_wait(job, 0, TEXT("PostgreSQL process %d did not exit after SIGKILL", left.pids[0]));
+        }
+        uv_sleep(5);
+    }
+}
+
+/* An immediate shutdown, whatever the archiver is doing. */
+static void end_all_processes(struct job *job)
+{
+    struct postmaster postmaster;
+    char file[ARCHIVER_FILE_SIZE];
+    pid_t archiver = archiver_suspect(job->config, job->data, file);
+    if (archiver != 0) {
+        job_say(job, "killing archive_command; the archive may have only a part of %s", file);
+        if (postmaster_read(job->data, &postmaster)) {
+            (void)kill(postmaster.pid, SIGQUIT); /* Or it would start another archiver. */
+        }
+        (void)kill(-archiver, SIGKILL);
+    }
+    end_processes(job, 0);
+}
+
+void server_end_processes(struct job *job)
+{
+    struct postmaster postmaster;
+    pid_t archiver = archiver_hold(job->data);
+    if (archiver == 0) {
+        end_processes(job, 0);
+        return;
+    }
+    if (!postmaster_read(job->data, &postmaster)) {
+        end_processes(job, archiver); /* Orphans may still have clients. */
+    }
+    (void)archiver_await(job->config, job->data, least(ARCHIVER_PATIENCE_MS, job_remaining_ms(job) / 2));
+    end_all_processes(job);
+}
+
+/* The title of a process that a shutdown waits for, without "postgres: " and the cluster's name; else NULL. */
+static const char *read_title(pid_t pid, char ret_text[TITLE_SIZE])
+{
+    if (!starts_with(file_head(TEXT("/proc/%d/cmdline", pid), ret_text, TITLE_SIZE), "postgres: ") ||
+        strstr(ret_text, ": logger") != NULL || strstr(ret_text, ": io worker") != NULL ||
+        strstr(ret_text, ": stats collector") != NULL) { /* These end last. */
+        return NULL;
+    }
+    for (size_t end = strlen(ret_text); ret_text[end - 1] == ' ' && end > strlen("postgres: "); end--) {
+        ret_text[end - 1] = '\0';
+    }
+    const char *title = ret_text + strlen("postgres: ");
+    size_t word = strcspn(title, " ");
+    return word > 0 && title[word - 1] == ':' && title[word] == ' ' ? title + word + 1 : title;
+}
+
+/* The shutdown checkpoint waits for logical walsenders and base backups. Ending them keeps the shutdown clean. */
+static void end_other_walsenders(struct job *job)
+{
+    static const char *const activities[] = {"START_REPLICATION", "idle", "BASE_BACKUP", "sending backup"};
+    struct processes children;
+    char text[TITLE_SIZE];
+    (void)processes_of_server(job->data, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        const char *title = read_title(children.pids[i], text);
+        const char *rest = title == NULL ? NULL : strstr(title, "walsender ");
+        for (size_t a = 0; rest != NULL && a < sizeof activities / sizeof activities[0]; a++) {
+            if (strstr(rest, activities[a]) != NULL) {
+                job_say(job, "terminating a process that delays the shutdown: %s", title);
+                (void)kill(children.pids[i], SIGTERM);
+                break;
+            }
+        }
+    }
+}
+
+static struct obstacles find_obstacles(const struct job *job)
+{
+    struct obstacles obstacles = {0};
+    struct processes children;
+    char text[TITLE_SIZE];
+    (void)processes_of_server(job->data, &children);
+    for (size_t i = 0; i < children.n; i++) {
+        const char *title = read_title(children.pids[i], text);
+        size_t used = strlen(obstacles.titles);
+        if (title != NULL) {
+            (void)text_format(obstacles.titles + used, sizeof obstacles.titles - used, "%s%s",
+                              used > 0 ? ", " : "", title);
+            obstacles.has_walsender |= strstr(title, "walsender") != NULL;
+        }
+    }
+    if (*obstacles.titles == '\0') {
+        (void)text_format(obstacles.titles, sizeof obstacles.titles, "the postmaster");
+    }
+    return obstacles;
+}
+
+static bool has_checkpointed(const struct job *job)
+{
+    enum control_state state = control_read_state(job->data);
+    return state == CONTROL_SHUT_DOWN || state == CONTROL_SHUT_DOWN_IN_RECOVERY;
+}
+
+static bool is_asynchronous(const struct job *job)
+{
+    return json_is_true(json_object_get(job->arguments, "asynchronous"));
+}
+
+/* The limits are those of docs/ssh-node.md, "Shutdowns". */
+static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, bool is_patient)
+{
+    struct activity checkpointer = {0};
+    uint64_t begin = clock_now_ms(), next = FIRST_LOOK_MS, checkpointed = 0;
+    bool has_held = false;
+    for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
+        uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
+        if (waited < next) {
+            continue;
+        }
+        next = waited + LOOK_EVERY_MS;
+        if (is_patient && !job_is_abandoned() && job_remaining_ms(job) > budget_ms) {
+            activity_look(&checkpointer, job->data, "checkpointer", clock_now_ms());
+            if (checkpointer.moved_ms > begin) {
+                begin = checkpointer.moved_ms;
+                next = LOOK_EVERY_MS;
+                continue;
+            }
+        }
+        if (has_checkpointed(job)) {
+            /* Only the archiver and walsenders are left. An asynchronous standby gets all the time there is. */
+            if (!is_asynchronous(job) || !find_obstacles(job).has_walsender) {
+                checkpointed = checkpointed != 0 ? checkpointed : waited;
+                limit = least(limit, checkpointed + AFTER_CHECKPOINT_MS);
+            }
+        } else if (control_read_state(job->data) != CONTROL_SHUTTING_DOWN) {
+            if (waited >= least(budget_ms / 8, 1000)) {
+                end_other_walsenders(job);
+            }
+            limit = least(budget_ms / 4, 10000);
+        }
+        if (waited >= limit && !has_held && archiver_hold(job->data) != 0) {
+            uint64_t last = budget_ms / 4 * 3;
+            has_held = true;
+            bool has_finished = archiver_await(job->config, job->data, last - least(last, waited));
+            /* The shutdown may end by itself now. */
+            next = clock_now_ms() - begin + (has_finished ? FIRST_LOOK_MS : 0);
+        } else if (waited >= limit) {
+            struct obstacles obstacles = find_obstacles(job);
+            return process_runs_in(postmaster, job->data) ? obstacles : (struct obstacles){0};
+        }
+    }
+    return (struct obstacles){0};
+}
+
+/* @budget_ms 0: an immediate shutdown. */
+static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patient)
+{
+    struct obstacles obstacles = {0};
+    struct postmaster postmaster;
+    if (budget_ms > 0 && postmaster_read(job->data, &postmaster)) {
+        (void)kill(postmaster.pid, SIGINT);
+        job_step(job, "server.stopping");
+        obstacles = await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)), is_patient);
+    }
+    if (*obstacles.titles != '\0') {
+        job_say(job, "the fast shutdown was waiting for %s; shutting down immediately", obstacles.titles);
+        end_all_processes(job);
+    } else {
+        server_end_processes(job);
+    }
+    unit_stop(job, true); /* So that systemd does not start it again. */
+    job_step(job, "server.stopped");
+    return obstacles;
+}
+
+void server_stop_fast(struct job *job, uint64_t budget_ms)
+{
+    (void)stop(job, budget_ms, false);
+}
+
+void server_stop_patiently(struct job *job, uint64_t budget_ms)
+{
+    (void)archiver_hold(job->data); /* The rest is the new primary's to archive. */
+    (void)stop(job, budget_ms, true);
+}
+
+void server_stop_immediately(struct job *job)
+{
+    (void)stop(job, 0, false);
+}
+
+/* An older controller would take the marks for the word of a former primary that it has archived the files. */
+void server_disown_wal(struct job *job)
+{
+    struct program program;
+    if (json_is_true(json_object_get(job->arguments, "disown_wal"))) {
+        const char *mode = server_show(job, "archive_mode", &program);
+        if (mode != NULL && strcmp(mode, "on") == 0 && !archive_disown(job->data)) {
+            job_say(job, "could not clear pg_wal/archive_status: %s", strerror(errno));
+        }
+    }
+}
+
+/* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
+ * replication is asynchronous. */
+void verb_demote(struct job *job)
+{
+    uint64_t budget_ms = json_count_at(job->arguments, "switchover_deadline_ms");
+    struct obstacles obstacles = stop(job, budget_ms != 0 ? budget_ms : DEFAULT_DEMOTE_MS, false);
+    bool is_escalated = *obstacles.titles != '\0';
+    const char *cause = TEXT("%s%.100s", is_escalated ? " because of " : "", obstacles.titles);
+    if (has_checkpointed(job) && !obstacles.has_walsender) {
+        if (is_escalated) {
+            job_say(job, "stopped after its shutdown checkpoint, without waiting for %s", obstacles.titles);
+        }
+    } else if (is_asynchronous(job)) {
+        job_try_later(
+            job, "did not shut down cleanly%s. Replication is asynchronous, so the standbys may lack commits",
+            cause);
+    } else {
+        job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
+    }
+}
+
+/* standby.signal may be newer than the server, which is a primary then. */
+static bool runs_as_standby(const struct job *job)
+{
+    struct postmaster postmaster;
+    return postmaster_read(job->data, &postmaster) && path_exists(TEXT("%s/standby.signal", job->data)) &&
+           control_read_state(job->data) == CONTROL_IN_ARCHIVE_RECOVERY;
+}
+
+/* A failover waits for this, so an archiver finishes its file alone. The next start or repair waits for it. */
+static void stop_at_once(struct job *job)
+{
+    pid_t archiver = archiver_hold(job->data);
+    end_processes(job, archiver);
+    unit_stop(job, archiver == 0);
+    job_step(job, "server.stopped");
+}
+
+/* A node that has become a standby since may hold the last copy of an acknowledged commit, and is spared. */
+void verb_fence(struct job *job)
+{
+    static const struct setting_edit fence[] = {{.name = "synchronous_standby_names", .value = NAMES_FENCED},
+                                                {.name = "default_transaction_read_only", .value = "on"},
+                                                {.name = NULL}};
+    const char *settings = TEXT("%s/" AUTO_CONF, job->data);
+    if (!runs_as_standby(job)) {
+        stop_at_once(job);
+        job_require(job, settings_edit(settings, settings, fence), "write", settings);
+    }
+}

@@ -1,0 +1,24 @@
+/* Has the primary the data that a rewind or clone is about to replace? PostgreSQL runs without a tablespace that
+ * is not mounted, and pg_rewind and pg_basebackup take missing files for dropped ones. Only the catalog tells. */
+#ifndef AGENT_SOURCE_H
+#define AGENT_SOURCE_H
+
+#include "agent/worker/inventory.h"
+
+/* Fails the job if @theirs, the files of the primary or of a copy of it, lacks a tablespace, database or relation
+ * that is in @own and in the primary's catalog. False: files are missing, and the catalog cannot be read; see
+ * primary->error. Single relations are taken for dropped where rewind.user has no right to ask. */
+bool source_verify(struct job *job, struct primary *primary, const struct inventory *own,
+                   const struct inventory *theirs);
+
+/* The message for that. It takes the primary's name and its error. */
+#define SOURCE_UNVERIFIED "keeps its data until rewind.user can ask %s whether missing files were dropped: %s"
+
+struct database_directory {
+    unsigned long tablespace, database; /* OIDs */
+};
+
+/* Is @path the directory of a database, in a tablespace of a server of @version? */
+bool database_directory_parse(const char *path, unsigned version, struct database_directory *ret_directory);
+
+#endif

@@ -1,0 +1,221 @@
+#include "agent/worker/unit.h"
+
+#include <assert.h>
+#include <regex.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/worker/planned_stop.h"
+#include "agent/postmaster.h"
+#include "agent/settings.h"
+#include "agent/worker/program.h"
+#include "base/clock.h"
+
+#define SYSTEMCTL(...) ARGUMENTS("systemctl", "--no-ask-password", __VA_ARGS__)
+
+enum {
+    GROUPS_MAX = 4,
+    PARTS_DEPTH_MAX = 3,
+    NOTICE_LOOKS = 10,
+    OTHERS_START_MS = 10000, /* pg_ctlcluster takes 6 s to accept a server that refuses logins. */
+};
+
+/* Copies the groups of an extended regular expression. */
+static bool match(const char *pattern, const char *text, char ret_groups[GROUPS_MAX][PATH_MAX])
+{
+    regex_t regex;
+    regmatch_t found[GROUPS_MAX];
+    int failed = regcomp(&regex, pattern, REG_EXTENDED | REG_NEWLINE);
+    assert(failed == 0);
+    bool matches = regexec(&regex, text, GROUPS_MAX, found, 0) == 0;
+    for (size_t i = 0; matches && i < GROUPS_MAX; i++) {
+        (void)text_format(ret_groups[i], PATH_MAX, "%.*s", found[i].rm_eo - found[i].rm_so,
+                          text + (found[i].rm_so < 0 ? 0 : found[i].rm_so));
+    }
+    regfree(&regex);
+    return matches;
+}
+
+bool unit_find_directory(const char *properties, char ret_directory[PATH_MAX])
+{
+    char groups[GROUPS_MAX][PATH_MAX];
+    if (match("pg_ctlcluster (--[a-z-]+ )*([0-9]+)[-/ ]([^ ]+)", properties, groups)) {
+        (void)text_format(ret_directory, PATH_MAX, "/etc/postgresql/%s/%s", groups[2], groups[3]);
+        return true;
+    }
+    if (match(" (-D ?|--pgdata[ =])(/[^[:space:]]*)", properties, groups) ||
+        (strstr(properties, "EnvironmentFiles=/") == NULL &&
+         match("[= ](PGDATA=)(/[^[:space:]]*)", properties, groups)) ||
+        match("(PIDFile=)(/[^[:space:]]*)/postmaster\\.pid", properties, groups)) {
+        (void)text_format(ret_directory, PATH_MAX, "%s", groups[2]);
+        return true;
+    }
+    return false;
+}
+
+/* Debian's units name the directory of the configuration. */
+static bool find_data_directory(struct job *job, char directory[PATH_MAX])
+{
+    char value[SETTING_VALUE_SIZE];
+    const char *file = TEXT("%s/postgresql.conf", directory);
+    if (path_is_same(directory, job->data) || path_exists(TEXT("%s/PG_VERSION", directory)) ||
+        !path_exists(file)) {
+        return true;
+    }
+    /* Our postgres may not understand the configuration of another major version. */
+    struct program program = {
+        .arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "-C", "data_directory", "-D", directory)};
+    const char *found = program_run(job, &program) == 0 ? last_lines(program.output, 1)
+                                                        : settings_find(file, "data_directory", value);
+    return *text_format(directory, PATH_MAX, "%s", found) != '\0';
+}
+
+static bool verify(struct job *job, const char *unit, unsigned depth)
+{
+    char groups[GROUPS_MAX][PATH_MAX], directory[PATH_MAX] = "", *rest = NULL;
+    struct program show = {
+        .arguments =
+            SYSTEMCTL("show", "--property",
+                      "LoadState,MainPID,ExecStart,Environment,EnvironmentFiles,PIDFile,ConsistsOf", unit)};
+    if (program_run(job, &show) != 0) {
+        return false;
+    }
+    if (strstr(show.output, "LoadState=not-found") != NULL) {
+        job_refuse(job, "the unit %s does not exist. Check postgres.service in agent.yaml", unit);
+    }
+    pid_t pid = match("MainPID=([0-9]{1,9})", show.output, groups) ? (pid_t)strtol(groups[1], NULL, 10) : 0;
+    if ((process_is_postgres(pid) &&
+         readlink(TEXT("/proc/%d/cwd", pid), directory, sizeof directory - 1) > 0) ||
+        (unit_find_directory(show.output, directory) && find_data_directory(job, directory))) {
+        if (!path_is_same(directory, job->data)) {
+            job_refuse(
+                job,
+                "the unit %s runs the server in %s, not the one in %s. Nothing was changed. Check agent.yaml",
+                unit, directory, job->data);
+        }
+        return true;
+    }
+    bool is_own = false; /* Debian's postgresql.service stops every cluster. */
+    if (depth < PARTS_DEPTH_MAX && match("^ConsistsOf=(.*)$", show.output, groups)) {
+        for (const char *part = strtok_r(groups[1], " ", &rest); part != NULL;
+             part = strtok_r(NULL, " ", &rest)) {
+            is_own |= verify(job, part, depth + 1);
+        }
+    }
+    return is_own;
+}
+
+/* Then the agent leaves the unit alone. Nor can it ask systemd: in a shutdown, D-Bus and polkit may be gone. */
+static bool is_being_stopped(const struct job *job)
+{
+    return planned_stop_read(job->config, NULL) == STOP_WAITING;
+}
+
+bool unit_verify(struct job *job)
+{
+    return *job->config->service != '\0' && (is_being_stopped(job) || verify(job, job->config->service, 0));
+}
+
+/* False: it failed for another reason than a missing permission. */
+static bool manage(struct job *job, struct program *program)
+{
+    int status = program_run(job, program);
+    if (status == 127) {
+        job_try_later(job, "%s. Remove postgres.service from agent.yaml to use pg_ctl", program->output);
+    }
+    if (status != 0 && (strstr(program->output, "Access denied") != NULL ||
+                        strstr(program->output, "authentication") != NULL)) {
+        job_try_later(job, "the agent may not start and stop %s. Add the polkit rule from agent.md",
+                      job->config->service);
+    }
+    return status == 0;
+}
+
+/* Of the verbs that need the permission, this one leaves the server alone. */
+void unit_check_permission(struct job *job)
+{
+    if (*job->config->service != '\0' && !is_being_stopped(job)) {
+        (void)manage(job, &(struct program){.arguments = SYSTEMCTL("reset-failed", job->config->service)});
+    }
+}
+
+void unit_stop(struct job *job, bool waits)
+{
+    const char *unit = job->config->service;
+    struct program program = {.arguments =
+                                  waits ? SYSTEMCTL("stop", unit) : SYSTEMCTL("stop", "--no-block", unit)};
+    if (*job->config->service != '\0' && planned_stop_read(job->config, NULL) == STOP_NONE &&
+        !manage(job, &program)) {
+        job_try_later(job, "could not stop %s: %s", job->config->service, last_lines(program.output, 2));
+    }
+}
+
+void unit_await_start(struct job *job)
+{
+    struct program program = {
+        .arguments = SYSTEMCTL("show", "--property", "ActiveState", "--value", job->config->service)};
+    uint64_t end_ms = clock_now_ms() + OTHERS_START_MS;
+    while (*job->config->service != '\0' && !is_being_stopped(job) && clock_now_ms() < end_ms &&
+           program_run(job, &program) == 0 && strcmp(program.output, "activating") == 0) {
+        job_wait(job, 200, "systemd did not finish with the unit");
+    }
+}
+
+/* A unit of Type=notify keeps systemctl waiting during recovery. systemd goes on without it. */
+static bool is_abandoned(struct job *job, void *data)
+{
+    struct postmaster postmaster;
+    (void)data;
+    return job_is_abandoned() && postmaster_read(job->data, &postmaster);
+}
+
+bool unit_start(struct job *job, bool waits)
+{
+    const char *unit = job->config->service;
+    struct program program = {.arguments =
+                                  waits ? SYSTEMCTL("start", unit) : SYSTEMCTL("start", "--no-block", unit),
+                              .starts_server = true,
+                              .should_stop = is_abandoned};
+    return manage(job, &program) || is_abandoned(job, NULL);
+}
+
+bool unit_has_ended(struct job *job)
+{
+    struct program program = {
+        .arguments = SYSTEMCTL("show", "--property", "SubState", "--value", job->config->service)};
+    return *job->config->service == '\0' || program_run(job, &program) != 0 ||
+           strcmp(program.output, "dead") == 0 || strcmp(program.output, "failed") == 0 ||
+           strcmp(program.output, "auto-restart") == 0;
+}
+
+bool unit_has_failed(struct job *job)
+{
+    char state[GROUPS_MAX][PATH_MAX], ignored[GROUPS_MAX][PATH_MAX];
+    struct program program = {.arguments =
+                                  SYSTEMCTL("show", "--property",
+                                            "ActiveState,Job,ExecStop,InactiveEnterTimestampMonotonic",
+                                            job->config->service)};
+    if (*job->config->service == '\0') {
+        return true;
+    }
+    for (unsigned looks = 0;
+         program_run(job, &program) == 0 && match("^ActiveState=(.*)$", program.output, state); looks++) {
+        if (match("^Job=[0-9]", program.output, ignored)) {
+            return false; /* As at a boot. */
+        }
+        /* Debian's unit ignores how the postmaster ended. If it announces stops, any other end is a failure. */
+        if (strcmp(state[1], "inactive") == 0) {
+            return strstr(program.output, "--before-stop") != NULL &&
+                   match("^InactiveEnterTimestampMonotonic=[1-9]", program.output, ignored);
+        }
+        /* It is still active until systemd has noticed. */
+        if (strcmp(state[1], "deactivating") != 0 &&
+            (strcmp(state[1], "active") != 0 || looks > NOTICE_LOOKS)) {
+            return strcmp(state[1], "failed") == 0;
+        }
+        job_wait(job, 50, "systemd did not finish with the unit");
+    }
+    job_try_later(job, "could not ask systemd about %s: %s", job->config->service,
+                  last_lines(program.output, 1));
+}

@@ -1,0 +1,32 @@
+/* The server's systemd unit, postgres.service in agent.yaml. Without one, these functions do nothing. */
+#ifndef AGENT_UNIT_H
+#define AGENT_UNIT_H
+
+#include "agent/worker/job.h"
+
+/* Refuses a unit that is known to run another server. True: it is known to run this one. */
+bool unit_verify(struct job *job);
+
+/* Fails the job if polkit would refuse to start or stop the unit. */
+void unit_check_permission(struct job *job);
+
+/* Unless somebody else is stopping it, or has (planned_stop.h). */
+void unit_stop(struct job *job, bool waits);
+
+/* Gives a start by somebody else a moment to end. A stop would cancel it, which fails `systemctl restart` and dpkg. */
+void unit_await_start(struct job *job);
+
+/* False: the unit failed. */
+bool unit_start(struct job *job, bool waits);
+
+/* Has systemd stopped trying? True without a unit. */
+bool unit_has_ended(struct job *job);
+
+/* Waits while systemd cleans up after the server. True: it ended by itself, or there is no unit. */
+bool unit_has_failed(struct job *job);
+
+/* The directory that a unit's ExecStart, environment or PIDFile names in the output of `systemctl show`. It may
+ * hold only the configuration. */
+bool unit_find_directory(const char *properties, char ret_directory[PATH_MAX]);
+
+#endif

@@ -1,0 +1,218 @@
+/* To add a verb, write `void verb_x(struct job *job)` in a file of its own and give it a row below. It runs in a
+ * worker process and may block. It reads job->arguments, may set job->result, and fails through job_try_later()
+ * or job_refuse(). hooks/agent_call.h calls it from a controller.
+ *
+ * The verb `status` changes nothing and is answered by the agent itself (control.c). */
+#include "agent/worker/verbs.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "agent/lock.h"
+#include "agent/worker/planned_stop.h"
+#include "agent/worker/archive.h"
+#include "agent/worker/archiver.h"
+#include "agent/worker/clone.h"
+#include "agent/worker/copy.h"
+#include "agent/worker/crash.h"
+#include "agent/worker/journal.h"
+#include "agent/worker/node.h"
+#include "agent/worker/rewind.h"
+#include "agent/worker/server.h"
+#include "agent/worker/unblock.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+
+enum {
+    TIMEOUT_MOST_MS = 7 * 86400000,
+    ANSWER_MARGIN_MS = 200, /* The controller should hear why the time ran out. */
+};
+
+enum access {
+    READS,           /* After the identity checks. */
+    CHANGES,         /* Also waits for the lock, ends a running copy, and refuses an outdated request. */
+    CHANGES_IF_IDLE, /* The same, but fails at once during another operation or repair. */
+};
+
+static void verb_start(struct job *job)
+{
+    if (!json_is_true(json_object_get(job->arguments, "rolls_back"))) {
+        planned_stop_forget(job->config); /* An operator asks for it. */
+    }
+    server_start(job);
+    clone_remove_leftovers(job);
+}
+
+static void verb_archive(struct job *job)
+{
+    struct error err = {0};
+    job->result = archive_queue(job->data, job->arguments, &err);
+    if (job->result == NULL) {
+        (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, "%s", err.message);
+    }
+    if (json_is_true(json_object_get(job->result, "changed"))) {
+        archiver_wake(job->data);
+    }
+}
+
+static const struct verb {
+    const char *name;
+    void (*run)(struct job *job);
+    enum access access;
+} verbs[] = {
+    /* The hook events, with the arguments of hooks/agent_hook.c. */
+    {"check", verb_check, READS},
+    {"fence", verb_fence, CHANGES},
+    {"demote", verb_demote, CHANGES},
+    {"start", verb_start, CHANGES},
+    {"rejoin", verb_rejoin, CHANGES},
+    {"reclone", verb_reclone, CHANGES},
+    {"archive", verb_archive, CHANGES_IF_IDLE},   /* archive.h */
+    {"hold_archiver", verb_hold_archiver, READS}, /* archiver.h */
+    {"unblock", verb_unblock, READS},             /* unblock.h */
+};
+
+static const struct verb *find_verb(const char *name)
+{
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        if (strcmp(verbs[i].name, name) == 0) {
+            return &verbs[i];
+        }
+    }
+    return NULL;
+}
+
+bool verb_exists(const char *name)
+{
+    return find_verb(name) != NULL;
+}
+
+static void take_lock(struct job *job, bool waits)
+{
+    const char *state_dir = job->config->state_dir;
+    bool was_broken = false;
+    while (!lock_try(state_dir, &was_broken)) {
+        job_require(job, errno == EAGAIN, "lock", state_dir);
+        if (!waits) {
+            job_try_later(job, "another operation is running");
+        }
+        enum running_copy copy = clone_find_running(job);
+        pid_t holder = copy == RUNNING_COPY_UNWANTED ? lock_holder(state_dir) : 0;
+        if (holder != 0) {
+            (void)kill(holder, SIGUSR1);
+        }
+        if (copy == RUNNING_COPY_WANTED && !job->has_awaited_clone) {
+            job_say(job, "taking over the clone that is already running");
+            job->has_awaited_clone = true;
+        }
+        job_wait_attended(job, job->has_awaited_clone ? 100 : 10, "an earlier operation did not finish");
+    }
+    if (was_broken) {
+        program_end_leftovers(job);
+    }
+}
+
+/* The leader has given the server other orders since. It may be the primary, even in the epoch that began with
+ * its fence. A clone looks only at the rule: a later epoch alone does not make its node usable. */
+static void refuse_late(struct job *job)
+{
+    if (node_was_placed_since(job)) {
+        job_refuse(job, "nothing was changed: the node was reconfigured after this request");
+    }
+    if (strcmp(job->verb, "reclone") != 0 && node_has_newer_orders(job)) {
+        job_refuse(job, "nothing was changed: the node is in a newer epoch than this request (%u)",
+                   job->epoch);
+    }
+}
+
+static void prepare_change(struct job *job, enum access access)
+{
+    node_check_epoch(job); /* An outdated request must not end a running copy. */
+    refuse_late(job);
+    take_lock(job, access == CHANGES);
+    if (job_is_abandoned()) {
+        job_try_later(job, "the controller stopped waiting before the operation began");
+    }
+    node_serve_epoch(job);
+    journal_recover(job);
+    node_locate(job); /* The previous operation may have moved the files. */
+    refuse_late(job);
+    if (access == CHANGES_IF_IDLE && !journal_has_server(job)) {
+        job_try_later(job, "the node needs a clone");
+    }
+    job_step(job, "operation.locked");
+}
+
+static json_t *receive(struct agent_config *ret_config)
+{
+    char *line = NULL;
+    size_t size = 0;
+    int fd =
+        fcntl(WORKER_FD, F_SETFD, FD_CLOEXEC) == 0 && fcntl(WORKER_FD, F_SETFL, 0) == 0 ? dup(WORKER_FD) : -1;
+    FILE *agent = fd < 0 ? NULL : fdopen(fd, "r");
+    if (agent == NULL || fread(ret_config, sizeof *ret_config, 1, agent) != 1 ||
+        getline(&line, &size, agent) <= 0) {
+        _exit(2);
+    }
+    (void)fclose(agent);
+    json_t *request = json_loads(line, 0, NULL);
+    free(line);
+    return request;
+}
+
+static void read_request(struct job *job, const json_t *request)
+{
+    uint64_t epoch = json_count_at(request, "epoch"), timeout_ms = json_count_at(request, "timeout_ms");
+    timeout_ms = timeout_ms < TIMEOUT_MOST_MS ? timeout_ms : TIMEOUT_MOST_MS;
+    job->started_ms = clock_now_ms();
+    job->deadline_ms =
+        job->started_ms + timeout_ms - (timeout_ms > 5 * ANSWER_MARGIN_MS ? ANSWER_MARGIN_MS : 0);
+    job->verb = json_text_at(request, "verb");
+    job->epoch = (uint32_t)epoch;
+    job->stamp_text = json_text_at(request, "stamp");
+    job->system_identifier = strtoull(json_text_at(request, "system_identifier"), NULL, 10);
+    job->arguments = json_object_get(request, "arguments");
+    const struct stamp *stamp = &job->stamp;
+    if (epoch > UINT32_MAX || strlen(job->stamp_text) >= STAMP_SIZE ||
+        (*job->stamp_text != '\0' &&
+         (!stamp_parse(job->stamp_text, &job->stamp) || strcmp(stamp->group, job->config->group) != 0 ||
+          strcmp(stamp->cluster, job->config->cluster) != 0 || strcmp(stamp->node, job->node) != 0))) {
+        job_refuse(job, "the request's epoch or stamp is not valid for this node");
+    }
+}
+
+void worker_main(void)
+{
+    static struct agent_config config;
+    static struct job job = {.config = &config, .node = config.node};
+    (void)prctl(PR_SET_NAME, "pgregent-worker");
+    copy_watch_for_successor();
+    const json_t *request = receive(&config);
+    log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    read_request(&job, request);
+    const struct verb *verb = find_verb(job.verb);
+    log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,
+             job.node);
+    node_locate(&job);
+    if (verb == NULL) { /* The agent's own requests, which have no epoch. */
+        take_lock(&job, false);
+        journal_recover(&job);
+        if (strcmp(job.verb, VERB_RESTART_CRASHED) == 0) {
+            node_verify(&job);
+            verb_restart_crashed(&job);
+        }
+        job_finish(&job);
+    }
+    node_verify(&job); /* Before anything is written: even the epoch would be in the way of the right node. */
+    if (verb->access != READS) {
+        prepare_change(&job, verb->access);
+    }
+    verb->run(&job);
+    job_finish(&job);
+}

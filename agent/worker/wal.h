@@ -1,0 +1,61 @@
+/* pg_control, backup_label and the WAL of a server that does not run. */
+#ifndef AGENT_WAL_H
+#define AGENT_WAL_H
+
+#include "agent/worker/job.h"
+#include "base/position.h"
+
+/* PostgreSQL's DBState. */
+enum control_state {
+    CONTROL_UNKNOWN,
+    CONTROL_SHUT_DOWN,
+    CONTROL_SHUT_DOWN_IN_RECOVERY,
+    CONTROL_SHUTTING_DOWN,
+    CONTROL_IN_CRASH_RECOVERY,
+    CONTROL_IN_ARCHIVE_RECOVERY,
+    CONTROL_IN_PRODUCTION,
+};
+
+/* These two need none of PostgreSQL's programs, and return 0 if the file is missing. */
+enum control_state control_read_state(const char *directory);
+uint64_t control_read_identifier(const char *directory);
+
+enum { SEGMENT_NAME_SIZE = 25 };
+
+struct wal {
+    const char *directory; /* A data directory. Borrowed. */
+    uint64_t segment_bytes, page_bytes;
+};
+
+/* Asks pg_controldata. False: it cannot read pg_control. */
+bool wal_open(struct job *job, const char *directory, struct wal *ret_wal);
+
+/* The name of the segment that holds @at. */
+char *wal_segment_name(const struct wal *wal, struct position at, char ret_name[SEGMENT_NAME_SIZE]);
+
+/* The highest timeline of any segment in pg_wal; of those that hold @lsn. 0: there is none. */
+uint32_t wal_newest_timeline(const struct wal *wal);
+uint32_t wal_newest_timeline_at(const struct wal *wal, uint64_t lsn);
+
+/* Reads from the segment that holds @at. False: it is missing or too short. */
+bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t size);
+
+/* Does a whole record begin at @at? */
+bool wal_has_record(struct job *job, const struct wal *wal, struct position at);
+
+/* Removes the state files that PostgreSQL 17 and 18 would mishandle in a recovery from backup_label. False: that
+ * would need the checkpoint record, which cannot be read. */
+bool wal_remove_future_prepared(struct job *job, const struct wal *wal);
+
+struct backup_label {
+    struct position start;
+    uint64_t checkpoint_lsn;
+};
+
+bool backup_label_parse(const char *text, struct backup_label *ret_label);
+bool backup_label_read(const char *directory, struct backup_label *ret_label);
+
+/* Where @timeline ends according to the text of a history file; 0 if it is not there. */
+uint64_t history_find_end(const char *history, uint32_t timeline);
+
+#endif
