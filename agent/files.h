@@ -7,12 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A formatted path or other short text that lives until the end of the enclosing block. */
-#define TEXT(...) text_format((char[PATH_MAX]){0}, PATH_MAX, __VA_ARGS__)
-char *text_format(char *ret_text, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
-
-bool starts_with(const char *text, const char *prefix);
-bool ends_with(const char *text, const char *suffix);
+#include "base/text.h"
 
 /* A list of strings that it owns. All zeroes is an empty one. */
 struct names {

@@ -27,7 +27,7 @@ int error_set(struct error *err, int code, const char *format, ...)
     }
     va_list args;
     err->code = code;
-    err->sqlstate[0] = '\0';
+    err->sqlstate[0] = err->reason_code[0] = err->subject[0] = err->detail[0] = err->hint[0] = '\0';
     va_start(args, format);
     (void)vsnprintf(err->message, sizeof err->message, format, args);
     va_end(args);
@@ -36,6 +36,26 @@ int error_set(struct error *err, int code, const char *format, ...)
         err->message[n - 1] = '\0';
     }
     return code;
+}
+
+int error_report(struct error *err, int code, struct problem problem)
+{
+    struct kept_problem copy;
+    if (err == NULL) {
+        return code;
+    }
+    problem_keep(&copy, problem);
+    (void)error_set(err, code, "%s", copy.message);
+    (void)memcpy(err->reason_code, copy.code, sizeof err->reason_code);
+    (void)memcpy(err->subject, copy.subject, sizeof err->subject);
+    (void)memcpy(err->detail, copy.detail, sizeof err->detail);
+    (void)memcpy(err->hint, copy.hint, sizeof err->hint);
+    return code;
+}
+
+struct problem error_problem(const struct error *err)
+{
+    return PROBLEM(err->reason_code, err->subject, err->message, err->detail, err->hint);
 }
 
 int error_wrap(struct error *err, const char *format, ...)

@@ -4,6 +4,8 @@
 
 #include <stdarg.h>
 
+#include "base/problem.h"
+
 /* name, text. Foreign codes (errno, uv, SQLSTATE, OpenSSL) are mapped to these where they enter. */
 #define ERROR_MAP(X)                                                                                         \
     X(OK, "success")                                                                                         \
@@ -32,6 +34,8 @@ struct error {
     int code;          /* enum error_code */
     char sqlstate[6];  /* As PostgreSQL sent it; empty where there is none. */
     char message[512]; /* "probing pg2: connecting to 10.0.1.2:5432: connection refused" */
+    /* The other parts of a problem. Only error_report() fills them. */
+    char reason_code[40], subject[64], detail[PHRASE_SIZE], hint[PHRASE_SIZE];
 };
 
 const char *error_name(int code);
@@ -39,6 +43,12 @@ const char *error_text(int code);
 
 /* Write @code and a message; @err may be NULL. Returns @code, so that callers can `return error_set(…)`. */
 int error_set(struct error *err, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+/* The same with all parts: `return error_report(err, ERR_REFUSED, PROBLEM(.code = …, .message = …, .hint = …))`.
+ * @problem may borrow from @err. */
+int error_report(struct error *err, int code, struct problem problem);
+/* Borrows from @err. */
+struct problem error_problem(const struct error *err);
 
 /* Put what was being done in front of the message: "probing pg2: " + "connection
  * refused". Returns err->code. */

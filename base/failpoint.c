@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "base/text.h"
 
 /* The entry for @name in what is left of PGREGENT_FAILPOINT; NULL: none. */
 static char *find_entry(const char *name)
@@ -23,11 +24,6 @@ static char *find_entry(const char *name)
         entry = entry == NULL ? NULL : entry + 1;
     }
     return entry;
-}
-
-static bool starts_with(const char *text, const char *word)
-{
-    return strncmp(text, word, strlen(word)) == 0;
 }
 
 bool failpoint_reached(const char *name)

@@ -1,8 +1,9 @@
 # Pure pieces: no allocation, clock or I/O. The decision core links these and nothing else.
-base_pure = static_library('base-pure', 'address.c', 'mutant.c', 'position.c', 'units.c', include_directories: root)
+base_pure = static_library('base-pure', 'address.c', 'mutant.c', 'position.c', 'problem.c', 'text.c', 'units.c',
+  include_directories: root)
 
 base = static_library('base', 'clock.c', 'error.c', 'failpoint.c', 'fields.c', 'file.c', 'log.c', 'memory.c',
-  'timestamp.c',
+  'problem_json.c', 'timestamp.c',
   include_directories: root, dependencies: jansson, link_with: base_pure)
 base_dep = declare_dependency(link_with: [base, base_pure], dependencies: jansson, include_directories: root)
 

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
+
 #define BLANKS " \t\n\r\f\v"
 
 const char *pg_conninfo_keyword(const struct pg_conninfo *conninfo, unsigned index)
@@ -213,11 +215,6 @@ static bool parse_uri(char *uri, struct pg_conninfo *conninfo)
         is_valid &= parse_parameter(strsep(&query, "&"), conninfo);
     }
     return is_valid;
-}
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
 bool pg_conninfo_parse(const char *text, struct pg_conninfo *ret_conninfo)

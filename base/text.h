@@ -1,0 +1,20 @@
+/* Short texts, without allocation. */
+#ifndef BASE_TEXT_H
+#define BASE_TEXT_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+enum { PHRASE_SIZE = 512 };
+
+/* A formatted path or other short text that lives until the end of the enclosing block. */
+#define TEXT(...) text_format((char[PATH_MAX]){0}, PATH_MAX, __VA_ARGS__)
+/* The same for a part of a problem. */
+#define PHRASE(...) text_format((char[PHRASE_SIZE]){0}, PHRASE_SIZE, __VA_ARGS__)
+char *text_format(char *ret_text, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+bool starts_with(const char *text, const char *prefix);
+bool ends_with(const char *text, const char *suffix);
+
+#endif
