@@ -1,4 +1,4 @@
-"""A cluster goes back to a point in time, step by step as docs/restore.md has it."""
+"""A cluster goes back to a point in time, step by step as docs/repair.md has it."""
 import functools
 
 import psycopg2
@@ -40,7 +40,7 @@ def test_a_dropped_table_comes_back(lab):
     primary.sql("DROP TABLE ledger", dbname="app")
     follow = functools.partial(debian.follow, group, {
         "10.0.0.11": primary.address, "/backup/": f"{backup}/", "2026-12-24 03:10:00+01": str(all_was_well)})
-    forget, stop, restore, resume, copy, apply = steps("restore.md", "Point-in-time recovery")
+    forget, stop, restore, resume, copy, apply = steps("repair.md", "Point-in-time recovery")
     follow(forget, group.operator)
     follow(stop, *servers)
     follow(restore, primary)
