@@ -4,6 +4,9 @@
  *      "system_identifier": "7268616322854375442", "arguments": {"asynchronous": false}}
  *     {"code": 0, "output": "", "result": {}}
  *
+ * An answer that failed or has a "warning: " line in its output also has the member "problem" (base/problem_json.h):
+ * the cause of the failure, or else the gravest warning. Its subject is the node. Release 0.2.0 sends none.
+ *
  * A connection carries one request at a time. Unknown members are ignored, so that either side may be newer. */
 #ifndef CLUSTER_AGENT_PROTOCOL_H
 #define CLUSTER_AGENT_PROTOCOL_H
