@@ -34,7 +34,7 @@ struct command {
 };
 
 extern const struct command operation_commands[]; /* commands.c */
-extern const struct command setup_commands[];     /* setup_commands.c */
+extern const struct command setup_commands[];     /* setup/commands.c */
 
 /* --- help.c */
 

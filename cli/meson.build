@@ -4,9 +4,11 @@ curl = dependency('libcurl')
 cli_commands = files('change.c', 'client.c', 'confirm.c', 'discarded.c', 'follow.c', 'history.c', 'move.c',
   'output.c', 'restart.c', 'schedule.c', 'show.c', 'shutdown.c', 'status.c', 'table.c', 'wait.c')
 
-# setup/meson.build lists the files of the set-up commands.
-pgregent = executable('pgregent', cli_commands, 'commands.c', 'help.c', 'main.c', 'settings.c', 'setup_commands.c',
-  'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c', get_variable('setup_cli_sources', []),
+cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c', 'setup/invite.c',
+  'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
+
+pgregent = executable('pgregent', cli_commands, cli_setup, 'commands.c', 'help.c', 'main.c', 'settings.c',
+  'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [curl, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
   include_directories: root, install: true)

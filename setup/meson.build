@@ -10,6 +10,3 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'hba.c', 'login.c', 'server_tls.c', 'takeover_logins.c',
   include_directories: root, dependencies: [net_dep, pq])
 setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])
-
-setup_cli_sources = files('../cli/setup_api.c', '../cli/setup_group.c', '../cli/setup_host.c', '../cli/setup_invite.c',
-  '../cli/setup_leave.c', '../cli/setup_nodes.c', '../cli/setup_plan.c', '../cli/setup_revoke.c')

@@ -12,7 +12,7 @@ LAYERS = [
     "cluster yaml raftlog web",
     "health hooks agent setup",
     "agent/worker cli controller/core",
-    "agent/process controller/service/config controller/act/action controller/core/format1",
+    "agent/process cli/setup controller/service/config controller/act/action controller/core/format1",
     "controller/act/steps",
     "controller/diagnosis/check",
     "controller/diagnosis controller/act/executor",

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 #include "setup/leave.h"
 
 enum { ELECTION_MS = 5000, REQUEST_MS = 30000, REMOVAL_MS = 120000 };

@@ -1,6 +1,6 @@
 /* The commands that set up hosts and change the nodes of a cluster. */
 #include "cli/command.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 
 const struct command setup_commands[] = {
     {.name = "init",

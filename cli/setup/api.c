@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 #include "setup/spec_edit.h"
 
 enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, FRONTENDS_MOST = 4 };

@@ -7,7 +7,7 @@
 
 #include "base/file.h"
 #include "base/json_stream.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 #include "setup/exchange.h"
 #include "setup/network.h"
 

@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "base/tls.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 
 enum { PATIENCE_MS = 30000, HANDSHAKE_MS = 5000 };
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/address.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 
 enum { POSTGRES_PORT = 5432, PORT_MOST = 65535 };
 

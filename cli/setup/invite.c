@@ -9,7 +9,7 @@
 #include "base/certificates.h"
 #include "base/clock.h"
 #include "base/units.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 #include "setup/exchange.h"
 #include "setup/network.h"
 

@@ -1,6 +1,6 @@
 /* What the set-up commands share. setup/ works on the host; these files talk to the operator and the controllers. */
-#ifndef CLI_SETUP_H
-#define CLI_SETUP_H
+#ifndef CLI_SETUP_INTERNAL_H
+#define CLI_SETUP_INTERNAL_H
 
 #include "cli/cli.h"
 #include "setup/setup.h"
@@ -12,11 +12,11 @@ int run_invite(struct cli *cli);
 int run_node_add(struct cli *cli);
 int run_node_remove(struct cli *cli);
 
-/* --- setup_host.c */
+/* --- host.c */
 
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err);
 
-/* --- setup_plan.c */
+/* --- plan.c */
 
 /* @remark, which may be NULL, stands between the steps and the warnings. */
 void plan_show(const struct setup *setup, const char *remark);
@@ -27,7 +27,7 @@ int plan_confirm(const struct cli *cli);
 /* @number counts the lines of the plan from 1. */
 void plan_show_progress(const struct setup *setup, size_t number);
 
-/* --- setup_api.c */
+/* --- api.c */
 
 /* Reports @err, and returns the exit code for it. */
 int setup_complain(const struct error *err);
@@ -65,7 +65,7 @@ struct spec_change {
 int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **ret_answer,
                     struct error *err);
 
-/* --- setup_revoke.c */
+/* --- revoke.c */
 
 /* Up to when the certificates of @name are revoked. 0: they are not, or the controllers do not say. */
 int64_t api_revoked_until_s(struct cli *cli, const char *name);
@@ -77,14 +77,14 @@ int64_t find_revoked_agent(struct cli *cli, const char *cluster, const char *nod
 /* Earlier certificates of that name, which are those of an earlier host, stay revoked. */
 int api_restore(struct cli *cli, const char *name, int64_t issued_s, struct error *err);
 
-/* --- setup_group.c: the steps that need the controllers. setup->data is the struct cli. */
+/* --- group.c: the steps that need the controllers. setup->data is the struct cli. */
 
 extern const struct step member_step, node_step, endpoints_step, routes_step;
 void survey_peers(struct setup *setup);
 /* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
 json_t *await_readiness(struct cli *cli, const struct setup *setup);
 
-/* --- setup_invite.c */
+/* --- invite.c */
 
 /* From --expires. EXIT_DONE, or EXIT_USAGE after a message. */
 int read_lifetime(const struct cli *cli, uint64_t *ret_ms);

@@ -1,7 +1,7 @@
 /* How init, join and leave show their plan. */
 #include <string.h>
 
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 
 void plan_show(const struct setup *setup, const char *remark)
 {

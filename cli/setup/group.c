@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/setup.h"
+#include "cli/setup/internal.h"
 #include "setup/pooler.h"
 
 enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
