@@ -5,4 +5,30 @@
 /* A finding of an agent's `check`, which bars a restart. It outranks the other warnings of the same answer. */
 #define REASON_SERVER_WOULD_NOT_START "server_would_not_start"
 
+/* --- What the reconcilers and the readiness report, and controller/diagnosis/causes.c groups. */
+
+/* The subject is a node. */
+#define REASON_AGENT_UNREACHABLE "agent_unreachable"
+#define REASON_SERVER_STOPPED "server_stopped"
+#define REASON_SERVER_DOES_NOT_START "server_does_not_start"
+#define REASON_SERVER_KEEPS_CRASHING "server_keeps_crashing"
+#define REASON_DISK_FULL "disk_full"
+#define REASON_DATA_MISSING "data_missing"
+#define REASON_POOLER_DOWN "pooler_down"
+#define REASON_POOLER_CLOSED "pooler_closed"
+#define REASON_STANDBY_IMPAIRED "standby_impaired"
+#define REASON_REPLAY_LAGS "replay_lags"
+#define REASON_SLOT_COPY_FAILED "slot_copy_failed"
+#define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"
+/* A frontend. */
+#define REASON_FRONTEND_UNREACHABLE "frontend_unreachable"
+/* A hook: NAME, or NAME@CONTROLLER if it runs on every controller. */
+#define REASON_HOOK_CHECK_FAILED "hook_check_failed"
+/* A slot. The problem's node is the standby that lacks it. */
+#define REASON_SLOT_LEFT_BEHIND "slot_left_behind"
+/* No subject. */
+#define REASON_NO_QUORUM "no_quorum"
+#define REASON_NO_LEADER "no_leader"
+#define REASON_NO_SPARE_STANDBY "no_spare_standby"
+
 #endif

@@ -45,11 +45,7 @@ static json_t *encode(const char *text)
 void report_problem(struct reconciler_report *report, enum report_level level, const char *node,
                     const char *message, const char *detail, const char *hint)
 {
-    static const char *const level_names[] = {"error", "warning", "notice"};
-    (void)json_array_append_new(report->problems,
-                                json_pack("{s:s, s:s?, s:o, s:o, s:o}", "level", level_names[level], "node",
-                                          node, "message", encode(message), "detail", encode(detail), "hint",
-                                          encode(hint)));
+    problem_list_add(report->problems, level, node, PROBLEM(NULL, node, message, detail, hint));
 }
 
 void report_finding(struct reconciler_report *report, enum report_level level, const char *message,

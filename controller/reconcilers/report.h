@@ -4,15 +4,15 @@
 
 #include <jansson.h>
 
+#include "controller/diagnosis/problem_list.h"
+
 /* The memo in which the agents' reconciler keeps what repairs have discarded, for `history`. */
 #define DISCARDED_MEMO "discarded"
-
-enum report_level { REPORT_ERROR, REPORT_WARNING, REPORT_NOTICE };
 
 struct reconciler_report {
     json_t *members;  /* Object: added to the cluster's JSON. */
     json_t *nodes;    /* Object: for each node's name, the members to add to its JSON. */
-    json_t *problems; /* Array, as "problems" in the cluster's JSON. */
+    json_t *problems; /* For problem_list_add(). */
     json_t *findings; /* Array, as in the answer of `check`. */
     json_t *gauges;   /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
 };

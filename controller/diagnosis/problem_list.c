@@ -1,0 +1,30 @@
+#include "controller/diagnosis/problem_list.h"
+
+#include <string.h>
+
+#include "base/problem_json.h"
+
+static const char *const level_names[] = {"error", "warning", "notice"};
+
+void problem_list_add(json_t *list, enum report_level level, const char *node, struct problem problem)
+{
+    json_t *element = json_pack("{s:s, s:s?}", "level", level_names[level], "node", node);
+    (void)json_object_update_new(element, problem_encode(problem));
+    (void)json_object_set_new(element, "cause", json_null());
+    (void)json_array_append_new(list, element);
+}
+
+enum report_level problem_level(const json_t *element)
+{
+    const char *name = json_string_value(json_object_get(element, "level"));
+    enum report_level level = REPORT_ERROR;
+    while (level < REPORT_NOTICE && (name == NULL || strcmp(name, level_names[level]) != 0)) {
+        level++;
+    }
+    return level;
+}
+
+void problem_set_level(json_t *element, enum report_level level)
+{
+    (void)json_object_set_new(element, "level", json_string(level_names[level]));
+}
