@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Leaves out one rule of the real code at a time (base/mutant.h) and shows who notices: the model of the protocol, the
-simulator, a run of real programs. What was found is written into the table in docs/mutants.md.
+simulator, a run of real programs. What was found is written into the table in tests/mutants.md.
 """
 import argparse
 import concurrent.futures
@@ -19,7 +19,7 @@ import model
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BUILD = ROOT / "build/mutants"
-TABLE = ROOT / "docs/mutants.md"
+TABLE = ROOT / "tests/mutants.md"
 BEGIN, END = "<!-- ./dev verify mutants writes from here -->\n", "<!-- to here -->\n"
 FINDERS = ("model", "simulator", "run")
 SIMULATOR_SECONDS = 20  # Of one processor.
