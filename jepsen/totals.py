@@ -1,4 +1,4 @@
-"""The results section of docs/fault-tests.md, computed from the ledger. It details the runs of the newest code
+"""The results section of docs/verification.md, computed from the ledger. It details the runs of the newest code
 that was tested, says whether that is still the current code, and counts all earlier runs."""
 import collections
 import functools
@@ -9,7 +9,7 @@ import textwrap
 from jepsen import ROOT
 from jepsen.campaigns import CAMPAIGNS
 
-PAGE = ROOT / "docs/fault-tests.md"
+PAGE = ROOT / "docs/verification.md"
 BEGIN, END = "<!-- ./dev jepsen totals -->\n", "<!-- end of totals -->\n"
 # Git pathspecs.
 PRODUCT = ("agent", "base", "cli", "cluster", "controller", "health", "hooks", "packaging", "raftlog", "setup", "yaml",
