@@ -86,7 +86,8 @@ def test_every_page_is_listed_in_the_readme():
 
 def test_every_warning_of_the_log_is_documented():
     code = sources()
-    cells = re.findall(r"^(?:\| (?:info|debug) )?\| (`.*?`) \|", (ROOT / "docs/logs.md").read_text(), re.MULTILINE)
+    section = (ROOT / "docs/monitoring.md").read_text().partition("\n## Logs\n")[2]
+    cells = re.findall(r"^(?:\| (?:info|debug) )?\| (`.*?`) \|", section, re.MULTILINE)
     documented = {name for cell in cells for name in re.findall(r"`([a-z_]+(?:\.[a-z_]+)?)`", cell)}
     warning = r'(?:log_(?:warning|error)\(|LOG_LEVEL_(?:WARNING|ERROR),)\s*"([a-z_.]+)"'
     warnings = set(re.findall(warning, code)) - {"failpoint"}  # In test builds only.
