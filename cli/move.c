@@ -289,7 +289,7 @@ static int warn_of_slots(struct cli *cli)
             (void)snprintf(text, sizeof text, "logical replication slot \"%s\" will be left behind",
                            text_of(slot, "name"));
             say_problem(stderr, "warning", text, "Its consumer cannot continue on the new primary.",
-                        "See docs/cdc.md.");
+                        "See docs/slots.md.");
         }
     }
     json_decref(cluster);

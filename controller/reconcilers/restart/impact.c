@@ -150,7 +150,7 @@ void impact_of_slots(json_t *problems, const char *primary, const struct slot_vi
         add(problems,
             (struct impact){"slot", primary, detail,
                             is_physical ? "See docs/slots.md for the slots that pgregent copies."
-                                        : "See docs/cdc.md for how to move a logical slot.",
+                                        : "See docs/slots.md for how to move a logical slot.",
                             false},
             "%s replication slot \"%s\" would be left behind on %s", is_physical ? "physical" : "logical",
             slot->name, primary);
