@@ -58,7 +58,7 @@ static bool plan_lists(struct setup *setup)
         (setup_has_done(setup, units_step.name) && strstr(file_text(AGENT_FILE), POOLER_SECTION) == NULL)) {
         plan_warn(setup,
                   "The agent does not guard PgBouncer, so it cannot keep its users and databases, and the "
-                  "schema " LOOKUP_SCHEMA " stays. See docs/pools.md.");
+                  "schema " LOOKUP_SCHEMA " stays. See docs/pgbouncer.md.");
         return false;
     }
     bool converts = pooler_is_of_old_release(setup);

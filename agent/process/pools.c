@@ -213,7 +213,7 @@ static void begin_update(const PGresult *result)
     if (n_skipped > pools.n_skipped) {
         log_warning(
             "pools.skipped",
-            "count=%u name=%s msg=\"PgBouncer cannot list the name of this role or database; see docs/pools.md\"",
+            "count=%u name=%s msg=\"PgBouncer cannot list the name of this role or database; see docs/pgbouncer.md\"",
             n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
