@@ -128,7 +128,7 @@ static void verify_stamp(struct job *job, const struct stamp *stamp, bool is_run
     if (strcmp(stamp->node, job->node) != 0 && !(is_check(job) && is_running)) {
         job_refuse(job,
                    "%s is stamped for node %s. " UNCHANGED
-                   "; if it is a copy of %s, see \"Copies\" in ssh-node.md",
+                   "; if it is a copy of %s, see \"Copies\" in docs/agent.md",
                    job->data, stamp->node, stamp->node);
     }
 }

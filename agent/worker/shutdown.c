@@ -167,7 +167,7 @@ static bool is_asynchronous(const struct job *job)
     return json_is_true(json_object_get(job->arguments, "asynchronous"));
 }
 
-/* The limits are those of docs/ssh-node.md, "Shutdowns". */
+/* The limits are those of docs/agent.md, "Shutdowns". */
 static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, bool is_patient)
 {
     struct activity checkpointer = {0};

@@ -160,7 +160,7 @@ verify_node() {
     # A new standby carries the stamp of its source until `apply` has added it.
     if [[ -n $owner && $owner != "$PGREGENT_NODE_NAME" && ($PGREGENT_EVENT != check || -z $is_running) ]]; then
         give_up "$PGREGENT_NODE_NAME: $node_data on $HOSTNAME is stamped for node $owner. Nothing was changed." \
-            "Check host_ops; if it is a copy of $owner, see \"Copies\" in ssh-node.md"
+            "Check host_ops; if it is a copy of $owner, see \"Copies\" in hooks/README.md"
     elif [[ $owner != "$PGREGENT_NODE_NAME" && -z $is_proven ]]; then
         [[ $PGREGENT_EVENT == check ]] ||
             refuse_node "neither a stamp nor the address shows that $node_data on $HOSTNAME is this node"
