@@ -1,4 +1,4 @@
-/* Would the consumers of replication slots get through a failover? See docs/slots.md and docs/slots.md. */
+/* Would the consumers of replication slots get through a failover? See docs/slots.md. */
 #include <stdio.h>
 #include <string.h>
 
