@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/problem.h"
 #include "cli/setup_options.h"
 
 /* Scripts depend on these. */
@@ -148,6 +149,8 @@ void say_labeled(FILE *out, const char *label, const char *text);
 void say_problem(FILE *out, const char *level, const char *message, const char *detail, const char *hint);
 /* "pgregent: " and the message on standard error. Returns @code. */
 int complain(enum exit_code code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same with all parts of a problem. */
+int complain_of(enum exit_code code, struct problem problem);
 
 void put_escaped(FILE *out, const char *text, bool keeps_lines);
 void color_begin(FILE *out, enum color color);

@@ -135,7 +135,7 @@ void say_lines(FILE *out, const char *text, bool has_labels)
 
 void say_labeled(FILE *out, const char *label, const char *text)
 {
-    if (*text != '\0') {
+    if (text != NULL && *text != '\0') {
         say_in(out, COLOR_NONE, "  %s: ", label);
         say_lines(out, text, false);
     }
@@ -169,6 +169,14 @@ int complain(enum exit_code code, const char *format, ...)
     say_in(stderr, COLOR_NONE, " ");
     say_lines(stderr, text, true);
     free(text);
+    return (int)code;
+}
+
+int complain_of(enum exit_code code, struct problem problem)
+{
+    (void)complain(code, "%s", problem.message);
+    say_labeled(stderr, "DETAIL", problem.detail);
+    say_labeled(stderr, "HINT", problem.hint);
     return (int)code;
 }
 

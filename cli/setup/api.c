@@ -11,11 +11,19 @@ enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, FRONTENDS
 
 int setup_complain(const struct error *err)
 {
-    return complain(err->code == ERR_REFUSED || err->code == ERR_NOT_FOUND ? EXIT_REFUSED
-                    : err->code == ERR_UNKNOWN                             ? EXIT_UNKNOWN
-                    : err->code == ERR_INVALID                             ? EXIT_USAGE
-                                                                           : EXIT_FAILED,
-                    "%s", err->message);
+    return complain_of(err->code == ERR_REFUSED || err->code == ERR_NOT_FOUND ? EXIT_REFUSED
+                       : err->code == ERR_UNKNOWN                             ? EXIT_UNKNOWN
+                       : err->code == ERR_INVALID                             ? EXIT_USAGE
+                                                                              : EXIT_FAILED,
+                       error_problem(err));
+}
+
+int setup_complain_midway(const struct error *err, const char *command)
+{
+    struct problem problem = error_problem(err);
+    problem.hint = text_printf("%s%sWhen that is fixed, run \"pgregent %s\" again to continue.", err->hint,
+                               *err->hint == '\0' ? "" : " ", command);
+    return complain_of(EXIT_FAILED, problem);
 }
 
 int require_root(void)

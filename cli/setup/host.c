@@ -420,9 +420,7 @@ static int run_setup(struct cli *cli, bool is_init)
     exit_code = json_array_size(setup.plan) > 0 ? plan_confirm(cli) : EXIT_DONE;
     if (exit_code == EXIT_DONE && (run_steps(&setup, ends, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
-        exit_code =
-            complain(EXIT_FAILED, "%s\nHINT: When that is fixed, run \"pgregent %s\" again to continue.",
-                     err.message, is_init ? "init" : "join");
+        exit_code = setup_complain_midway(&err, is_init ? "init" : "join");
     }
     return exit_code;
 }

@@ -31,6 +31,8 @@ void plan_show_progress(const struct setup *setup, size_t number);
 
 /* Reports @err, and returns the exit code for it. */
 int setup_complain(const struct error *err);
+/* The same for a step that has failed, from which @command can continue. */
+int setup_complain_midway(const struct error *err, const char *command);
 /* EXIT_DONE, or EXIT_REFUSED after a message. */
 int require_root(void);
 

@@ -474,9 +474,7 @@ int run_leave(struct cli *cli)
     }
     if ((!is_begun && begin(cli, &leave, &survey, &err) != ERR_OK) ||
         run_steps(&leave, lines, &err) != ERR_OK) {
-        return complain(EXIT_FAILED,
-                        "%s\nHINT: When that is fixed, run \"pgregent leave\" again to continue.",
-                        err.message);
+        return setup_complain_midway(&err, "leave");
     }
     (void)json_object_set_new(answer, "applied", json_true());
     if (!print_answer(cli, answer)) {
