@@ -1,9 +1,6 @@
 /* The group of controllers as this one sees it. */
 #include "controller/service/api/internal.h"
 
-/* A frozen process keeps its connections, but stops answering the leader's heartbeats. */
-enum { SILENT_AFTER_MS = 3000 };
-
 json_t *member_name(const struct api_source *source, uint32_t id)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
@@ -14,20 +11,6 @@ json_t *member_name(const struct api_source *source, uint32_t id)
         }
     }
     return json_null();
-}
-
-bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
-{
-    return peer->connected && (!raft->is_leader || peer->last_contact_ms < SILENT_AFTER_MS);
-}
-
-void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up)
-{
-    *ret_voters = *ret_up = 1;
-    for (unsigned i = 0; i < raft->n_peers; i++) {
-        *ret_voters += raft->peers[i].voter;
-        *ret_up += raft->peers[i].voter && peer_is_up(raft, &raft->peers[i]);
-    }
 }
 
 /* Entries that a controller has yet to store; only the leader knows. */

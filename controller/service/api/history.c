@@ -9,11 +9,6 @@ const char *hook_state(const struct hook_result *hook)
     return hook->done ? "done" : hook->final ? "failed" : "retrying";
 }
 
-const char *recovery_title(const struct recovery *recovery)
-{
-    return recovery->restarts ? "restart" : recovery_kind_names[recovery->kind];
-}
-
 json_t *show_last_recovery(const struct record *record)
 {
     const struct recovery *recovery = &record->recovery;

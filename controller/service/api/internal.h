@@ -4,6 +4,10 @@
 
 #include <jansson.h>
 
+#include "controller/diagnosis/nodes.h"
+#include "controller/diagnosis/phase.h"
+#include "controller/diagnosis/problems.h"
+#include "controller/diagnosis/quorum.h"
 #include "controller/service/api/api.h"
 #include "controller/service/api/exposition.h"
 
@@ -127,8 +131,6 @@ json_t *show_text(const char *text, size_t size);
 json_t *show_lsn(uint64_t lsn);
 json_t *show_time(int64_t wall_ms);
 const char *hook_state(const struct hook_result *hook);
-/* What to call it in a sentence. */
-const char *recovery_title(const struct recovery *recovery);
 /* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
 json_t *show_last_recovery(const struct record *record);
 
@@ -142,46 +144,6 @@ json_t *show_poolers(const struct api_source *source, const struct core *core);
 /* The name of the controller with this Raft id; null where it has left the group. */
 json_t *member_name(const struct api_source *source, uint32_t id);
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft);
-bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer);
-/* Both counts include this controller. */
-void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up);
-
-/* primary, standby, down, unknown, fenced or quarantined */
-const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status);
-
-/* How far it is behind the primary, as both last answered. false: one of them never did. */
-bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes);
-
-/* NULL: the node has not answered any controller within the last two probes. */
-const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
-
-/* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
-enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
-/* @ret_failure: why the last attempt failed, or "". */
-enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
-
-/* Wall clock; 0: the pause lasts until `resume`. A new leader starts the period again. */
-int64_t pause_end_ms(const struct core *core);
-
-enum writes_state { WRITES_UNKNOWN, WRITES_ACCEPTED, WRITES_BLOCKED };
-
-struct writes {
-    enum writes_state state;
-    char reason[TEXT_SIZE]; /* Unless they are accepted. */
-    bool is_short_of_standbys;
-    bool has_setting;              /* The primary has answered, so that the next two are known. */
-    char standby_names[LIST_SIZE]; /* The synchronous_standby_names in force on it. */
-    unsigned acks;                 /* How many standbys that makes each commit wait for. */
-};
-
-void writes_judge(const struct core *core, struct writes *ret);
-
-/* The array "problems", errors first. Those that have always been listed as "warnings" are added to @warnings too. */
-json_t *problems_find(const struct api_source *source, const struct core *core,
-                      const struct readiness *readiness, const struct writes *writes, json_t *warnings);
-
-/* Only those that are about the controllers. */
-json_t *problems_of_controllers(const struct api_source *source, const struct core *core);
 
 /* The one answer to "can it fail over now?" for status, explain and metrics. */
 void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret);
@@ -197,7 +159,8 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
 
 /* Adds the reconcilers' members and problems to @cluster. Unless @gauges is NULL, their gauges are added to that
  * object, grouped by name. */
-void reports_merge(const struct api_source *source, const struct core *core, json_t *cluster, json_t *gauges);
+void reports_merge(const struct api_source *source, const struct diagnosis_input *input, json_t *cluster,
+                   json_t *gauges);
 void reports_add_findings(const struct api_source *source, const struct core *core, json_t *findings);
 void reports_write_gauges(FILE *out, json_t *gauges);
 

@@ -5,9 +5,13 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/fields.h"
 #include "base/units.h"
 #include "controller/core/hold.h"
-#include "controller/service/api/internal.h"
+#include "controller/diagnosis/nodes.h"
+#include "controller/diagnosis/phase.h"
+#include "controller/diagnosis/problems.h"
+#include "controller/diagnosis/quorum.h"
 
 enum {
     DAY_MS = 86400000,
@@ -36,7 +40,7 @@ __attribute__((format(printf, 3, 0))) static void set_text(json_t *problem, cons
 {
     char text[LINE_SIZE];
     (void)vsnprintf(text, sizeof text, format, args);
-    (void)json_object_set_new(problem, key, SHOW_TEXT(text));
+    (void)json_object_set_new(problem, key, *text == '\0' ? json_null() : fields_encode_text(text, sizeof text));
 }
 
 /* Starts a problem; detail() and hint() complete it. */
@@ -102,7 +106,7 @@ static void list_as_warning(struct report *report)
     const char *advice = json_string_value(json_object_get(report->last, "hint"));
     (void)snprintf(text, sizeof text, "%s%s%s", message == NULL ? "" : message, advice == NULL ? "" : ". ",
                    advice == NULL ? "" : advice);
-    (void)json_array_append_new(report->warnings, SHOW_TEXT(text));
+    (void)json_array_append_new(report->warnings, fields_encode_text(text, sizeof text));
 }
 
 static const char *name_of(const struct report *report, uint32_t slot)
@@ -165,7 +169,7 @@ static void report_certificate(struct report *report, const char *name, int64_t 
     list_as_warning(report);
 }
 
-static void report_controllers(struct report *report, const struct api_source *source)
+static void report_controllers(struct report *report, const char *self)
 {
     const struct raftlog_status *raft = report->raft;
     unsigned n_voters, n_up;
@@ -180,10 +184,7 @@ static void report_controllers(struct report *report, const struct api_source *s
              "Run \"pgregent controller add\" or \"pgregent controller remove\" to get an odd number.");
         list_as_warning(report);
     }
-    json_t *self = member_name(source, raft->self_id);
-    report_certificate(report, json_is_string(self) ? json_string_value(self) : "this controller",
-                       raft->certificate_expiry_ms);
-    json_decref(self);
+    report_certificate(report, self != NULL ? self : "this controller", raft->certificate_expiry_ms);
     for (unsigned i = 0; i < raft->n_peers; i++) {
         const struct raftlog_peer_status *peer = &raft->peers[i];
         const char *name = peer->member.name;
@@ -338,7 +339,7 @@ static void report_pause(struct report *report)
     }
     hint(report, "Run \"pgregent resume %s\" to end it now.", report->cluster);
     (void)snprintf(text, sizeof text, "paused: %s", record->pause_reason);
-    (void)json_array_append_new(report->warnings, SHOW_TEXT(text));
+    (void)json_array_append_new(report->warnings, fields_encode_text(text, sizeof text));
 }
 
 /* --- Nodes */
@@ -562,30 +563,27 @@ static bool has_errors_or_warnings(const struct report *report)
            0;
 }
 
-json_t *problems_of_controllers(const struct api_source *source, const struct core *core)
+json_t *problems_of_controllers(const struct diagnosis_input *input)
 {
-    struct raftlog_status raft;
     json_t *problems = json_array();
-    struct report report = {.core = core, .raft = &raft, .problems = {problems, problems, problems}};
-    source->raft(source->data, &raft);
-    report_controllers(&report, source);
+    struct report report = {.raft = input->raft, .problems = {problems, problems, problems}};
+    report_controllers(&report, input->self);
     return problems;
 }
 
-json_t *problems_find(const struct api_source *source, const struct core *core,
-                      const struct readiness *readiness, const struct writes *writes, json_t *warnings)
+json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
 {
-    struct raftlog_status raft;
+    const struct core *core = input->core;
+    const struct readiness *readiness = input->readiness;
     const struct record *record = &core->record;
     struct report report = {.core = core,
                             .record = record,
-                            .raft = &raft,
-                            .writes = writes,
+                            .raft = input->raft,
+                            .writes = input->writes,
                             .cluster = core->cluster,
                             .problems = {json_array(), json_array(), json_array()},
                             .warnings = warnings};
-    source->raft(source->data, &raft);
-    report_controllers(&report, source);
+    report_controllers(&report, input->self);
     if (!record->adopted) {
         problem(&report, LEVEL_WARNING, NULL, "%s is not adopted yet", core->cluster);
         cause(&report, find_obstacle(&report));

@@ -32,9 +32,9 @@ static json_t *sort_by_level(const json_t *problems)
 }
 
 /* While the cluster is stopped on purpose, servers that are down are no problem, and `resume` is not the remedy. */
-static void show_as_stopped(const struct api_source *source, const struct core *core, json_t *cluster,
-                            const json_t *shutdown)
+static void show_as_stopped(const struct diagnosis_input *input, json_t *cluster, const json_t *shutdown)
 {
+    const struct core *core = input->core;
     json_t *writes = json_object_get(cluster, "writes");
     if (!json_is_true(json_object_get(writes, "accepted"))) {
         const bool is_stopped = strcmp(text_of(shutdown, "state"), "stopped") == 0;
@@ -43,16 +43,18 @@ static void show_as_stopped(const struct api_source *source, const struct core *
             is_stopped ? json_sprintf("the cluster was stopped; run \"pgregent start %s\"", core->cluster)
                        : json_sprintf("the cluster is %s", text_of(shutdown, "state")));
     }
-    (void)json_object_set_new(cluster, "problems", problems_of_controllers(source, core));
+    (void)json_object_set_new(cluster, "problems", problems_of_controllers(input));
 }
 
-void reports_merge(const struct api_source *source, const struct core *core, json_t *cluster, json_t *gauges)
+void reports_merge(const struct api_source *source, const struct diagnosis_input *input, json_t *cluster,
+                   json_t *gauges)
 {
+    const struct core *core = input->core;
     struct reconciler_report report;
     collect(source, core, &report);
     const json_t *shutdown = json_object_get(report.members, "shutdown");
     if (core->record.paused && json_is_null(json_object_get(shutdown, "failure"))) {
-        show_as_stopped(source, core, cluster, shutdown);
+        show_as_stopped(input, cluster, shutdown);
     }
     json_t *nodes = json_object_get(cluster, "nodes"), *problems = json_object_get(cluster, "problems");
     /* A reconciler cannot replace a released member. */

@@ -8,8 +8,6 @@
 #include "controller/core/hold.h"
 #include "controller/service/api/internal.h"
 
-enum { RETRY_PROVES_MS = 10000 };
-
 json_t *show_text(const char *text, size_t size)
 {
     return *text == '\0' ? json_null() : fields_encode_text(text, size);
@@ -28,77 +26,6 @@ json_t *show_time(int64_t wall_ms)
 }
 
 /* --- GET /v1/clusters/{cluster} */
-
-const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status)
-{
-    const struct node *node = &core->record.nodes[slot];
-    if (node->fenced) {
-        return "fenced";
-    }
-    if (node->duty == DUTY_RECLONE) {
-        return "quarantined";
-    }
-    if (status->verdict == VERDICT_DOWN || status->verdict == VERDICT_HUNG) {
-        return "down";
-    }
-    if (status->latest == NULL) {
-        return "unknown";
-    }
-    if (status->latest->observation.in_recovery) {
-        return "standby";
-    }
-    /* A former primary that is back by itself is fenced until it has been rewound (R11). */
-    return slot == record_acting_primary(&core->record) ? "primary"
-           : node->duty == DUTY_REJOIN                  ? "fenced"
-                                                        : "unknown";
-}
-
-bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes)
-{
-    uint32_t primary = record_acting_primary(&core->record);
-    struct node_status of_primary = {0};
-    if (primary != NO_NODE) {
-        core_node_status(core, primary, &of_primary);
-    }
-    if (of_primary.latest == NULL || status->latest == NULL) {
-        return false;
-    }
-    uint64_t last = of_primary.latest->observation.position.lsn,
-             own = status->latest->observation.position.lsn;
-    *ret_bytes = last > own ? last - own : 0;
-    return true;
-}
-
-enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
-{
-    const struct record *record = &core->record;
-    const struct node *node = &record->nodes[slot];
-    const struct task *task = &core->tasks[COMMAND_REJOIN][slot];
-    *ret_failure = "";
-    if (node->duty == DUTY_NONE) {
-        return REPAIR_NONE;
-    }
-    if (record_find_hold(record, slot) != NULL) {
-        return REPAIR_WAITING;
-    }
-    /* A rewind that fails for good is followed by a re-clone, so only a re-clone can end the attempts. */
-    for (unsigned i = 0; node->duty == DUTY_RECLONE && i < record->n_ledger; i++) {
-        const struct hook_result *hook = &record->ledger[i];
-        if (hook->event == HOOK_RECLONE && hook->final && !hook->done && hook->epoch == record->epoch &&
-            strcmp(hook->node, node->spec.name) == 0) {
-            *ret_failure = hook->output;
-            return REPAIR_FAILED;
-        }
-    }
-    /* A retry counts as running once it has lasted longer than the failures that come at once. */
-    bool is_running = task->state == TASK_RUNNING &&
-                      (task->failures == 0 || core->now_ms - task->started_ms > RETRY_PROVES_MS);
-    if (!is_running && task->failures > 0) {
-        *ret_failure = task->text;
-        return REPAIR_RETRYING;
-    }
-    return is_running ? REPAIR_RUNNING : REPAIR_WAITING;
-}
 
 static json_t *show_repair(const struct core *core, uint32_t slot)
 {
@@ -136,14 +63,9 @@ static json_t *show_node(const struct core *core, uint32_t slot)
                                                         : NULL);
 }
 
-static const struct rule *newest_rule(const struct record *record)
-{
-    return record->n_rules == 0 ? NULL : &record->rules[record->n_rules - 1];
-}
-
 static json_t *show_rule(const struct record *record)
 {
-    const struct rule *rule = newest_rule(record);
+    const struct rule *rule = record_newest_rule(record);
     if (rule == NULL) {
         return json_null();
     }
@@ -155,22 +77,6 @@ static json_t *show_rule(const struct record *record)
     return json_pack("{s:I, s:s, s:i, s:o, s:s, s:i}", "number", (json_int_t)rule->number, "method",
                      method_names[rule->method], "acks", (int)rule->acks, "names", names, "list",
                      rule_format(record, rule, list, sizeof list), "in_force", (int)record->n_rules);
-}
-
-static const char *phase_of(const struct core *core, bool is_ready)
-{
-    const struct record *record = &core->record;
-    const struct rule *rule = newest_rule(record);
-    if (record_is_recovering(record)) {
-        return recovery_kind_names[record->recovery.kind];
-    }
-    if (record->paused) {
-        return "paused";
-    }
-    if (rule != NULL && rule->acks < record->settings.acks) {
-        return "degraded";
-    }
-    return is_ready ? "steady" : "not-ready";
 }
 
 static bool is_last_run(const struct record *record, unsigned i)
@@ -231,12 +137,6 @@ static json_t *show_nodes(const struct core *core)
     return nodes;
 }
 
-int64_t pause_end_ms(const struct core *core)
-{
-    uint64_t for_ms = core->record.pause_for_ms, past_ms = core->last_tick_ms - core->pause_since_ms;
-    return for_ms == 0 ? 0 : core->wall_ms + (int64_t)(for_ms - past_ms);
-}
-
 static json_t *show_pause(const struct core *core)
 {
     const struct record *record = &core->record;
@@ -258,20 +158,6 @@ static json_t *show_writes(const struct writes *writes)
                      is_known ? json_integer(writes->acks) : json_null());
 }
 
-/* Is the leader changing a server, or about to? */
-static bool is_busy(const struct core *core)
-{
-    const struct record *record = &core->record;
-    bool busy =
-        !record->adopted || record_is_recovering(record) || record->n_rules > 1 || core->proposal_id != 0;
-    for (unsigned kind = 0; kind < COMMAND_KIND_NR; kind++) {
-        for (uint32_t slot = 0; kind != COMMAND_REJOIN && slot < NODES_MAX; slot++) {
-            busy |= core->tasks[kind][slot].state == TASK_RUNNING && core->tasks[kind][slot].failures == 0;
-        }
-    }
-    return busy;
-}
-
 json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
 {
     const struct api_source *source = &api->source;
@@ -283,7 +169,9 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     source->raft(source->data, &raft);
     cluster_readiness(source, core, &readiness);
     writes_judge(core, &writes);
-    json_t *warnings = json_array(), *problems = problems_find(source, core, &readiness, &writes, warnings);
+    json_t *self = member_name(source, raft.self_id);
+    const struct diagnosis_input input = {core, &raft, json_string_value(self), &readiness, &writes};
+    json_t *warnings = json_array(), *problems = problems_find(&input, warnings);
     json_t *cluster = json_pack(
         "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
         "cluster", core->cluster, "epoch", (int)record->epoch, "committed_epoch",
@@ -295,7 +183,8 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         is_busy(core), "pause", show_pause(core), "problems", problems, "controllers",
         show_controllers(source, &raft));
     (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
-    reports_merge(source, core, cluster, gauges);
+    reports_merge(source, &input, cluster, gauges);
+    json_decref(self);
     return cluster;
 }
 

@@ -1,4 +1,5 @@
-/* Whether the primary can commit, judged by what it reports about itself and not by what pgregent asked of it. */
+#include "controller/diagnosis/writes.h"
+
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -6,7 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "controller/service/api/internal.h"
+#include "controller/diagnosis/nodes.h"
+#include "controller/diagnosis/phase.h"
 
 /* num_sync of synchronous_standby_names: "[FIRST] 2 (a, b)", "ANY 2 (a, b)", or "a, b", which means 1. */
 static unsigned count_required_standbys(const char *names)
@@ -21,22 +23,6 @@ static unsigned count_required_standbys(const char *names)
     char *end;
     unsigned long number = strtoul(at, &end, 10);
     return isdigit((unsigned char)*at) && end[strspn(end, spaces)] == '(' ? (unsigned)number : 1;
-}
-
-const struct observation *node_recent_answer(const struct core *core, uint32_t slot)
-{
-    const struct settings *settings = &core->record.settings;
-    struct node_status status = {0};
-    if (slot < NODES_MAX) {
-        core_node_status(core, slot, &status);
-    }
-    if (status.latest == NULL) {
-        return NULL;
-    }
-    uint64_t age_ms = core->now_ms - status.latest->at_ms + status.latest->observation.answer_age_ms;
-    return age_ms <= 2 * settings->probe_interval_ms + settings->probe_timeout_ms
-               ? &status.latest->observation
-               : NULL;
 }
 
 static bool is_down(const struct core *core, uint32_t slot)

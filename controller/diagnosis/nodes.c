@@ -1,0 +1,94 @@
+#include "controller/diagnosis/nodes.h"
+
+#include <string.h>
+
+#include "controller/core/hold.h"
+
+enum { RETRY_PROVES_MS = 10000 };
+
+const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status)
+{
+    const struct node *node = &core->record.nodes[slot];
+    if (node->fenced) {
+        return "fenced";
+    }
+    if (node->duty == DUTY_RECLONE) {
+        return "quarantined";
+    }
+    if (status->verdict == VERDICT_DOWN || status->verdict == VERDICT_HUNG) {
+        return "down";
+    }
+    if (status->latest == NULL) {
+        return "unknown";
+    }
+    if (status->latest->observation.in_recovery) {
+        return "standby";
+    }
+    /* A former primary that is back by itself is fenced until it has been rewound (R11). */
+    return slot == record_acting_primary(&core->record) ? "primary"
+           : node->duty == DUTY_REJOIN                  ? "fenced"
+                                                        : "unknown";
+}
+
+bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes)
+{
+    uint32_t primary = record_acting_primary(&core->record);
+    struct node_status of_primary = {0};
+    if (primary != NO_NODE) {
+        core_node_status(core, primary, &of_primary);
+    }
+    if (of_primary.latest == NULL || status->latest == NULL) {
+        return false;
+    }
+    uint64_t last = of_primary.latest->observation.position.lsn,
+             own = status->latest->observation.position.lsn;
+    *ret_bytes = last > own ? last - own : 0;
+    return true;
+}
+
+const struct observation *node_recent_answer(const struct core *core, uint32_t slot)
+{
+    const struct settings *settings = &core->record.settings;
+    struct node_status status = {0};
+    if (slot < NODES_MAX) {
+        core_node_status(core, slot, &status);
+    }
+    if (status.latest == NULL) {
+        return NULL;
+    }
+    uint64_t age_ms = core->now_ms - status.latest->at_ms + status.latest->observation.answer_age_ms;
+    return age_ms <= 2 * settings->probe_interval_ms + settings->probe_timeout_ms
+               ? &status.latest->observation
+               : NULL;
+}
+
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
+{
+    const struct record *record = &core->record;
+    const struct node *node = &record->nodes[slot];
+    const struct task *task = &core->tasks[COMMAND_REJOIN][slot];
+    *ret_failure = "";
+    if (node->duty == DUTY_NONE) {
+        return REPAIR_NONE;
+    }
+    if (record_find_hold(record, slot) != NULL) {
+        return REPAIR_WAITING;
+    }
+    /* A rewind that fails for good is followed by a re-clone, so only a re-clone can end the attempts. */
+    for (unsigned i = 0; node->duty == DUTY_RECLONE && i < record->n_ledger; i++) {
+        const struct hook_result *hook = &record->ledger[i];
+        if (hook->event == HOOK_RECLONE && hook->final && !hook->done && hook->epoch == record->epoch &&
+            strcmp(hook->node, node->spec.name) == 0) {
+            *ret_failure = hook->output;
+            return REPAIR_FAILED;
+        }
+    }
+    /* A retry counts as running once it has lasted longer than the failures that come at once. */
+    bool is_running = task->state == TASK_RUNNING &&
+                      (task->failures == 0 || core->now_ms - task->started_ms > RETRY_PROVES_MS);
+    if (!is_running && task->failures > 0) {
+        *ret_failure = task->text;
+        return REPAIR_RETRYING;
+    }
+    return is_running ? REPAIR_RUNNING : REPAIR_WAITING;
+}

@@ -1,0 +1,21 @@
+/* The state of a node, as the cluster state and the probes show it together. */
+#ifndef DIAGNOSIS_NODES_H
+#define DIAGNOSIS_NODES_H
+
+#include "controller/core/core.h"
+
+/* primary, standby, down, unknown, fenced or quarantined */
+const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status);
+
+/* How far it is behind the primary, as both last answered. false: one of them never did. */
+bool node_lag(const struct core *core, const struct node_status *status, uint64_t *ret_bytes);
+
+/* NULL: the node has not answered any controller within the last two probes. */
+const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
+
+/* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
+enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
+/* @ret_failure: why the last attempt failed, or "". */
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
+
+#endif

@@ -1,0 +1,18 @@
+#include "controller/diagnosis/quorum.h"
+
+/* A frozen process keeps its connections, but stops answering the leader's heartbeats. */
+enum { SILENT_AFTER_MS = 3000 };
+
+bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
+{
+    return peer->connected && (!raft->is_leader || peer->last_contact_ms < SILENT_AFTER_MS);
+}
+
+void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up)
+{
+    *ret_voters = *ret_up = 1;
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        *ret_voters += raft->peers[i].voter;
+        *ret_up += raft->peers[i].voter && peer_is_up(raft, &raft->peers[i]);
+    }
+}
