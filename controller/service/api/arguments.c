@@ -376,3 +376,8 @@ bool argument_is_true(const struct exchange *exchange, const char *name)
     char value[8];
     return strcmp(argument(exchange, name, value, sizeof value), "true") == 0;
 }
+
+bool route_takes_specification(const struct route *route)
+{
+    return strcmp(route->path, "/v1/apply") == 0 || strcmp(route->path, "/v1/check") == 0;
+}

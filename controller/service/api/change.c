@@ -12,13 +12,6 @@
 
 /* --- Requests about a cluster */
 
-void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done)
-{
-    (void)snprintf(request->cluster, sizeof request->cluster, "%s", exchange->cluster);
-    (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", exchange->call.caller);
-    exchange->api->source.request(exchange->api->source.data, request, done, exchange);
-}
-
 static void on_request_done(void *ctx, int code, const char *text)
 {
     struct exchange *exchange = ctx;

@@ -4,20 +4,6 @@
 
 #include "controller/service/api/internal.h"
 
-const char *hook_state(const struct hook_result *hook)
-{
-    return hook->done ? "done" : hook->final ? "failed" : "retrying";
-}
-
-json_t *show_last_recovery(const struct record *record)
-{
-    const struct recovery *recovery = &record->recovery;
-    return recovery->id == 0 ? json_null()
-                             : json_pack("{s:I, s:s, s:s, s:b}", "id", (json_int_t)recovery->id, "kind",
-                                         recovery_kind_names[recovery->kind], "step",
-                                         step_names[recovery->step], "restart", recovery->restarts);
-}
-
 static json_t *show_evidence(const struct api *api, const struct recovery *recovery)
 {
     json_t *evidence = json_array();

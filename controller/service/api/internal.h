@@ -1,4 +1,4 @@
-/* Shared by the files of this room. */
+/* Shared by the files of the API. Calls run one way: api.c, server.c, dispatch.c, routes.c, the handlers, exchange.c. */
 #ifndef API_INTERNAL_H
 #define API_INTERNAL_H
 
@@ -100,6 +100,11 @@ int arguments_read(struct exchange *exchange, struct error *err);
 /* The value of an argument, "" where it is not given. */
 const char *argument(const struct exchange *exchange, const char *name, char *ret_value, size_t size);
 bool argument_is_true(const struct exchange *exchange, const char *name);
+
+extern const char no_leader_hint[];
+
+/* Of an exchange or the server. */
+void api_release(struct api *api);
 
 /* --- Every exchange is answered once by one of these, which free it. */
 

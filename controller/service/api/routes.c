@@ -1,6 +1,4 @@
 /* Every path there is: who may call it, who answers, which arguments it knows. openapi.yaml describes each. */
-#include <string.h>
-
 #include "controller/service/api/internal.h"
 
 #define CLUSTER "/v1/clusters/{cluster}"
@@ -72,8 +70,3 @@ const struct route routes[] = {
      "issued_since"},
     {.method = NULL},
 };
-
-bool route_takes_specification(const struct route *route)
-{
-    return strcmp(route->path, "/v1/apply") == 0 || strcmp(route->path, "/v1/check") == 0;
-}

@@ -4,26 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/clock.h"
 #include "controller/core/hold.h"
 #include "controller/service/api/internal.h"
-
-json_t *show_text(const char *text, size_t size)
-{
-    return *text == '\0' ? json_null() : fields_encode_text(text, size);
-}
-
-json_t *show_lsn(uint64_t lsn)
-{
-    char text[LSN_TEXT_SIZE];
-    return lsn == 0 ? json_null() : json_string(lsn_format(lsn, text, sizeof text));
-}
-
-json_t *show_time(int64_t wall_ms)
-{
-    char text[CLOCK_TEXT_SIZE];
-    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
-}
 
 /* --- GET /v1/clusters/{cluster} */
 

@@ -1,0 +1,117 @@
+/* What every handler needs of its exchange: the cluster, a request to the core, and the answer. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "controller/service/api/internal.h"
+
+const char no_leader_hint[] =
+    "A majority of the controllers must be running. Run \"pgregent controller list\" to see which are down.";
+
+/* --- Life. Answers of the source may come after the listener is gone: the last one turns out the light. */
+
+void api_release(struct api *api)
+{
+    if (--api->n_open == 0) {
+        feed_free(api->own_feed);
+        free(api);
+    }
+}
+
+uint64_t api_leaderless_ms(struct api *api)
+{
+    struct raftlog_status status;
+    uint64_t now_ms = clock_now_ms();
+    api->source.raft(api->source.data, &status);
+    if (status.leader_id != 0) {
+        api->leader_seen_ms = now_ms;
+    }
+    return now_ms - api->leader_seen_ms;
+}
+
+/* --- Answers. */
+
+static void finish(struct exchange *exchange, int status, const char *body)
+{
+    exchange->done(exchange->ctx, status, body);
+    api_release(exchange->api);
+    json_decref(exchange->report);
+    json_decref(exchange->body);
+    free(exchange->spec);
+    free(exchange);
+}
+
+void answer_text(struct exchange *exchange, int status, const char *text)
+{
+    finish(exchange, status, text);
+}
+
+void answer_json(struct exchange *exchange, int status, json_t *json)
+{
+    char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
+    json_decref(json);
+    finish(exchange, text == NULL ? 500 : status, text == NULL ? "{\"code\":\"NOMEM\"}" : text);
+    free(text);
+}
+
+static int http_status(int code)
+{
+    switch (code) {
+    case ERR_OK: return 200;
+    case ERR_INVALID: return 400;
+    case ERR_REJECTED: return 403;
+    case ERR_NOT_FOUND: return 404;
+    case ERR_REFUSED: return 409;
+    case ERR_NOT_LEADER:
+    case ERR_UNREACHABLE: return 503;
+    case ERR_TIMEOUT:
+    case ERR_CANCELED:
+    case ERR_DEPOSED:
+    case ERR_UNKNOWN: return 504;
+    default: return 500;
+    }
+}
+
+void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
+                  ...)
+{
+    char message[1024];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    answer_json(exchange, http_status(code),
+                json_pack("{s:s, s:o, s:s?, s:s?}", "code", error_name(code), "message",
+                          fields_encode_text(message, sizeof message), "node", node, "hint", hint));
+}
+
+bool exchange_is_too_early(struct exchange *exchange, const char *of_what)
+{
+    const struct api_source *source = &exchange->api->source;
+    struct raftlog_status status;
+    source->raft(source->data, &status);
+    if (!status.is_leader) {
+        answer_error(exchange, ERR_NOT_LEADER, NULL, no_leader_hint,
+                     "there is no leader, and this controller does not know %s", of_what);
+    }
+    return !status.is_leader;
+}
+
+const struct core *exchange_cluster(struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    const struct core *core = source->cluster(source->data, exchange->cluster);
+    if (core == NULL && !exchange_is_too_early(exchange, exchange->cluster)) {
+        answer_error(exchange, ERR_NOT_FOUND, NULL, "Run \"pgregent status\" to list the clusters.",
+                     "there is no cluster %s", exchange->cluster);
+    }
+    return core;
+}
+
+void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done)
+{
+    (void)snprintf(request->cluster, sizeof request->cluster, "%s", exchange->cluster);
+    (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", exchange->call.caller);
+    exchange->api->source.request(exchange->api->source.data, request, done, exchange);
+}
