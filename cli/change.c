@@ -6,22 +6,6 @@
 
 #include "cli/cli.h"
 
-void show_remark(const json_t *answer)
-{
-    static const char *const prefixes[] = {"version ", "recovery "};
-    const char *message = text_of(answer, "message"), *remark = "";
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        remark =
-            strncmp(message, prefixes[i], strlen(prefixes[i])) == 0 ? message + strlen(prefixes[i]) : remark;
-    }
-    remark += strspn(remark, "0123456789");
-    remark += strspn(remark, ":;. ");
-    remark += strncmp(remark, "warning: ", strlen("warning: ")) == 0 ? strlen("warning: ") : 0;
-    if (*remark != '\0') {
-        say_problem(stderr, "warning", remark, "", "");
-    }
-}
-
 /* Asks for a change. On success prints the answer as JSON, or else the given text. */
 __attribute__((format(printf, 3, 4))) static int change(struct cli *cli, const char *target,
                                                         const char *format, ...)

@@ -196,7 +196,7 @@ int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const 
 /* Unless --wait was given, says how to follow what has just started. */
 void suggest_wait(const struct cli *cli, const char *cluster);
 
-/* --- Pieces that several commands show */
+/* --- answers.c: pieces that several commands show */
 
 /* The leader accepts a change with "version 64" or "recovery 3". Prints what follows that, as a warning. */
 void show_remark(const json_t *answer);

@@ -231,16 +231,6 @@ static int conclude(const struct watch *watch)
     return is_as_asked ? EXIT_DONE : EXIT_FAILED;
 }
 
-void show_impact(FILE *out, const json_t *dry_run)
-{
-    const json_t *problem;
-    size_t i;
-    json_array_foreach(json_object_get(dry_run, "problems"), i, problem)
-    {
-        show_problem(out, problem);
-    }
-}
-
 static int move(struct cli *cli, const char *target)
 {
     json_t *answer;
@@ -334,19 +324,6 @@ int run_switchover(struct cli *cli)
     }
     int exit_code = cli->options[OPTION_DRY_RUN] == NULL ? confirm_switchover(cli, target) : EXIT_DONE;
     return exit_code == EXIT_DONE ? move(cli, target) : exit_code;
-}
-
-bool primary_is_up(const json_t *cluster)
-{
-    const json_t *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
-        if (strcmp(text_of(node, "role"), "primary") == 0 && strcmp(text_of(node, "health"), "up") == 0) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Tells the price of a forced failover, and adds it to the request for one, which is then refused at a higher price. */

@@ -53,6 +53,7 @@ test('certificates', executable('test_certificates', 'test_certificates.c', depe
 test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net_dep, cmocka],
   link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit')
 test('core_pure', find_program('test_core_pure.sh'), args: [core, cluster, base_pure], suite: 'unit')
+test('calls', find_program('test_calls.py'), suite: 'unit')
 test('layers', find_program('test_layers.py'), suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')
 subdir('daemon')

@@ -1,0 +1,119 @@
+/* The parts of the API's answers that several commands read or show. */
+#include <string.h>
+
+#include "cli/cli.h"
+
+bool controller_is_up(const json_t *controller)
+{
+    return is_set(controller, json_object_get(controller, "up") != NULL ? "up" : "connected");
+}
+
+bool primary_is_up(const json_t *cluster)
+{
+    const json_t *node;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        if (strcmp(text_of(node, "role"), "primary") == 0 && strcmp(text_of(node, "health"), "up") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void show_readiness(const json_t *answer)
+{
+    const json_t *readiness = json_object_get(answer, "failover_ready");
+    const char *reason = text_of(readiness, "reason");
+    bool is_ready = is_set(readiness, "ready");
+    /* One colour for the whole phrase, so that it can be searched for. */
+    say_in(stdout, is_ready ? COLOR_GREEN : COLOR_RED, "can fail over now: %s", is_ready ? "yes" : "no");
+    if (is_ready && strncmp(reason, "yes", strlen("yes")) == 0) {
+        reason += strlen("yes");
+    } else if (*reason != '\0') {
+        say(": ");
+    }
+    /* The pause is listed as a problem of its own, where the operator's text cannot pass for a hint. */
+    bool is_paused = json_is_object(json_object_get(answer, "pause")) && strstr(reason, "paused") != NULL;
+    say_lines(stdout, is_paused ? "the cluster is paused" : reason, true);
+}
+
+void show_problem(FILE *out, const json_t *problem)
+{
+    say_problem(out, text_of(problem, "level"), text_of(problem, "message"), text_of(problem, "detail"),
+                text_of(problem, "hint"));
+}
+
+void show_impact(FILE *out, const json_t *dry_run)
+{
+    const json_t *problem;
+    size_t i;
+    json_array_foreach(json_object_get(dry_run, "problems"), i, problem)
+    {
+        show_problem(out, problem);
+    }
+}
+
+void show_remark(const json_t *answer)
+{
+    static const char *const prefixes[] = {"version ", "recovery "};
+    const char *message = text_of(answer, "message"), *remark = "";
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
+        remark =
+            strncmp(message, prefixes[i], strlen(prefixes[i])) == 0 ? message + strlen(prefixes[i]) : remark;
+    }
+    remark += strspn(remark, "0123456789");
+    remark += strspn(remark, ":;. ");
+    remark += strncmp(remark, "warning: ", strlen("warning: ")) == 0 ? strlen("warning: ") : 0;
+    if (*remark != '\0') {
+        say_problem(stderr, "warning", remark, "", "");
+    }
+}
+
+static void say_size(FILE *out, const char *before, int64_t bytes)
+{
+    static const char *const units[] = {"kB", "MB", "GB", "TB"};
+    double amount = (double)bytes / 1024;
+    size_t unit = 0;
+    for (; amount >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) {
+        amount /= 1024;
+    }
+    say_in(out, COLOR_NONE, "%s%.1f %s", before, amount, units[unit]);
+}
+
+void show_progress(FILE *out, const json_t *node)
+{
+    const json_t *progress = json_object_get(node, "progress");
+    const char *phase = text_of(progress, "phase");
+    const int64_t bytes = number_of(progress, "bytes"), total = number_of(progress, "total_bytes");
+    const long long left_s = number_of(progress, "remaining_seconds");
+    if (!json_is_object(progress)) {
+        return;
+    }
+    say_in(out, COLOR_NONE, "%s: %s: %s", text_of(node, "name"), text_of(progress, "operation"),
+           strcmp(phase, "checkpoint") == 0 ? "waiting for a checkpoint on the primary" : phase);
+    if (bytes > 0) {
+        say_size(out, ", ", bytes);
+    }
+    if (bytes > 0 && total >= bytes) {
+        say_size(out, " of ", total);
+        say_in(out, COLOR_NONE, " (%d%%)", (int)(100.0 * (double)bytes / (double)total));
+    }
+    if (number_of(progress, "bytes_per_second") > 0) {
+        say_size(out, ", ", number_of(progress, "bytes_per_second"));
+        say_in(out, COLOR_NONE, "/s");
+    }
+    if (left_s > 0) {
+        say_in(out, COLOR_NONE, ", %lld %s left", left_s < 120 ? left_s : left_s / 60,
+               left_s < 120 ? "s" : "min");
+    }
+    say_in(out, COLOR_NONE, "\n");
+}
+
+void say_loss(FILE *out, const char *loss)
+{
+    /* Release 0.1.0 starts with the part that it can count, even if that is nothing. */
+    say_in(out, COLOR_NONE, "%s",
+           strncmp(loss, "0 bytes", strlen("0 bytes")) == 0 ? "an unknown amount: " : "");
+    say_lines(out, loss, true);
+}
