@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/answer.h"
 #include "agent/files.h"
 #include "agent/lock.h"
 #include "agent/process/agent.h"
@@ -58,9 +59,9 @@ static void on_answer(void *data, const json_t *answer)
     json_stream_write(&client->stream, answer);
 }
 
-static void fail(struct client *client, enum agent_code code, const char *why)
+static void fail(struct client *client, enum agent_code code, struct problem problem)
 {
-    json_t *answer = json_pack("{s:i, s:s++}", "code", code, "output", client->agent->config.node, ": ", why);
+    json_t *answer = answer_encode_failure(client->agent->config.node, code, problem);
     on_answer(client, answer);
     json_decref(answer);
 }
@@ -94,18 +95,22 @@ static bool on_request(void *data, json_t *request)
     }
     if (strcmp(json_text_at(request, "cluster"), config->cluster) != 0 ||
         strcmp(json_text_at(request, "node"), config->node) != 0) {
-        fail(client, AGENT_REFUSED, "the request is for another node or cluster. Nothing was changed");
+        fail(client, AGENT_REFUSED,
+             PROBLEM(.code = "wrong_server", .message = "the request is for another node or cluster",
+                     .detail = "Nothing was changed."));
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));
         answer_status(client);
     } else if (!verb_exists(verb)) {
         fail(client, AGENT_REFUSED,
-             "pgregent-agent " PGREGENT_VERSION " does not know this request. Upgrade it");
+             PROBLEM(.code = "agent_outdated",
+                     .message = "pgregent-agent " PGREGENT_VERSION " does not know this request",
+                     .hint = "Upgrade it."));
     } else {
         client->operation = operation_start(client->agent->loop, config, request, on_answer, client, &err);
         if (client->operation == NULL) {
-            fail(client, AGENT_TRY_LATER, err.message);
+            fail(client, AGENT_TRY_LATER, error_problem(&err));
         }
     }
     return true;
@@ -131,7 +136,9 @@ static void on_opened(struct tls_stream *stream)
     } else {
         log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
                          client->agent->config.group));
-        fail(client, AGENT_REFUSED, "the agent accepts requests only from the controllers of its group");
+        fail(client, AGENT_REFUSED,
+             PROBLEM(.code = "certificate_refused",
+                     .message = "the agent accepts requests only from the controllers of its group"));
         dismiss(client);
         return;
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/answer.h"
 #include "agent/worker/job.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
@@ -67,8 +68,10 @@ static void on_read(uv_stream_t *socket, ssize_t length, const uv_buf_t *buffer)
     struct operation *operation = socket->data;
     if (length < 0 ||
         !json_reader_feed(&operation->reader, buffer->base, (size_t)length, on_answer, operation)) {
-        json_t *answer = json_pack("{s:i, s:s+}", "code", AGENT_TRY_LATER, "output", operation->config.node,
-                                   ": the agent's worker process ended unexpectedly. See the agent's log");
+        json_t *answer = answer_encode_failure(
+            operation->config.node, AGENT_TRY_LATER,
+            PROBLEM(.code = "worker_failed", .message = "the agent's worker process ended unexpectedly",
+                    .hint = "See the agent's log."));
         (void)on_answer(operation, answer);
         json_decref(answer);
     }
@@ -113,8 +116,10 @@ struct operation *operation_start(uv_loop_t *loop, const struct agent_config *co
 {
     char *text = n_operations < OPERATIONS_MAX ? json_dumps(request, JSON_COMPACT) : NULL;
     if (text == NULL) {
-        (void)error_set(err, ERR_REFUSED, "%u earlier operations have not finished. Check the host's disks",
-                        n_operations);
+        (void)error_report(err, ERR_REFUSED,
+                           PROBLEM(.code = "agent_busy",
+                                   .message = PHRASE("%u earlier operations have not finished", n_operations),
+                                   .hint = "Check the host's disks."));
         return NULL;
     }
     struct operation *operation = allocate(sizeof *operation);
@@ -125,7 +130,10 @@ struct operation *operation_start(uv_loop_t *loop, const struct agent_config *co
     int rv = spawn(loop, operation);
     operation->process.data = operation->socket.data = operation;
     if (rv != 0) {
-        (void)error_set(err, ERR_IO, "could not start a worker process: %s", uv_strerror(rv));
+        (void)error_report(
+            err, ERR_IO,
+            PROBLEM(.code = "worker_failed",
+                    .message = PHRASE("could not start a worker process: %s", uv_strerror(rv))));
         uv_close((uv_handle_t *)&operation->process, on_closed);
         operation_abandon(operation);
         return NULL;

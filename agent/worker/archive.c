@@ -274,12 +274,14 @@ json_t *archive_queue(const char *data_dir, const json_t *request, struct error 
     char path[PATH_MAX];
     const json_t *ranges = json_object_get(request, "ranges");
     if (!json_is_array(ranges)) {
-        (void)error_set(err, ERR_INVALID, "the request names no WAL files");
+        (void)error_report(err, ERR_INVALID,
+                           PROBLEM(.code = "request_invalid", .message = "the request names no WAL files"));
         return NULL;
     }
     (void)snprintf(path, sizeof path, "%s/standby.signal", data_dir);
     if (access(path, F_OK) == 0) {
-        (void)error_set(err, ERR_REFUSED, "the server is a standby");
+        (void)error_report(err, ERR_REFUSED,
+                           PROBLEM(.code = "wrong_role", .message = "the server is a standby"));
         return NULL;
     }
     (void)snprintf(path, sizeof path, "%s/pg_wal", data_dir);
@@ -289,7 +291,10 @@ json_t *archive_queue(const char *data_dir, const json_t *request, struct error 
     int cleared = statuses < 0 ? -1 : clear_the_way(data_dir, statuses, request, &suspect);
     int changed = cleared < 0 ? -1 : update_statuses(statuses, files, request);
     if (changed < 0) {
-        (void)error_set(err, ERR_IO, "cannot change %s/archive_status: %s", path, strerror(errno));
+        (void)error_report(
+            err, ERR_IO,
+            PROBLEM(.code = "file_access_failed",
+                    .message = PHRASE("cannot change %s/archive_status: %s", path, strerror(errno))));
     } else {
         answer = describe(statuses, files);
         (void)json_object_update_new(

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/problem_json.h"
 
 #define BACKOFF_FILE "backoff"
 
@@ -44,10 +45,10 @@ void backoff_note_failure(struct job *job)
     json_t *last = read_failures(job);
     uint64_t failures = json_count_at(last, "failures") + 1;
     uint64_t pause_s = backoff_pause_s(failures, (clock_now_ms() - job->started_ms) / 1000);
-    const char *cause = last_lines(job->output, 1) + strlen(job->node) + strlen(": ");
-    json_t *state = json_pack("{s:I, s:I, s:I, s:I, s:s%}", "epoch", (json_int_t)job->epoch, "failures",
+    json_t *state = json_pack("{s:I, s:I, s:I, s:I, s:o*, s:o}", "epoch", (json_int_t)job->epoch, "failures",
                               (json_int_t)failures, "time", (json_int_t)time(NULL), "pause",
-                              (json_int_t)pause_s, "cause", cause, strcspn(cause, "\n"));
+                              (json_int_t)pause_s, "cause", json_printable(job->problem.message), "problem",
+                              problem_encode(problem_borrow(&job->problem)));
     (void)json_dump_file(state, TEXT("%s/" BACKOFF_FILE, job->config->state_dir), 0);
     json_decref(state);
     json_decref(last);
@@ -60,8 +61,11 @@ void backoff_require_due(struct job *job)
     uint64_t passed_s = (uint64_t)time(NULL) - json_count_at(state, "time");
     uint64_t pause_s = json_count_at(state, "pause");
     if (passed_s < pause_s) {
-        job_try_later(job, "%.160s (next copy in %" PRIu64 " s)", json_text_at(state, "cause"),
-                      pause_s - passed_s);
+        /* Release 0.2.0 wrote only "cause". */
+        struct problem cause = problem_decode(json_object_get(state, "problem"));
+        cause.message =
+            PHRASE("%.160s (next copy in %" PRIu64 " s)", json_text_at(state, "cause"), pause_s - passed_s);
+        job_try_later(job, cause);
     }
     json_decref(state);
 }

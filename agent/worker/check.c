@@ -9,9 +9,14 @@
 #include "agent/worker/node.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
+#include "cluster/reasons.h"
 
-/* `pgregent restart` looks for these words. */
-#define WOULD_NOT_START "the server would not start: "
+/* A controller of release 0.2.0 looks for these words instead of the code. */
+static void warn_would_not_start(struct job *job, const char *why)
+{
+    job_warn(job, PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
+                          .message = TEXT("the server would not start: %s", why)));
+}
 
 /* pg_basebackup and pg_rewind fail on an entry that the source cannot read. */
 static void check_entries(struct job *job)
@@ -24,17 +29,19 @@ static void check_entries(struct job *job)
         if (!path_is_link(path) && path_exists(path) && access(path, R_OK) != 0) {
             job_warn(
                 job,
-                "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one. Change its"
-                " owner, or remove it if it is not needed",
-                path);
+                PROBLEM(.code = "file_access_failed",
+                        .message = TEXT(
+                            "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one",
+                            path),
+                        .hint = "Change its owner, or remove it if it is not needed."));
         }
     }
     names_release(&names);
     if (journal_find_mount_point(job, mount_point) != NULL) {
-        job_warn(job,
-                 "%s is a mount point, so the node cannot be rewound or cloned. Mount that disk elsewhere and"
-                 " link to it",
-                 mount_point);
+        job_warn(job, PROBLEM(.code = "data_layout_unsupported",
+                              .message = TEXT("%s is a mount point, so the node cannot be rewound or cloned",
+                                              mount_point),
+                              .hint = "Mount that disk elsewhere and link to it."));
     }
 }
 
@@ -65,7 +72,7 @@ static void check_libraries(struct job *job, char *list)
         const char *path = TEXT("%s/%s", *name == '/' ? "" : directory,
                                 name + (starts_with(name, "$libdir/") ? strlen("$libdir/") : 0));
         if (!path_exists(path) && !path_exists(TEXT("%s.so", path))) {
-            job_warn(job, WOULD_NOT_START "library %s of shared_preload_libraries is missing", name);
+            warn_would_not_start(job, TEXT("library %s of shared_preload_libraries is missing", name));
         }
     }
 }
@@ -79,7 +86,7 @@ static void check_tls_files(struct job *job)
     for (size_t i = 0; has_tls && i < sizeof settings / sizeof settings[0]; i++) {
         value = server_show(job, settings[i], &program);
         if (value != NULL && access(TEXT("%s/%s", *value == '/' ? "" : job->data, value), R_OK) != 0) {
-            job_warn(job, WOULD_NOT_START "it cannot read its %s, %s", settings[i], value);
+            warn_would_not_start(job, TEXT("it cannot read its %s, %s", settings[i], value));
         }
     }
 }
@@ -111,10 +118,13 @@ static void check_wal_room(struct job *job)
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         const char *value = server_show(job, limits[i], &program);
         if (value != NULL && strtol(value, NULL, 10) > room_mb) {
-            job_warn(job,
-                     "%s is %s MB, but pg_wal has room for only %ld MB, so retained WAL could fill the disk."
-                     " Lower it, or enlarge the disk",
-                     limits[i], value, room_mb);
+            job_warn(
+                job,
+                PROBLEM(.code = "wal_limit_exceeds_disk",
+                        .message = TEXT(
+                            "%s is %s MB, but pg_wal has room for only %ld MB, so retained WAL could fill the disk",
+                            limits[i], value, room_mb),
+                        .hint = "Lower it, or enlarge the disk."));
         }
     }
 }
@@ -128,7 +138,7 @@ static void check_configuration(struct job *job)
         check_wal_room(job);
     } else {
         (void)server_run_postgres(job, ARGUMENTS("-C", "port"), NULL, &program); /* With the details. */
-        job_warn(job, WOULD_NOT_START "%s", last_lines(program.output, 2));
+        warn_would_not_start(job, last_lines(program.output, 2));
     }
 }
 
@@ -141,12 +151,14 @@ void verb_check(struct job *job)
     job_require(job, access(config->state_dir, W_OK) == 0, "write to", config->state_dir);
     unit_check_permission(job);
     if (config->n_command > 0 && *config->command[0] == '/' && access(config->command[0], X_OK) != 0) {
-        job_warn(job, "%s of clone.command cannot be executed, so clones use pg_basebackup",
-                 config->command[0]);
+        job_warn(job, PROBLEM(.code = "program_missing",
+                              .message =
+                                  TEXT("%s of clone.command cannot be executed, so clones use pg_basebackup",
+                                       config->command[0])));
     }
     if (!journal_has_server(job)) {
-        job_warn(job, "%s holds no server. It is being repaired, or needs \"pgregent node reclone\"",
-                 job->data);
+        job_warn(job, PROBLEM(.code = "needs_clone", .message = TEXT("%s holds no server", job->data),
+                              .hint = "It is being repaired, or needs \"pgregent node reclone\"."));
         return;
     }
     node_verify_programs(job);

@@ -102,14 +102,18 @@ void clone_remove_leftovers(struct job *job)
 static void retire_server(struct job *job)
 {
     if (node_was_placed_since(job)) {
-        job_refuse(job, "keeps its files: it was reconfigured while the clone was running");
+        job_refuse(job,
+                   PROBLEM(.code = "request_outdated",
+                           .message = "keeps its files: it was reconfigured while the clone was running"));
     }
     node_verify(job); /* Hours may have passed. */
     places_require_movable(job);
     server_stop_immediately(job);
     if (node_was_placed_since(job)) {
         server_start(job);
-        job_refuse(job, "keeps its files: it was reconfigured while it was being stopped");
+        job_refuse(job,
+                   PROBLEM(.code = "request_outdated",
+                           .message = "keeps its files: it was reconfigured while it was being stopped"));
     }
     discard_after_stop(job);
 }
@@ -159,10 +163,18 @@ static bool has_old_data(const struct job *job)
 static _Noreturn void refuse_for_space(struct job *job, const struct copy *copy)
 {
     job_refuse(
-        job, "not enough disk space for the clone (%s%llu MB free). Free some%s",
-        copy->needed_bytes == 0 ? "" : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
-        (unsigned long long)copy->free_bytes >> 20,
-        has_old_data(job) ? ", or set clone.on_low_space: discard in agent.yaml. The old data was kept" : "");
+        job,
+        PROBLEM(.code = "no_disk_space",
+                .message =
+                    PHRASE("not enough disk space for the clone (%s%llu MB free)",
+                           copy->needed_bytes == 0
+                               ? ""
+                               : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
+                           (unsigned long long)copy->free_bytes >> 20),
+                .hint =
+                    has_old_data(job)
+                        ? "Free some, or set clone.on_low_space: discard in agent.yaml. The old data was kept."
+                        : "Free some."));
 }
 
 /* A backup that did not lead to a working standby would be restored again and again. */
@@ -184,7 +196,7 @@ static bool verify_primary(struct job *job, struct primary *primary, const struc
     struct inventory theirs;
     bool is_listed = inventory_fetch(job, primary, INVENTORY_DATABASES, &theirs);
     if (is_listed && !source_verify(job, primary, own, &theirs)) {
-        job_try_later(job, SOURCE_UNVERIFIED, primary->name, primary->error);
+        source_fail_unverified(job, primary);
     }
     inventory_release(&theirs);
     return is_listed;
@@ -198,7 +210,7 @@ static void verify_copy(struct job *job, struct primary *primary, const struct i
     struct inventory copied;
     inventory_read(TEXT("%s/new", job->work), &copied);
     if (!source_verify(job, primary, own, &copied) && !was_primary_verified) {
-        job_try_later(job, SOURCE_UNVERIFIED, primary->name, primary->error);
+        source_fail_unverified(job, primary);
     }
     inventory_release(&copied);
 }
@@ -233,12 +245,15 @@ static void make_copy(struct job *job, struct primary *primary)
             refuse_for_space(job, &copy);
         }
         if (journal_has_server(job) && job_is_abandoned()) {
-            job_try_later(job, "the clone does not fit, and no controller waits for it");
+            job_try_later(job, PROBLEM(.code = "no_disk_space",
+                                       .message = "the clone does not fit, and no controller waits for it"));
         }
         remove_copy(job);
         if (journal_has_server(job) && !verify_primary(job, primary, &own)) {
-            job_try_later(job, "keeps its data until rewind.user can list the files of %s: %s", primary->name,
-                          primary->error);
+            job_try_later(
+                job, PROBLEM(.code = "primary_query_failed",
+                             .message = TEXT("keeps its data until rewind.user can list the files of %s: %s",
+                                             primary->name, primary->error)));
         }
         discard_old_data(job);
     }
@@ -356,7 +371,8 @@ static void install(struct job *job, const struct primary *primary)
  * have corrected a setting. Each finished repair uses up a rule number, so the next one has another stamp. */
 static bool resumes_earlier_clone(struct job *job)
 {
-    char cloned[STAMP_SIZE], stamp[SETTING_VALUE_SIZE], reason[START_REASON_SIZE];
+    char cloned[STAMP_SIZE], stamp[SETTING_VALUE_SIZE];
+    struct kept_problem reason;
     (void)file_head(TEXT("%s/cloned", job->config->state_dir), cloned, sizeof cloned);
     (void)settings_find(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp);
     bool is_finished =
@@ -367,9 +383,9 @@ static bool resumes_earlier_clone(struct job *job)
         return false;
     }
     job_progress(job, "starting", 0, 0);
-    enum start_outcome outcome = server_try_start(job, reason);
+    enum start_outcome outcome = server_try_start(job, &reason);
     if (outcome == START_SET_TOO_LOW || outcome == START_FAILED) { /* Another copy would fail alike. */
-        job_try_later(job, "%s", reason);
+        job_try_later(job, problem_borrow(&reason));
     }
     return outcome == START_READY;
 }

@@ -73,10 +73,13 @@ static bool conclude(struct job *job, struct copy *copy, int status, const struc
     }
     program_end_leftovers(job);
     if (node_was_placed_since(job)) {
-        job_refuse(job, "keeps its files: it was reconfigured while the clone was running");
+        job_refuse(job,
+                   PROBLEM(.code = "request_outdated",
+                           .message = "keeps its files: it was reconfigured while the clone was running"));
     }
     if (is_superseded) {
-        job_try_later(job, "the clone was stopped for a later request");
+        job_try_later(
+            job, PROBLEM(.code = "request_outdated", .message = "the clone was stopped for a later request"));
     }
     copy->is_short |= strstr(program->output, "No space left on device") != NULL ||
                       strstr(program->output, "Disk quota exceeded") != NULL;
@@ -121,8 +124,10 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
     char place[PATH_MAX], from[PATH_MAX], to[PATH_MAX], *rest = NULL;
     char *spaces = list_tablespaces(job, primary);
     if (spaces == NULL && *job->place != '\0' && has_entries(TEXT("%s/pg_tblspc", job->place))) {
-        job_try_later(job, "cannot list the tablespaces of %s: %s. Check rewind.user and pg_hba.conf",
-                      primary->name, primary->error);
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = TEXT("cannot list the tablespaces of %s: %s", primary->name,
+                                                   primary->error),
+                                   .hint = "Check rewind.user and pg_hba.conf."));
     }
     for (const char *line = spaces == NULL ? NULL : strtok_r(spaces, "\n", &rest); line != NULL;
          line = strtok_r(NULL, "\n", &rest)) {
@@ -203,14 +208,17 @@ enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
     job->backs_off = copy->has_begun && !copy->is_short;
     if (!is_explained) {
         const char *error = find_cause(program.output);
-        job_try_later(job, "pg_basebackup failed: %.*s", (int)strcspn(error, "\n"), error);
+        job_try_later(
+            job, PROBLEM(.code = "clone_failed",
+                         .message = TEXT("pg_basebackup failed: %.*s", (int)strcspn(error, "\n"), error)));
     }
     names_release(&arguments);
     if (copy->is_short) {
         return COPY_NO_SPACE;
     }
     if (!wal_open(job, new, &wal) || !wal_remove_future_prepared(job, &wal)) {
-        job_try_later(job, "cannot read the checkpoint record of the base backup");
+        job_try_later(job, PROBLEM(.code = "clone_failed",
+                                   .message = "cannot read the checkpoint record of the base backup"));
     }
     return COPY_COMPLETE;
 }
@@ -285,7 +293,9 @@ static void arrange_wal(struct job *job, const struct primary *primary, const ch
                                    ARGUMENTS("mv", "-T", wal, places_choose(job, "pg_wal", "", place)),
                                .has_no_deadline = true};
         if (program_run(job, &move) != 0) {
-            job_try_later(job, "could not move the restored WAL to its disk: %s", last_lines(move.output, 1));
+            job_try_later(job, PROBLEM(.code = "file_access_failed",
+                                       .message = TEXT("could not move the restored WAL to its disk: %s",
+                                                       last_lines(move.output, 1))));
         }
         job_require(job, symlink(place, wal) == 0, "create", wal);
     }

@@ -11,6 +11,7 @@
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
 #include "base/clock.h"
+#include "cluster/reasons.h"
 
 enum {
     LOOK_EVERY_MS = 50,
@@ -73,15 +74,17 @@ static bool has_come_up(struct job *job)
 
 static void explain_failure(struct job *job)
 {
-    char reason[START_REASON_SIZE];
+    struct kept_problem reason;
     bool was_broken;
     lock_release();
     if (clock_now_ms() - job->started_ms > DIAGNOSIS_MS || !lock_try(job->config->state_dir, &was_broken) ||
         !server_ended_abruptly(job->data) || !is_down_unplanned(job)) {
-        job_try_later(job, "PostgreSQL ended while it was starting. See its log");
+        job_try_later(job,
+                      PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
+                              .message = "PostgreSQL ended while it was starting", .hint = "See its log."));
     }
-    (void)server_diagnose(job, reason);
-    job_try_later(job, "%s", reason);
+    (void)server_diagnose(job, &reason);
+    job_try_later(job, problem_borrow(&reason));
 }
 
 void verb_restart_crashed(struct job *job)

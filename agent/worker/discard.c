@@ -69,8 +69,10 @@ static void save(struct job *job, json_t *report)
                     job->node, summarize(report, text));
     }
     if (!kept_save(job->config, report)) {
-        job_warn(job, "%s, and the report could not be written to %s: %s", summarize(report, text),
-                 job->config->state_dir, strerror(errno));
+        job_warn(job,
+                 PROBLEM(.code = "file_access_failed",
+                         .message = TEXT("%s, and the report could not be written to %s: %s",
+                                         summarize(report, text), job->config->state_dir, strerror(errno))));
     }
 }
 
@@ -159,7 +161,7 @@ static void start_for_inspection(struct job *job)
                                                 {.name = NULL}};
     const char *settings = TEXT("%s/" AUTO_CONF, job->data);
     struct postmaster postmaster;
-    char reason[START_REASON_SIZE];
+    struct kept_problem reason;
     if (postmaster_read(job->data, &postmaster)) {
         return;
     }
@@ -169,8 +171,8 @@ static void start_for_inspection(struct job *job)
     }
     if (path_exists(TEXT("%s/standby.signal", job->data))) {
         server_start_without_waiting(job);
-    } else if (server_try_start(job, reason) != START_READY) {
-        job_say(job, "%s", reason);
+    } else if (server_try_start(job, &reason) != START_READY) {
+        job_say_problem(job, problem_borrow(&reason));
     }
 }
 
@@ -190,9 +192,7 @@ static void hold_if_due(struct job *job, json_t *report)
     if (is_to_be_held(job, report)) {
         start_for_inspection(job);
         name_relations(job, kept_fork(report), false);
-        job_say(job, "%s", summarize(report, text));
-        job->code = AGENT_HELD;
-        job_finish(job);
+        job_hold(job, PROBLEM(.code = "commits_at_risk", .message = summarize(report, text)));
     }
     json_decref(report);
 }
@@ -208,7 +208,10 @@ void discard_before_stop(struct job *job, struct primary *primary)
     json_t *report = examine(job);
     /* That may have taken a minute, and a failover may need the server by now. */
     if (node_was_placed_since(job) || (strcmp(job->verb, "rejoin") == 0 && node_has_newer_orders(job))) {
-        job_try_later(job, "nothing was changed: the node was reconfigured while its WAL was being read");
+        job_try_later(
+            job, PROBLEM(.code = "request_outdated",
+                         .message =
+                             "nothing was changed: the node was reconfigured while its WAL was being read"));
     }
     if (may_have_commits(report)) {
         primary_identify(job, primary);

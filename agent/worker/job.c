@@ -7,9 +7,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/answer.h"
 #include "agent/lock.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
+#include "cluster/reasons.h"
 
 enum { LINE_SIZE = 1024 };
 
@@ -31,32 +33,44 @@ static void append(struct job *job, const char *prefix, const char *line)
     job->output[used] = '\0';
 }
 
-__attribute__((format(printf, 3, 0))) static void add_line(struct job *job, const char *prefix,
-                                                           const char *format, va_list args)
+void job_say(struct job *job, const char *format, ...)
 {
     char line[LINE_SIZE];
+    va_list args;
+    va_start(args, format);
     (void)vsnprintf(line, sizeof line, format, args);
+    va_end(args);
     for (size_t end = strlen(line); end > 0 && line[end - 1] == '\n'; end--) {
         line[end - 1] = '\0';
     }
-    append(job, TEXT("%s%s: ", prefix, job->node), line);
+    append(job, TEXT("%s: ", job->node), line);
     log_info("operation.note", "verb=%s msg=\"%s\"", job->verb, line);
 }
 
-void job_say(struct job *job, const char *format, ...)
+static void add_problem(struct job *job, const char *prefix, struct problem problem)
 {
-    va_list args;
-    va_start(args, format);
-    add_line(job, "", format, args);
-    va_end(args);
+    char line[LINE_SIZE];
+    struct kept_problem parts; /* None is NULL. */
+    problem_keep(&parts, problem);
+    append(job, TEXT("%s%s: ", prefix, job->node), answer_format_line(problem, line, sizeof line));
+    log_info("operation.note", "verb=%s reason_code=%s detail=\"%s\" hint=\"%s\" msg=\"%s\"", job->verb,
+             parts.code, parts.detail, parts.hint,
+             answer_format_line(PROBLEM(.message = problem.message), line, sizeof line));
 }
 
-void job_warn(struct job *job, const char *format, ...)
+void job_say_problem(struct job *job, struct problem problem)
 {
-    va_list args;
-    va_start(args, format);
-    add_line(job, "warning: ", format, args);
-    va_end(args);
+    add_problem(job, "", problem);
+}
+
+void job_warn(struct job *job, struct problem problem)
+{
+    add_problem(job, "warning: ", problem);
+    bool is_graver = strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0 &&
+                     strcmp(job->problem.code, REASON_SERVER_WOULD_NOT_START) != 0;
+    if (job->code == AGENT_DONE && (*job->problem.message == '\0' || is_graver)) {
+        problem_keep(&job->problem, problem);
+    }
 }
 
 void job_quote(struct job *job, const char *lines)
@@ -78,22 +92,28 @@ void job_finish(struct job *job)
         (void)unlink(TEXT("%s/" PROGRESS_FILE, job->config->state_dir));
     }
     lock_release(); /* The next request may follow the answer at once. */
-    log_line(job->code == AGENT_DONE ? LOG_LEVEL_INFO : LOG_LEVEL_WARNING,
-             job->code == AGENT_DONE ? "operation.completed" : "operation.failed",
-             "verb=%s epoch=%u code=%d took_ms=%llu msg=\"%s of %s %s\"", job->verb, job->epoch, job->code,
-             (unsigned long long)(clock_now_ms() - job->started_ms), job->verb, job->node,
-             job->code == AGENT_DONE ? "completed" : "failed");
+    unsigned long long took_ms = clock_now_ms() - job->started_ms;
+    if (job->code == AGENT_DONE) {
+        log_info("operation.completed", "verb=%s epoch=%u code=%d took_ms=%llu msg=\"%s of %s completed\"",
+                 job->verb, job->epoch, job->code, took_ms, job->verb, job->node);
+    } else {
+        log_warning("operation.failed",
+                    "verb=%s epoch=%u code=%d took_ms=%llu reason_code=%s msg=\"%s of %s failed\"", job->verb,
+                    job->epoch, job->code, took_ms, job->problem.code, job->verb, job->node);
+    }
     json_t *answer =
-        json_pack("{s:i, s:s, s:o*}", "code", job->code, "output", job->output, "result", job->result);
+        json_pack("{s:i, s:s, s:o*, s:o*}", "code", job->code, "output", job->output, "result", job->result,
+                  "problem", answer_encode_problem(job->node, problem_borrow(&job->problem)));
     (void)dprintf(WORKER_FD, "%s\n", json_dumps(answer, JSON_COMPACT));
     _exit(0);
 }
 
-__attribute__((noreturn)) static void fail(struct job *job, enum agent_code code, const char *why)
+__attribute__((noreturn)) static void fail(struct job *job, enum agent_code code, struct problem problem)
 {
     if (job->code == AGENT_DONE) {
         job->code = code;
-        job_say(job, "%s", why);
+        problem_keep(&job->problem, problem);
+        job_say_problem(job, problem);
         if (job->on_failure != NULL) {
             char output[sizeof job->output];
             (void)memcpy(output, job->output, sizeof output);
@@ -104,27 +124,23 @@ __attribute__((noreturn)) static void fail(struct job *job, enum agent_code code
     job_finish(job);
 }
 
-void job_try_later(struct job *job, const char *format, ...)
+void job_try_later(struct job *job, struct problem problem)
 {
-    char why[LINE_SIZE];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(why, sizeof why, format, args);
-    va_end(args);
-    fail(job, AGENT_TRY_LATER, why);
+    fail(job, AGENT_TRY_LATER, problem);
 }
 
-void job_refuse(struct job *job, const char *format, ...)
+void job_hold(struct job *job, struct problem problem)
 {
-    char why[LINE_SIZE];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(why, sizeof why, format, args);
-    va_end(args);
+    job->on_failure = NULL;
+    fail(job, AGENT_HELD, problem);
+}
+
+void job_refuse(struct job *job, struct problem problem)
+{
     if (job->code == AGENT_DONE && strcmp(job->verb, "rejoin") == 0) {
         job->result = json_pack("{s:b}", AGENT_NEEDS_CLONE, false);
     }
-    fail(job, AGENT_REFUSED, why);
+    fail(job, AGENT_REFUSED, problem);
 }
 
 void job_ask_for_clone(struct job *job, const char *format, ...)
@@ -134,13 +150,14 @@ void job_ask_for_clone(struct job *job, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(why, sizeof why, format, args);
     va_end(args);
-    fail(job, AGENT_REFUSED, why);
+    fail(job, AGENT_REFUSED, PROBLEM(.code = "needs_clone", .message = why));
 }
 
 void job_require(struct job *job, bool is_done, const char *action, const char *path)
 {
     if (!is_done) {
-        job_try_later(job, "could not %s %s: %s", action, path, strerror(errno));
+        job_try_later(job, PROBLEM(.code = "file_access_failed",
+                                   .message = TEXT("could not %s %s: %s", action, path, strerror(errno))));
     }
 }
 
@@ -161,7 +178,8 @@ uint64_t job_remaining_ms(const struct job *job)
 void job_wait(struct job *job, unsigned ms, const char *what)
 {
     if (job_remaining_ms(job) == 0) {
-        job_try_later(job, "%s within the timeout", what);
+        job_try_later(job,
+                      PROBLEM(.code = "operation_timed_out", .message = TEXT("%s within the timeout", what)));
     }
     (void)poll(NULL, 0, (int)ms);
 }
@@ -169,7 +187,8 @@ void job_wait(struct job *job, unsigned ms, const char *what)
 void job_wait_attended(struct job *job, unsigned ms, const char *what)
 {
     if (job_is_abandoned()) {
-        job_try_later(job, "%s before the controller stopped waiting", what);
+        job_try_later(job, PROBLEM(.code = "request_abandoned",
+                                   .message = TEXT("%s before the controller stopped waiting", what)));
     }
     job_wait(job, ms, what);
 }
@@ -197,6 +216,6 @@ void job_step(struct job *job, const char *name)
 {
     log_debug("operation.step", "verb=%s step=%s", job->verb, name);
     if (FAILPOINT(name)) {
-        job_try_later(job, "failpoint %s", name);
+        job_try_later(job, PROBLEM(.message = PHRASE("failpoint %s", name)));
     }
 }

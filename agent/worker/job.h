@@ -10,6 +10,7 @@
 
 #include "agent/config.h"
 #include "agent/files.h"
+#include "base/problem.h"
 #include "cluster/agent_protocol.h"
 #include "cluster/stamp.h"
 
@@ -35,6 +36,7 @@ struct job {
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
     enum agent_code code; /* Of that failure. */
+    struct kept_problem problem; /* Its cause, or else the gravest warning. */
 
     /* Set by node_locate(). */
     char data[PATH_MAX];  /* data_dir, without links */
@@ -53,19 +55,19 @@ struct job {
     uint64_t phase_ms, phase_bytes;
 };
 
-/* Adds a line to the answer and to the agent's log. The second is a finding of `check`. */
+/* These add a line to the answer and to the agent's log. The last is a finding of `check`. */
 void job_say(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void job_warn(struct job *job, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void job_say_problem(struct job *job, struct problem problem);
+void job_warn(struct job *job, struct problem problem);
 
 /* Adds lines of another program's output. */
 void job_quote(struct job *job, const char *lines);
 
 /* These answer the request and end the process. The message follows "NODE: ". */
 __attribute__((noreturn)) void job_finish(struct job *job);
-__attribute__((noreturn)) void job_try_later(struct job *job, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-__attribute__((noreturn)) void job_refuse(struct job *job, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+__attribute__((noreturn)) void job_try_later(struct job *job, struct problem problem);
+__attribute__((noreturn)) void job_refuse(struct job *job, struct problem problem);
+__attribute__((noreturn)) void job_hold(struct job *job, struct problem problem); /* AGENT_HELD */
 
 /* Refuses, and tells the controller that a clone is the way on. No other refusal of `rejoin` leads to one. */
 __attribute__((noreturn)) void job_ask_for_clone(struct job *job, const char *format, ...)

@@ -176,7 +176,8 @@ void journal_move_out(struct job *job)
     if (processes_of_server(job->data, &started) > 0) {
         server_end_processes(job);
         journal_recover(job);
-        job_try_later(job, "another program started the server during its repair");
+        job_try_later(job, PROBLEM(.code = "repair_disturbed",
+                                   .message = "another program started the server during its repair"));
     }
     job_step(job, "journal.half_out");
     job_require(job, directory_list(job->data, &names), "read", job->data);

@@ -15,8 +15,9 @@
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
 #include "base/json_stream.h"
+#include "cluster/reasons.h"
 
-#define UNCHANGED "Nothing was changed. Check postgres.data_dir in its agent.yaml"
+#define CHECK_DATA_DIR "Check postgres.data_dir in its agent.yaml"
 
 static bool is_check(const struct job *job)
 {
@@ -53,13 +54,17 @@ void node_locate(struct job *job)
     char version[16] = "";
     /* Its disk may fail, or not be mounted, for a while. */
     if (realpath(job->config->data_dir, job->data) == NULL || stat(job->data, &status) != 0) {
-        job_try_later(job, "there is no PostgreSQL data directory at %s: %s. Check that its disk is mounted",
-                      job->config->data_dir, strerror(errno));
+        job_try_later(job, PROBLEM(.code = REASON_DATA_MISSING,
+                                   .message = TEXT("there is no PostgreSQL data directory at %s: %s",
+                                                   job->config->data_dir, strerror(errno)),
+                                   .hint = "Check that its disk is mounted."));
     }
     /* Another user cannot see the server's processes, and would report a running server as stopped. */
     if (status.st_uid != geteuid()) {
-        job_try_later(job, "%s belongs to user %u, but the agent runs as %u. Check that its disk is mounted",
-                      job->data, status.st_uid, geteuid());
+        job_try_later(job, PROBLEM(.code = "agent_wrong_user",
+                                   .message = TEXT("%s belongs to user %u, but the agent runs as %u",
+                                                   job->data, status.st_uid, geteuid()),
+                                   .hint = "Check that its disk is mounted."));
     }
     (void)text_format(job->work, sizeof job->work, "%s/" WORK_DIRECTORY, job->data);
     enum journal_state state = journal_read(job);
@@ -76,8 +81,10 @@ void node_locate(struct job *job)
         job->place[0] = '\0';
         if (!is_empty || (strcmp(job->verb, "reclone") != 0 && !is_check(job))) {
             job_try_later(job,
-                          "there is no PostgreSQL data directory at %s. Check that its disk is mounted%s",
-                          job->data, is_empty ? ", or run \"pgregent node reclone\"" : "");
+                          PROBLEM(.code = REASON_DATA_MISSING,
+                                  .message = TEXT("there is no PostgreSQL data directory at %s", job->data),
+                                  .hint = PHRASE("Check that its disk is mounted%s.",
+                                                 is_empty ? ", or run \"pgregent node reclone\"" : "")));
         }
     }
 }
@@ -101,6 +108,12 @@ static bool is_local_host(const char *host)
     return is_local;
 }
 
+static _Noreturn void refuse_other_server(struct job *job, const char *message, const char *hint)
+{
+    job_refuse(job, PROBLEM(.code = "wrong_server", .message = message, .detail = "Nothing was changed.",
+                            .hint = hint));
+}
+
 /* Without a stamp, only the port tells two servers of one cluster on one host apart. */
 static void verify_port(struct job *job, const struct postmaster *running)
 {
@@ -110,26 +123,29 @@ static void verify_port(struct job *job, const struct postmaster *running)
     }
     const char *finding = TEXT("the server in %s uses port %u, not %" PRIu64, job->data, running->port, port);
     if (!is_check(job)) {
-        job_refuse(job, "%s. " UNCHANGED, finding);
+        refuse_other_server(job, finding, CHECK_DATA_DIR ".");
     }
-    job_warn(job, "%s. Unless that port is forwarded, check postgres.data_dir in its agent.yaml", finding);
+    job_warn(job,
+             PROBLEM(.code = "wrong_server", .message = finding,
+                     .hint = "Unless that port is forwarded, check postgres.data_dir in its agent.yaml."));
 }
 
 static void verify_stamp(struct job *job, const struct stamp *stamp, bool is_running)
 {
     if (strcmp(stamp->cluster, job->config->cluster) != 0) {
-        job_refuse(job, "%s is stamped for cluster %s. " UNCHANGED, job->data, stamp->cluster);
+        refuse_other_server(job, TEXT("%s is stamped for cluster %s", job->data, stamp->cluster),
+                            CHECK_DATA_DIR ".");
     }
     if (!is_check(job) && strcmp(stamp->group, job->config->group) != 0 &&
         strcmp(stamp->group, json_text_at(job->arguments, "take_over")) != 0) {
-        job_refuse(job, "%s is stamped by controller group %s. " UNCHANGED, job->data, stamp->group);
+        refuse_other_server(job, TEXT("%s is stamped by controller group %s", job->data, stamp->group),
+                            CHECK_DATA_DIR ".");
     }
     /* A new standby carries the stamp of its source until `apply` has added it. */
     if (strcmp(stamp->node, job->node) != 0 && !(is_check(job) && is_running)) {
-        job_refuse(job,
-                   "%s is stamped for node %s. " UNCHANGED
-                   "; if it is a copy of %s, see \"Copies\" in docs/agent.md",
-                   job->data, stamp->node, stamp->node);
+        refuse_other_server(
+            job, TEXT("%s is stamped for node %s", job->data, stamp->node),
+            PHRASE(CHECK_DATA_DIR "; if it is a copy of %s, see \"Copies\" in docs/agent.md.", stamp->node));
     }
 }
 
@@ -150,26 +166,29 @@ void node_verify(struct job *job)
     struct stamp stamp = settings_read_stamp(job->data);
     bool is_running = postmaster_read(job->data, &postmaster);
     if (!is_running && is_hidden(postmaster.pid)) {
-        job_try_later(
-            job, "the agent may not inspect the postmaster, process %d. Run both as the same user and group",
-            postmaster.pid);
+        job_try_later(job, PROBLEM(.code = "agent_wrong_user",
+                                   .message = TEXT("the agent may not inspect the postmaster, process %d",
+                                                   postmaster.pid),
+                                   .hint = "Run both as the same user and group."));
     }
     if (*stamp.node != '\0') {
         verify_stamp(job, &stamp, is_running);
     }
     uint64_t identifier = *job->place == '\0' ? 0 : control_read_identifier(job->place);
     if (identifier != 0 && job->system_identifier != 0 && identifier != job->system_identifier) {
-        job_refuse(job,
-                   "%s belongs to another cluster: its system identifier is %" PRIu64 ", not %" PRIu64
-                   ". " UNCHANGED,
-                   job->data, identifier, job->system_identifier);
+        refuse_other_server(job,
+                            TEXT("%s belongs to another cluster: its system identifier is %" PRIu64
+                                 ", not %" PRIu64,
+                                 job->data, identifier, job->system_identifier),
+                            CHECK_DATA_DIR ".");
     }
     if (is_running && strcmp(stamp.node, job->node) != 0) {
         verify_port(job, &postmaster);
     }
     if (!unit_verify(job) && *job->config->service != '\0' && is_check(job)) {
-        job_warn(job, "cannot tell whether the unit %s runs the server in %s", job->config->service,
-                 job->data);
+        job_warn(job, PROBLEM(.code = "unit_unverified",
+                              .message = TEXT("cannot tell whether the unit %s runs the server in %s",
+                                              job->config->service, job->data)));
     }
 }
 
@@ -179,15 +198,18 @@ void node_verify_programs(struct job *job)
                                            "pg_rewind", "pg_basebackup", "pg_waldump"};
     for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
         if (access(TEXT("%s/%s", job->bin, programs[i]), X_OK) != 0) {
-            job_try_later(job, "%s/%s does not exist. Check postgres.bin_dir in agent.yaml", job->bin,
-                          programs[i]);
+            job_try_later(job, PROBLEM(.code = "program_missing",
+                                       .message = TEXT("%s/%s does not exist", job->bin, programs[i]),
+                                       .hint = "Check postgres.bin_dir in agent.yaml."));
         }
     }
     struct program program = {.arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "--version")};
     const char *version = program_run(job, &program) == 0 ? strstr(program.output, ") ") : NULL;
     if (version == NULL || strtoul(version + 2, NULL, 10) != job->version) {
-        job_try_later(job, "%s has %s, but %s needs version %u. Check postgres.bin_dir in agent.yaml",
-                      job->bin, program.output, job->data, job->version);
+        job_try_later(job, PROBLEM(.code = "program_missing",
+                                   .message = TEXT("%s has %s, but %s needs version %u", job->bin,
+                                                   program.output, job->data, job->version),
+                                   .hint = "Check postgres.bin_dir in agent.yaml."));
     }
 }
 
@@ -218,9 +240,12 @@ void node_check_epoch(struct job *job)
     uint64_t served = read_served_epoch(job);
     if (job->epoch < served) {
         job_refuse(job,
-                   "ignored an outdated request: its epoch is %u, and epoch %" PRIu64
-                   " was already served. If the cluster was re-adopted, remove %s/epoch",
-                   job->epoch, served, job->config->state_dir);
+                   PROBLEM(.code = "request_outdated",
+                           .message = TEXT("ignored an outdated request: its epoch is %u, and epoch %" PRIu64
+                                           " was already served",
+                                           job->epoch, served),
+                           .hint = PHRASE("If the cluster was re-adopted, remove %s/epoch.",
+                                          job->config->state_dir)));
     }
 }
 

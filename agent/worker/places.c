@@ -19,9 +19,9 @@ void places_require_movable(struct job *job)
 {
     char path[PATH_MAX];
     if (journal_find_mount_point(job, path) != NULL) {
-        job_refuse(job,
-                   "%s is a mount point inside the data directory. Mount that disk elsewhere and link to it",
-                   path);
+        job_refuse(job, PROBLEM(.code = "data_layout_unsupported",
+                                .message = TEXT("%s is a mount point inside the data directory", path),
+                                .hint = "Mount that disk elsewhere and link to it."));
     }
 }
 
@@ -63,10 +63,13 @@ void places_require_mounted(struct job *job, const char *place)
 {
     char point[PATH_MAX];
     if (access(place, W_OK) != 0) {
-        job_try_later(job, "cannot write to '%s': is its disk mounted?", place);
+        job_try_later(job, PROBLEM(.code = "disk_not_mounted",
+                                   .message = TEXT("cannot write to '%s': is its disk mounted?", place)));
     }
     if (places_find_unmounted(place, "/etc/fstab", "/proc/self/mounts", point) != NULL) {
-        job_try_later(job, "%s is in /etc/fstab, but is not mounted. Mount it, or remove that entry", point);
+        job_try_later(job, PROBLEM(.code = "disk_not_mounted",
+                                   .message = TEXT("%s is in /etc/fstab, but is not mounted", point),
+                                   .hint = "Mount it, or remove that entry."));
     }
 }
 
@@ -101,7 +104,10 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
     }
     places_require_mounted(job, disk);
     if (starts_with(TEXT("%s/", disk), TEXT("%s/", job->data))) {
-        job_refuse(job, "%s leads to %s, which is inside the data directory. Move it out", link, disk);
+        job_refuse(job,
+                   PROBLEM(.code = "data_layout_unsupported",
+                           .message = TEXT("%s leads to %s, which is inside the data directory", link, disk),
+                           .hint = "Move it out."));
     }
     job_require(job, getrandom(&suffix, sizeof suffix, 0) == sizeof suffix, "name a directory in", disk);
     (void)text_format(ret_place, PATH_MAX, "%s" PLACE_PREFIX "%08" PRIx32, disk, suffix);

@@ -129,11 +129,15 @@ void primary_choose_login(struct job *job, struct primary *ret_primary)
     const char *specified = json_text_at(job->arguments, "primary_conninfo");
     primary->name = json_text_at(json_object_get(job->arguments, "primary"), "name");
     if (strcmp(primary->name, job->node) == 0) {
-        job_refuse(job, "%s is the primary, and is never rewound or cloned", job->node);
+        job_refuse(job,
+                   PROBLEM(.code = "wrong_role",
+                           .message = TEXT("%s is the primary, and is never rewound or cloned", job->node)));
     }
     if (*primary->name == '\0' || *job->stamp_text == '\0' || strlen(specified) >= sizeof primary->conninfo ||
         !pg_conninfo_parse(specified, &primary->replication) || primary->replication.n == 0) {
-        job_refuse(job, "the request lacks the primary, its primary_conninfo or the stamp");
+        job_refuse(job,
+                   PROBLEM(.code = "request_invalid",
+                           .message = "the request lacks the primary, its primary_conninfo or the stamp"));
     }
     (void)text_format(primary->conninfo, sizeof primary->conninfo, "%s", specified);
     if (!compose_own_login(job, specified, &own) || !pg_conninfo_format(&own, text, sizeof text)) {
@@ -156,8 +160,10 @@ void primary_identify(struct job *job, struct primary *primary)
     PGresult *result = query(primary, &primary->replication, true, "IDENTIFY_SYSTEM", 0, &version);
     if (result == NULL || PQntuples(result) != 1 || PQnfields(result) < 3 ||
         !lsn_parse(PQgetvalue(result, 0, 2), &primary->position.lsn)) {
-        job_try_later(job, "cannot open a replication connection to the primary %s: %s", primary->name,
-                      primary->error);
+        job_try_later(job,
+                      PROBLEM(.code = "primary_query_failed",
+                              .message = TEXT("cannot open a replication connection to the primary %s: %s",
+                                              primary->name, primary->error)));
     }
     primary->system_identifier = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
     primary->position.timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 1), NULL, 10);
@@ -166,10 +172,12 @@ void primary_identify(struct job *job, struct primary *primary)
     uint64_t own = *job->place == '\0' ? 0 : control_read_identifier(job->place);
     own = own != 0 ? own : job->system_identifier;
     if (own != 0 && own != primary->system_identifier) {
-        job_refuse(job,
-                   "%s belongs to another cluster than %s: its system identifier is %" PRIu64 ", not %" PRIu64
-                   ". Nothing was changed",
-                   job->data, primary->name, own, primary->system_identifier);
+        job_refuse(job, PROBLEM(.code = "wrong_server",
+                                .message = TEXT(
+                                    "%s belongs to another cluster than %s: its system identifier is %" PRIu64
+                                    ", not %" PRIu64,
+                                    job->data, primary->name, own, primary->system_identifier),
+                                .detail = "Nothing was changed."));
     }
     if (job->version == 0) {
         node_set_version(job, (unsigned)version / 10000);
@@ -232,7 +240,9 @@ char *primary_history(struct job *job, struct primary *primary)
     PGresult *result = query(primary, &primary->replication, true,
                              TEXT("TIMELINE_HISTORY %u", primary->position.timeline), 0, NULL);
     if (result == NULL) {
-        job_try_later(job, "cannot fetch the timeline history from %s: %s", primary->name, primary->error);
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = TEXT("cannot fetch the timeline history from %s: %s",
+                                                   primary->name, primary->error)));
     }
     return take_cell(result, 1);
 }

@@ -122,8 +122,10 @@ static bool shares_wal(struct rejoin *rejoin, uint64_t lsn)
             " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
             offset, length, wal_segment_name(wal, start, name) + 8));
     if (theirs == NULL) {
-        job_try_later(rejoin->job, "cannot read the WAL of %s: %s. Check the login and grants of rewind.user",
-                      rejoin->primary.name, rejoin->primary.error);
+        job_try_later(rejoin->job, PROBLEM(.code = "primary_query_failed",
+                                           .message = TEXT("cannot read the WAL of %s: %s",
+                                                           rejoin->primary.name, rejoin->primary.error),
+                                           .hint = "Check the login and grants of rewind.user."));
     }
     unsigned char *ours = allocate(length);
     errno = 0;
@@ -149,15 +151,22 @@ static void await_source(struct rejoin *rejoin)
                     "SELECT timeline_id FROM pg_control_checkpoint() WHERE has_function_privilege("
                     "'pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')");
     if (checkpoint == NULL) {
-        job_try_later(job, "pg_rewind cannot log in to %s: %s. Check rewind.user and pg_hba.conf",
-                      primary->name, primary->error);
+        job_try_later(
+            job, PROBLEM(.code = "primary_query_failed",
+                         .message = TEXT("pg_rewind cannot log in to %s: %s", primary->name, primary->error),
+                         .hint = "Check rewind.user and pg_hba.conf."));
     }
     if (*checkpoint == '\0') {
-        job_try_later(job, "pg_rewind needs EXECUTE on pg_read_binary_file(). Grant it to rewind.user");
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = "pg_rewind needs EXECUTE on pg_read_binary_file()",
+                                   .hint = "Grant it to rewind.user."));
     }
     /* Until the checkpoint after its promotion, pg_rewind before 16 takes the new primary for the old one. */
     if (job->version < 16 && strtoul(checkpoint, NULL, 10) != primary->position.timeline) {
-        job_try_later(job, "waiting for %s to complete its first checkpoint as the primary", primary->name);
+        job_try_later(
+            job, PROBLEM(.code = "awaiting_checkpoint",
+                         .message = TEXT("waiting for %s to complete its first checkpoint as the primary",
+                                         primary->name)));
     }
     free(checkpoint);
 }
@@ -169,11 +178,13 @@ static void check_files(struct rejoin *rejoin)
     struct primary *primary = &rejoin->primary;
     struct inventory own, theirs;
     if (!inventory_fetch(job, primary, INVENTORY_REWIND, &theirs)) {
-        job_try_later(job, "pg_rewind cannot read the files of %s: %s", primary->name, primary->error);
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = TEXT("pg_rewind cannot read the files of %s: %s", primary->name,
+                                                   primary->error)));
     }
     inventory_read(job->data, &own);
     if (!source_verify(job, primary, &own, &theirs)) {
-        job_try_later(job, SOURCE_UNVERIFIED, primary->name, primary->error);
+        source_fail_unverified(job, primary);
     }
     target_require_writable(job, primary, &own, &theirs);
     inventory_release(&own);
@@ -194,7 +205,9 @@ static void finish_recovery(struct job *job)
             ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
             &program) != 0) {
         job_quote(job, last_lines(program.output, 5));
-        job_try_later(job, "crash recovery before the rewind failed: %s", last_lines(program.output, 1));
+        job_try_later(job, PROBLEM(.code = "rewind_failed",
+                                   .message = TEXT("crash recovery before the rewind failed: %s",
+                                                   last_lines(program.output, 1))));
     }
     job_step(job, "rewind.recovered");
 }
@@ -254,7 +267,8 @@ static _Noreturn void wait_or_ask_for_clone(struct job *job, const char *output)
     if (proves_rewind_impossible(output)) {
         job_ask_for_clone(job, "cannot be rewound, so it needs a clone: %s", last_lines(output, 2));
     }
-    job_try_later(job, "pg_rewind cannot begin: %s", primary_skip_address(error));
+    job_try_later(job, PROBLEM(.code = "rewind_failed",
+                               .message = TEXT("pg_rewind cannot begin: %s", primary_skip_address(error))));
 }
 
 /* A dry run, while the files are still in place. */
@@ -381,9 +395,9 @@ static void prepare(struct rejoin *rejoin)
     rejoin->state = control_read_state(job->data);
     if (!wal_open(job, job->data, &rejoin->wal) ||
         (rejoin->timeline = wal_newest_timeline(&rejoin->wal)) == 0) {
-        job_try_later(
-            job, "cannot read pg_control or the WAL in %s. Check its disks, or run \"pgregent node reclone\"",
-            job->data);
+        job_try_later(job, PROBLEM(.code = "wal_unreadable",
+                                   .message = TEXT("cannot read pg_control or the WAL in %s", job->data),
+                                   .hint = "Check its disks, or run \"pgregent node reclone\"."));
     }
     require_readable_wal(job);
     uint64_t limit = find_limit(rejoin);
@@ -432,7 +446,8 @@ static void spare_recovering_standby(struct job *job)
            strcmp(postmaster.status, "starting") == 0) {
         activity_look(&startup, job->data, "startup", clock_now_ms());
         if (startup.moved_ms != 0) {
-            job_try_later(job, "its recovery is making progress, and is left to finish");
+            job_try_later(job, PROBLEM(.code = "awaiting_recovery",
+                                       .message = "its recovery is making progress, and is left to finish"));
         }
         job_wait(job, LOOK_EVERY_MS, "PostgreSQL did not accept connections");
     }
@@ -442,7 +457,8 @@ void verb_rejoin(struct job *job)
 {
     struct rejoin rejoin = {.job = job};
     struct postmaster postmaster;
-    char conninfo[SETTING_VALUE_SIZE], reason[START_REASON_SIZE];
+    char conninfo[SETTING_VALUE_SIZE];
+    struct kept_problem reason;
     primary_choose_login(job, &rejoin.primary);
     if (!journal_has_server(job)) {
         job_ask_for_clone(job, "a rewind or clone was interrupted" NEEDS_CLONE);
@@ -467,7 +483,10 @@ void verb_rejoin(struct job *job)
         server_stop_patiently(job, SHUTDOWN_BUDGET_MS);
         if (node_has_newer_orders(job)) {
             server_start(job);
-            job_refuse(job, "was reconfigured while it was being stopped, and was started again");
+            job_refuse(
+                job,
+                PROBLEM(.code = "request_outdated",
+                        .message = "was reconfigured while it was being stopped, and was started again"));
         }
         job->on_failure = is_running && is_standby ? restart_standby : NULL;
         target_require_tablespaces(job, &rejoin.primary);
@@ -481,12 +500,12 @@ void verb_rejoin(struct job *job)
         return;
     }
     job_progress(job, "starting", 0, 0);
-    enum start_outcome outcome = server_try_start(job, reason);
+    enum start_outcome outcome = server_try_start(job, &reason);
     if (outcome == START_UNRECOVERABLE) {
         job_ask_for_clone(job, "cannot recover from its files" NEEDS_CLONE);
     }
     if (outcome != START_READY) {
-        job_try_later(job, "%s", reason);
+        job_try_later(job, problem_borrow(&reason));
     }
     clone_remove_leftovers(job);
     discard_after_repair(job);

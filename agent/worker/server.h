@@ -30,14 +30,12 @@ enum start_outcome {
     START_UNRECOVERABLE, /* Recovery fails on its files. */
 };
 
-enum { START_REASON_SIZE = 512 };
-
 /* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. */
-enum start_outcome server_try_start(struct job *job, char ret_reason[START_REASON_SIZE]);
+enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason);
 
 /* The server ended as soon as it was started. Starts it once more to hear why, wherever it logs and whatever its
  * lc_messages. */
-enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON_SIZE]);
+enum start_outcome server_diagnose(struct job *job, struct kept_problem *ret_reason);
 
 /* Fails the job unless the server accepts connections. */
 void server_start(struct job *job);

@@ -276,8 +276,8 @@ void verb_demote(struct job *job)
         }
     } else if (is_asynchronous(job)) {
         job_try_later(
-            job, "did not shut down cleanly%s. Replication is asynchronous, so the standbys may lack commits",
-            cause);
+            job, PROBLEM(.code = "unclean_shutdown", .message = TEXT("did not shut down cleanly%s", cause),
+                         .detail = "Replication is asynchronous, so the standbys may lack commits."));
     } else {
         job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
     }

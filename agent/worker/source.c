@@ -82,9 +82,19 @@ static char *compose_search(const struct comparison *comparison, const char *pat
 
 static _Noreturn void keep_data(const struct comparison *comparison, const char *what)
 {
-    job_try_later(comparison->job,
-                  "keeps its data, because %s lacks %s. Mount or restore it there, or drop it",
-                  comparison->primary->name, what);
+    job_try_later(comparison->job, PROBLEM(.code = "primary_lacks_data",
+                                           .message = TEXT("keeps its data, because %s lacks %s",
+                                                           comparison->primary->name, what),
+                                           .hint = "Mount or restore it there, or drop it."));
+}
+
+void source_fail_unverified(struct job *job, const struct primary *primary)
+{
+    job_try_later(
+        job, PROBLEM(.code = "primary_query_failed",
+                     .message = TEXT(
+                         "keeps its data until rewind.user can ask %s whether missing files were dropped: %s",
+                         primary->name, primary->error)));
 }
 
 /* Unlike a connection limit, this will not pass. libpq gives no SQLSTATE for a failed login. */

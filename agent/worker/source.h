@@ -11,8 +11,8 @@
 bool source_verify(struct job *job, struct primary *primary, const struct inventory *own,
                    const struct inventory *theirs);
 
-/* The message for that. It takes the primary's name and its error. */
-#define SOURCE_UNVERIFIED "keeps its data until rewind.user can ask %s whether missing files were dropped: %s"
+/* Fails the job for that reason. */
+_Noreturn void source_fail_unverified(struct job *job, const struct primary *primary);
 
 struct database_directory {
     unsigned long tablespace, database; /* OIDs */

@@ -9,6 +9,7 @@
 #include "agent/worker/proof.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
+#include "cluster/reasons.h"
 
 enum {
     PENDING_SHUTDOWN_MS = 4000,
@@ -94,7 +95,8 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
                               .starts_server = true,
                               .should_stop = waits ? has_waited_enough : NULL};
     if (program_run(job, &program) == 127) {
-        job_try_later(job, "%s. Check postgres.bin_dir in agent.yaml", program.output);
+        job_try_later(job, PROBLEM(.code = "program_missing", .message = program.output,
+                                   .hint = "Check postgres.bin_dir in agent.yaml."));
     }
     free(quoted);
     names_release(&options);
@@ -120,7 +122,7 @@ static const char *find_cause(const char *log)
     return panic != NULL && (fatal == NULL || panic > fatal) ? panic : fatal;
 }
 
-enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON_SIZE])
+enum start_outcome server_diagnose(struct job *job, struct kept_problem *ret_reason)
 {
     char text[4096];
     struct postmaster postmaster;
@@ -130,8 +132,10 @@ enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON
                          "logging_collector=off", "-c", "lc_messages=C"));
     if (postmaster_read(job->data, &postmaster) && strcmp(postmaster.status, "stopping") != 0) {
         server_stop_fast(job, DIAGNOSIS_SHUTDOWN_MS);
-        job_try_later(job, "PostgreSQL%s%s failed to start once; trying again",
-                      *job->config->service ? " as " : "", job->config->service);
+        job_try_later(job,
+                      PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
+                              .message = TEXT("PostgreSQL%s%s failed to start once; trying again",
+                                              *job->config->service ? " as " : "", job->config->service)));
     }
     const char *path = TEXT("%s/server.log", job->config->state_dir);
     const char *log = last_lines(file_tail(path, text, sizeof text), 20);
@@ -142,13 +146,16 @@ enum start_outcome server_diagnose(struct job *job, char ret_reason[START_REASON
     if (low != NULL) {
         for (unsigned words = 0; low > log && low[-1] != '\n' && (low[-1] != ' ' || ++words < 3); low--) {
         }
-        (void)text_format(ret_reason, START_REASON_SIZE, "cannot start as a standby: %.*s Raise it on %s",
-                          (int)strcspn(low, "\n"), low, job->node);
+        problem_keep(ret_reason, PROBLEM(.code = "setting_below_primary",
+                                         .message = PHRASE("cannot start as a standby: %.*s",
+                                                           (int)strcspn(low, "\n"), low),
+                                         .hint = PHRASE("Raise it on %s.", job->node)));
         return START_SET_TOO_LOW;
     }
     const char *why = fatal != NULL ? fatal : last_lines(log, 1);
-    (void)text_format(ret_reason, START_REASON_SIZE, "PostgreSQL did not start: %.*s (see %s)",
-                      (int)strcspn(why, "\n"), why, path);
+    problem_keep(ret_reason, PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
+                                     .message = PHRASE("PostgreSQL did not start: %.*s (see %s)",
+                                                       (int)strcspn(why, "\n"), why, path)));
     if (proves_recovery_impossible(log)) {
         return START_UNRECOVERABLE;
     }
@@ -164,8 +171,10 @@ static bool launch(struct job *job, bool waits)
         job_ask_for_clone(job, "a rewind or clone was interrupted: it needs a clone");
     }
     if (planned_stop_read(job->config, NULL) != STOP_NONE) {
-        job_try_later(job, "%s was stopped on purpose. Run \"systemctl start %s\" there",
-                      job->config->service, job->config->service);
+        job_try_later(job,
+                      PROBLEM(.code = REASON_SERVER_STOPPED,
+                              .message = TEXT("%s was stopped on purpose", job->config->service),
+                              .hint = PHRASE("Run \"systemctl start %s\" there.", job->config->service)));
     }
     /* A shutdown cannot be cancelled, and orphans of a postmaster keep the next one from starting. */
     if (postmaster_read(job->data, &postmaster)) {
@@ -184,7 +193,7 @@ static bool launch(struct job *job, bool waits)
     return true;
 }
 
-enum start_outcome server_try_start(struct job *job, char ret_reason[START_REASON_SIZE])
+enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason)
 {
     struct postmaster postmaster;
     if (!launch(job, true)) {
@@ -204,9 +213,9 @@ enum start_outcome server_try_start(struct job *job, char ret_reason[START_REASO
 
 void server_start(struct job *job)
 {
-    char reason[START_REASON_SIZE];
-    if (server_try_start(job, reason) != START_READY) {
-        job_try_later(job, "%s", reason);
+    struct kept_problem reason;
+    if (server_try_start(job, &reason) != START_READY) {
+        job_try_later(job, problem_borrow(&reason));
     }
 }
 

@@ -31,7 +31,9 @@ static PGresult *list_tablespaces(struct job *job, struct primary *primary)
                                       "SELECT oid, spcname, pg_tablespace_location(oid) FROM pg_tablespace"
                                       " WHERE pg_tablespace_location(oid) LIKE '/%'");
     if (rows == NULL) {
-        job_try_later(job, "cannot list the tablespaces of %s: %s", primary->name, primary->error);
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = TEXT("cannot list the tablespaces of %s: %s", primary->name,
+                                                   primary->error)));
     }
     return rows;
 }
@@ -53,9 +55,10 @@ static void require_dropped(struct job *job, struct primary *primary, const char
     PGresult *rows = list_tablespaces(job, primary);
     for (int i = 0; i < PQntuples(rows); i++) {
         if (strcmp(PQgetvalue(rows, i, TABLESPACE_OID), oid) == 0) {
-            job_try_later(job,
-                          "tablespace \"%s\" is not in %s. Mount its disk, or run \"pgregent node reclone\"",
-                          PQgetvalue(rows, i, TABLESPACE_NAME), place);
+            job_try_later(job, PROBLEM(.code = "disk_not_mounted",
+                                       .message = TEXT("tablespace \"%s\" is not in %s",
+                                                       PQgetvalue(rows, i, TABLESPACE_NAME), place),
+                                       .hint = "Mount its disk, or run \"pgregent node reclone\"."));
         }
     }
     PQclear(rows);
@@ -128,8 +131,11 @@ static void require_space(struct job *job, struct growth *growth, const char *fi
     growth->disks[at].bytes += bytes;
     uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     if (growth->disks[at].bytes > free_bytes) {
-        job_try_later(job, "not enough disk space for the rewind (%" PRIu64 " MB free). Free some for %s",
-                      free_bytes >> 20, path);
+        job_try_later(job,
+                      PROBLEM(.code = "no_disk_space",
+                              .message = TEXT("not enough disk space for the rewind (%" PRIu64 " MB free)",
+                                              free_bytes >> 20),
+                              .hint = PHRASE("Free some for %s.", path)));
     }
 }
 

@@ -73,7 +73,8 @@ void verb_unblock(struct job *job)
     struct postmaster postmaster;
     node_check_epoch(job);
     if (!postmaster_read(job->data, &postmaster) || !path_exists(TEXT("%s/standby.signal", job->data))) {
-        job_refuse(job, "nothing was changed: no standby is running");
+        job_refuse(job,
+                   PROBLEM(.code = "wrong_role", .message = "nothing was changed: no standby is running"));
     }
     const json_t *sessions = json_object_get(job->arguments, "sessions");
     for (size_t i = 0; i < json_array_size(sessions); i++) {

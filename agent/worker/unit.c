@@ -82,17 +82,18 @@ static bool verify(struct job *job, const char *unit, unsigned depth)
         return false;
     }
     if (strstr(show.output, "LoadState=not-found") != NULL) {
-        job_refuse(job, "the unit %s does not exist. Check postgres.service in agent.yaml", unit);
+        job_refuse(job, PROBLEM(.code = "unit_failed", .message = TEXT("the unit %s does not exist", unit),
+                                .hint = "Check postgres.service in agent.yaml."));
     }
     pid_t pid = match("MainPID=([0-9]{1,9})", show.output, groups) ? (pid_t)strtol(groups[1], NULL, 10) : 0;
     if ((process_is_postgres(pid) &&
          readlink(TEXT("/proc/%d/cwd", pid), directory, sizeof directory - 1) > 0) ||
         (unit_find_directory(show.output, directory) && find_data_directory(job, directory))) {
         if (!path_is_same(directory, job->data)) {
-            job_refuse(
-                job,
-                "the unit %s runs the server in %s, not the one in %s. Nothing was changed. Check agent.yaml",
-                unit, directory, job->data);
+            job_refuse(job, PROBLEM(.code = "wrong_server",
+                                    .message = TEXT("the unit %s runs the server in %s, not the one in %s",
+                                                    unit, directory, job->data),
+                                    .detail = "Nothing was changed.", .hint = "Check agent.yaml."));
         }
         return true;
     }
@@ -122,12 +123,15 @@ static bool manage(struct job *job, struct program *program)
 {
     int status = program_run(job, program);
     if (status == 127) {
-        job_try_later(job, "%s. Remove postgres.service from agent.yaml to use pg_ctl", program->output);
+        job_try_later(job, PROBLEM(.code = "program_missing", .message = program->output,
+                                   .hint = "Remove postgres.service from agent.yaml to use pg_ctl."));
     }
     if (status != 0 && (strstr(program->output, "Access denied") != NULL ||
                         strstr(program->output, "authentication") != NULL)) {
-        job_try_later(job, "the agent may not start and stop %s. Add the polkit rule from agent.md",
-                      job->config->service);
+        job_try_later(job,
+                      PROBLEM(.code = "unit_not_permitted",
+                              .message = TEXT("the agent may not start and stop %s", job->config->service),
+                              .hint = "Add the polkit rule from agent.md."));
     }
     return status == 0;
 }
@@ -147,7 +151,9 @@ void unit_stop(struct job *job, bool waits)
                                   waits ? SYSTEMCTL("stop", unit) : SYSTEMCTL("stop", "--no-block", unit)};
     if (*job->config->service != '\0' && planned_stop_read(job->config, NULL) == STOP_NONE &&
         !manage(job, &program)) {
-        job_try_later(job, "could not stop %s: %s", job->config->service, last_lines(program.output, 2));
+        job_try_later(
+            job, PROBLEM(.code = "unit_failed", .message = TEXT("could not stop %s: %s", job->config->service,
+                                                                last_lines(program.output, 2))));
     }
 }
 
@@ -216,6 +222,7 @@ bool unit_has_failed(struct job *job)
         }
         job_wait(job, 50, "systemd did not finish with the unit");
     }
-    job_try_later(job, "could not ask systemd about %s: %s", job->config->service,
-                  last_lines(program.output, 1));
+    job_try_later(job, PROBLEM(.code = "unit_failed",
+                               .message = TEXT("could not ask systemd about %s: %s", job->config->service,
+                                               last_lines(program.output, 1))));
 }

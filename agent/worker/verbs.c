@@ -54,7 +54,7 @@ static void verb_archive(struct job *job)
     struct error err = {0};
     job->result = archive_queue(job->data, job->arguments, &err);
     if (job->result == NULL) {
-        (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, "%s", err.message);
+        (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, error_problem(&err));
     }
     if (json_is_true(json_object_get(job->result, "changed"))) {
         archiver_wake(job->data);
@@ -100,7 +100,7 @@ static void take_lock(struct job *job, bool waits)
     while (!lock_try(state_dir, &was_broken)) {
         job_require(job, errno == EAGAIN, "lock", state_dir);
         if (!waits) {
-            job_try_later(job, "another operation is running");
+            job_try_later(job, PROBLEM(.code = "agent_busy", .message = "another operation is running"));
         }
         enum running_copy copy = clone_find_running(job);
         pid_t holder = copy == RUNNING_COPY_UNWANTED ? lock_holder(state_dir) : 0;
@@ -123,11 +123,16 @@ static void take_lock(struct job *job, bool waits)
 static void refuse_late(struct job *job)
 {
     if (node_was_placed_since(job)) {
-        job_refuse(job, "nothing was changed: the node was reconfigured after this request");
+        job_refuse(job,
+                   PROBLEM(.code = "request_outdated",
+                           .message = "nothing was changed: the node was reconfigured after this request"));
     }
     if (strcmp(job->verb, "reclone") != 0 && node_has_newer_orders(job)) {
-        job_refuse(job, "nothing was changed: the node is in a newer epoch than this request (%u)",
-                   job->epoch);
+        job_refuse(
+            job, PROBLEM(.code = "request_outdated",
+                         .message =
+                             TEXT("nothing was changed: the node is in a newer epoch than this request (%u)",
+                                  job->epoch)));
     }
 }
 
@@ -137,14 +142,15 @@ static void prepare_change(struct job *job, enum access access)
     refuse_late(job);
     take_lock(job, access == CHANGES);
     if (job_is_abandoned()) {
-        job_try_later(job, "the controller stopped waiting before the operation began");
+        job_try_later(job, PROBLEM(.code = "request_abandoned",
+                                   .message = "the controller stopped waiting before the operation began"));
     }
     node_serve_epoch(job);
     journal_recover(job);
     node_locate(job); /* The previous operation may have moved the files. */
     refuse_late(job);
     if (access == CHANGES_IF_IDLE && !journal_has_server(job)) {
-        job_try_later(job, "the node needs a clone");
+        job_try_later(job, PROBLEM(.code = "needs_clone", .message = "the node needs a clone"));
     }
     job_step(job, "operation.locked");
 }
@@ -183,7 +189,8 @@ static void read_request(struct job *job, const json_t *request)
         (*job->stamp_text != '\0' &&
          (!stamp_parse(job->stamp_text, &job->stamp) || strcmp(stamp->group, job->config->group) != 0 ||
           strcmp(stamp->cluster, job->config->cluster) != 0 || strcmp(stamp->node, job->node) != 0))) {
-        job_refuse(job, "the request's epoch or stamp is not valid for this node");
+        job_refuse(job, PROBLEM(.code = "request_invalid",
+                                .message = "the request's epoch or stamp is not valid for this node"));
     }
 }
 

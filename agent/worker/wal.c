@@ -115,8 +115,9 @@ static bool dump_record(struct job *job, const struct wal *wal, struct position 
     int status = program_run(job, ret_program);
     ret_program->arguments = NULL;
     if (status > 1) { /* It never read the WAL, which must not pass for "no record". */
-        job_try_later(job, "pg_waldump failed with status %d: %s", status,
-                      last_lines(ret_program->output, 1));
+        job_try_later(job, PROBLEM(.code = "wal_unreadable",
+                                   .message = TEXT("pg_waldump failed with status %d: %s", status,
+                                                   last_lines(ret_program->output, 1))));
     }
     return status == 0;
 }

@@ -155,6 +155,9 @@ def act(server, event, epoch, primary, host=None, **variables):
             answer = connection.answer()
     except (ConnectionError, ssl.SSLEOFError):
         answer = None
+    if answer:
+        assert ("problem" in answer) == (answer["code"] != 0 or f"warning: {server.name}: " in answer["output"]), answer
     answer = answer or {"code": 1, "output": "the connection was lost"}
-    print(f"{event} e{epoch}: {answer['code']} {answer['output']}")  # Shown when a test fails.
+    code = f" [{answer['problem']['reason_code']}]" if "problem" in answer else ""
+    print(f"{event} e{epoch}: {answer['code']}{code} {answer['output']}")  # Shown when a test fails.
     return answer["code"]

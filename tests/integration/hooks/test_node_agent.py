@@ -101,7 +101,13 @@ def test_check_finds_what_would_keep_a_server_from_starting(servers, capsys):
         assert act(pg2, "check", 1, pg1) == 0
         output = capsys.readouterr().out
         assert ("would not start" in output and finding in output) if finding else "warning" not in output
+        assert ("[server_would_not_start]" in output) == bool(finding)
     settings.write_text(f"{good}shared_preload_libraries = absent\n")
+    (pg2.data / "unreadable").touch(mode=0)
+    assert act(pg2, "check", 1, pg1) == 0
+    output = capsys.readouterr().out
+    assert output.index("cannot read") < output.index("would not start") and "[server_would_not_start]" in output
+    (pg2.data / "unreadable").unlink()
     assert act(pg2, "demote", 1, pg1) == 0 and act(pg2, "start", 1, pg1) == 1
     assert 'FATAL:  could not access file "absent"' in capsys.readouterr().out.strip().splitlines()[-1]
 
