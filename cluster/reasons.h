@@ -5,6 +5,27 @@
 /* A finding of an agent's `check`, which bars a restart. It outranks the other warnings of the same answer. */
 #define REASON_SERVER_WOULD_NOT_START "server_would_not_start"
 
+/* --- Why the API refuses a request. */
+
+#define REASON_REQUEST_RUNNING       "request_running" /* Another one. The same request may succeed in a moment. */
+#define REASON_SPECIFICATION_CHANGED "specification_changed"
+#define REASON_CHECK_FAILED          "check_failed"
+#define REASON_UNKNOWN_ARGUMENT      "unknown_argument"
+
+/* --- Why the core waits. */
+
+/* The subject is the primary. */
+#define REASON_FAILOVER_BLOCKED   "failover_blocked"
+#define REASON_SWITCHOVER_BLOCKED "switchover_blocked"
+/* No subject. */
+#define REASON_CLUSTER_PAUSED "cluster_paused"
+
+/* --- Why a controller does not see a node as up. */
+
+#define REASON_CONNECTION_REFUSED "connection_refused" /* Its host answers that no server listens. */
+#define REASON_NO_ANSWER          "no_answer"
+#define REASON_SERVER_STARTING    "server_starting"
+
 /* --- What the reconcilers and the readiness report, and controller/diagnosis/causes.c groups. */
 
 /* The subject is a node. */

@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include "base/problem.h"
 #include "controller/core/core.h"
 #include "controller/reconcilers/report.h"
 #include "controller/service/config/config.h"
@@ -15,8 +16,8 @@
 struct executor;
 struct finding;
 
-/* @code: enum error_code; @text: the answer, or why not. Borrowed for the call. */
-typedef void (*reconciler_reply_cb)(void *ctx, int code, const char *text);
+/* @code: enum error_code. @answer says why not; with ERR_OK its message is the answer. Borrowed for the call. */
+typedef void (*reconciler_reply_cb)(void *ctx, int code, struct problem answer);
 
 /* What the daemon offers. It outlives the reconciler. */
 struct reconciler_host {

@@ -75,14 +75,14 @@ void world_reply(struct world *world)
     api_reply_cb done = world->done;
     world->done = NULL;
     if (world->code != ERR_OK || !world->is_dry_run) {
-        done(world->ctx, world->code, world->text);
+        done(world->ctx, world->code, PROBLEM(.message = world->text));
         return;
     }
     char text[4096];
     (void)snprintf(text, sizeof text,
                    "{\"message\":\"%s\",\"recovery\":null,\"candidate\":\"pg2\",\"problems\":[%s]}",
                    world->text, world->problems == NULL ? "" : world->problems);
-    done(world->ctx, ERR_OK, text);
+    done(world->ctx, ERR_OK, PROBLEM(.message = text));
 }
 
 static void answer(struct world *world, api_reply_cb done, void *ctx)
@@ -126,7 +126,7 @@ static void save_revocation(void *data, const char *name, int64_t until_s, api_r
     (void)json_object_set_new(list, name, json_integer(until_s));
     (void)revoked_replace(list);
     json_decref(list);
-    done(ctx, ERR_OK, "");
+    done(ctx, ERR_OK, PROBLEM(.message = ""));
 }
 
 static void member_change(void *data, enum api_member_change change, const struct raftlog_member *member,

@@ -170,9 +170,9 @@ static void test_record_that_lacks_entries_does_not_pass_in_silence(void **state
     free_daemon(daemon);
 }
 
-static void on_reply(void *ctx, int code, const char *text)
+static void on_reply(void *ctx, int code, struct problem answer)
 {
-    (void)text;
+    (void)answer;
     *(int *)ctx = code;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/trial.h"
 
@@ -153,14 +154,17 @@ static void run_rollout(struct action *action, int step)
 static void conclude_rollout(struct action *action, int code)
 {
     struct rollout *it = action->rollout;
-    char text[sizeof action->error.message + 128] = "";
-    if (code != ERR_OK) {
-        (void)snprintf(text, sizeof text, "the specification was not applied: %s%s%s",
-                       it->node != NO_NODE ? action->record.nodes[it->node].spec.name : "",
-                       it->node != NO_NODE ? ": " : "", action->error.message);
-    }
+    const char *node = it->node != NO_NODE ? action->record.nodes[it->node].spec.name : "";
     executor_leave(action);
-    it->cb(it->data, code == ERR_OK ? ERR_OK : ERR_REFUSED, text);
+    if (code == ERR_OK) {
+        it->cb(it->data, ERR_OK, PROBLEM(.message = ""));
+    } else {
+        it->cb(it->data, ERR_REFUSED,
+               PROBLEM(.code = "replication_trial_failed", .subject = node,
+                       .message = TEXT("the specification was not applied: %s%s%s", node,
+                                       *node != '\0' ? ": " : "", action->error.message),
+                       .detail = action->error.detail, .hint = action->error.hint));
+    }
     free(it);
 }
 
@@ -227,7 +231,10 @@ void executor_roll_out(struct executor *executor, const struct core *core, uint6
                        const struct spec *spec, rollout_cb cb, void *data)
 {
     if (is_under_way(executor, spec->settings.cluster)) {
-        cb(data, ERR_REFUSED, "another `pgregent apply` is trying its replication settings; try again");
+        cb(data, ERR_REFUSED,
+           PROBLEM(.code = REASON_REQUEST_RUNNING,
+                   .message = "another `pgregent apply` is trying its replication settings",
+                   .hint = "Try again."));
         return;
     }
     struct rollout *it = allocate(sizeof *it);
@@ -249,7 +256,7 @@ void executor_roll_out(struct executor *executor, const struct core *core, uint6
         command.rule_number = core->record.rule_number;
         if (!compare(it, core, spec)) {
             free(it);
-            cb(data, ERR_OK, "");
+            cb(data, ERR_OK, PROBLEM(.message = ""));
             return;
         }
     }

@@ -3,12 +3,13 @@
 #ifndef STEPS_ROLLOUT_H
 #define STEPS_ROLLOUT_H
 
+#include "base/problem.h"
 #include "controller/core/core.h"
 
 struct executor;
 
 /* @code is an enum error_code. @text tells an operator why it failed, and is borrowed for the call. */
-typedef void (*rollout_cb)(void *data, int code, const char *text);
+typedef void (*rollout_cb)(void *data, int code, struct problem answer);
 
 /* Tries @spec on one standby at a time, and changes the standbys if all of them stream with it. Only the leader
  * of @term may call this. @core is NULL for an unknown cluster; @core and @spec are copied as far as needed.

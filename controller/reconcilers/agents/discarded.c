@@ -84,11 +84,11 @@ static void merge_reports(json_t *reports, const char *node, const json_t *told)
 }
 
 /* The next tick compares the memo again. */
-static void on_saved(void *ctx, int code, const char *text)
+static void on_saved(void *ctx, int code, struct problem answer)
 {
     (void)ctx;
     (void)code;
-    (void)text;
+    (void)answer;
 }
 
 void discarded_tick(struct watch *watch, const struct core *core)

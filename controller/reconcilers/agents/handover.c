@@ -42,7 +42,7 @@ static bool has_news(const struct contact *contact)
     return *contact->name != '\0' && now_of(contact->watch) - contact->heard_ms <= SILENT_MS;
 }
 
-static void on_reply(void *ctx, int code, const char *text)
+static void on_reply(void *ctx, int code, struct problem answer)
 {
     struct move *move = ctx;
     struct watch *watch = move->watch;
@@ -51,7 +51,8 @@ static void on_reply(void *ctx, int code, const char *text)
         watch->move = NULL;
         stop->due_ms = now_of(watch) + RETRY_MS;
         stop->n_refusals += code != ERR_OK;
-        (void)snprintf(stop->refusal, sizeof stop->refusal, "%s", code == ERR_OK ? "" : text);
+        (void)problem_join(code == ERR_OK ? PROBLEM(.message = "") : answer, stop->refusal,
+                           sizeof stop->refusal);
     }
     free(move);
 }

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/reconcilers/archive/watch.h"
 
@@ -76,10 +77,10 @@ static void finish(struct watch *watch)
     }
 }
 
-static void on_saved(void *ctx, int code, const char *text)
+static void on_saved(void *ctx, int code, struct problem answer)
 {
     (void)code; /* The next look finds the same again. */
-    (void)text;
+    (void)answer;
     finish(ctx);
 }
 
@@ -191,13 +192,13 @@ struct acknowledgement {
     void *ctx;
 };
 
-static void on_acknowledged(void *ctx, int code, const char *text)
+static void on_acknowledged(void *ctx, int code, struct problem answer)
 {
     struct acknowledgement *it = ctx;
-    char answer[TEXT_SIZE];
-    (void)snprintf(answer, sizeof answer, "the gap from %s to %s is no longer reported", it->gap.first,
+    char text[TEXT_SIZE];
+    (void)snprintf(text, sizeof text, "the gap from %s to %s is no longer reported", it->gap.first,
                    it->gap.last);
-    it->done(it->ctx, code, code == ERR_OK ? answer : text);
+    it->done(it->ctx, code, code == ERR_OK ? PROBLEM(.message = text) : answer);
     finish(it->watch);
     free(it);
 }
@@ -229,9 +230,11 @@ static bool take_request(void *self, const struct core *core, const struct reque
     struct archive_progress progress;
     progress_read(get_memo(watch), &progress);
     if (progress.gap.files == 0) {
-        done(ctx, ERR_OK, "no gap in the WAL archive is reported");
+        done(ctx, ERR_OK, PROBLEM(.message = "no gap in the WAL archive is reported"));
     } else if (watch->looked != NULL) {
-        done(ctx, ERR_REFUSED, "another request is being processed. HINT: Run the command again.");
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "another request is being processed",
+                     .hint = "Run the command again."));
     } else {
         struct acknowledgement *it = allocate(sizeof *it);
         *it = (struct acknowledgement){.watch = watch, .gap = progress.gap, .done = done, .ctx = ctx};

@@ -123,10 +123,10 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
 
 /* --- Rehearsing */
 
-static void on_saved(void *ctx, int code, const char *text)
+static void on_saved(void *ctx, int code, struct problem answer)
 {
     (void)code; /* After a failure the memo still differs, and is saved again. */
-    (void)text;
+    (void)answer;
     ((struct watch *)ctx)->is_saving = false;
 }
 

@@ -7,18 +7,18 @@
 #include "base/memory.h"
 #include "controller/act/action/queue.h"
 
-void job_end(void *data, int code, const char *text)
+void job_end(void *data, int code, struct problem answer)
 {
     struct job *job = data;
     job->state = JOB_DONE;
     job->action = NULL;
     job->code = code;
-    (void)snprintf(job->text, sizeof job->text, "%s", code == ERR_OK ? "" : text);
+    (void)problem_join(code == ERR_OK ? PROBLEM(.message = "") : answer, job->text, sizeof job->text);
 }
 
 static void conclude(struct action *action, int code)
 {
-    job_end(action->data, code, action->error.message);
+    job_end(action->data, code, error_problem(&action->error));
     executor_leave(action);
 }
 

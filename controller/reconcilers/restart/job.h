@@ -34,7 +34,7 @@ struct request *job_new_request(const struct core *core, enum request_kind kind,
 void job_request(struct job *job, const struct reconciler_host *host, struct request *request);
 
 /* A reconciler_reply_cb for a struct job. */
-void job_end(void *data, int code, const char *text);
+void job_end(void *data, int code, struct problem answer);
 
 /* Has the request failed only because of the moment: a change of leader, or another request? */
 bool job_may_repeat(const struct job *job);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/reconcilers/restart/steps.h"
@@ -19,7 +20,7 @@ static void reply(struct order *order, int code, const char *text)
     char *answer = order->answer;
     order->done = NULL;
     order->answer = NULL;
-    done(order->ctx, code, text);
+    done(order->ctx, code, PROBLEM(.message = text));
     free(answer);
 }
 
@@ -321,7 +322,9 @@ void order_take(struct order *order, const struct reconciler_host *host, const s
                 const struct request *request, reconciler_reply_cb done, void *ctx)
 {
     if (order->done != NULL || order->job.state == JOB_RUNNING) {
-        done(ctx, ERR_REFUSED, "another restart is being planned. HINT: Try again in a moment.");
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "another restart is being planned",
+                     .hint = "Try again in a moment."));
         return;
     }
     *order = (struct order){.done = done,

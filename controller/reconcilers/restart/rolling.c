@@ -130,7 +130,7 @@ static void on_rechecked(void *data, const struct finding *findings, unsigned n_
             (void)snprintf(why, sizeof why, "%s: %s", findings[i].node, findings[i].what);
         }
     }
-    job_end(data, why[0] == '\0' ? ERR_OK : ERR_REFUSED, why);
+    job_end(data, why[0] == '\0' ? ERR_OK : ERR_REFUSED, PROBLEM(.message = why));
 }
 
 static void begin_step(const struct turn *turn)

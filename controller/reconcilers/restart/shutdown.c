@@ -99,14 +99,16 @@ static void note_earlier_pause(const struct core *core, struct shutdown_state *s
     state->earlier_end_ms = record->pause_for_ms == 0 ? 0 : began_ms + (int64_t)record->pause_for_ms;
 }
 
-static void on_ordered(void *data, int code, const char *text)
+static void on_ordered(void *data, int code, struct problem answer)
 {
     struct shutdown *shutdown = data;
-    (void)text;
+    (void)answer;
     shutdown->is_storing = false;
     shutdown->done(shutdown->ctx, code == ERR_OK ? ERR_OK : ERR_UNKNOWN,
-                   code == ERR_OK ? "the leader has begun"
-                                  : "the leading controller changed. HINT: Run the command again.");
+                   code == ERR_OK
+                       ? PROBLEM(.message = "the leader has begun")
+                       : PROBLEM(.code = "leader_changed", .message = "the leading controller changed",
+                                 .hint = "Run the command again."));
 }
 
 static void take_order(struct shutdown *shutdown, const struct reconciler_host *host, const struct core *core,
@@ -144,7 +146,9 @@ bool shutdown_take(struct shutdown *shutdown, const struct reconciler_host *host
         bool interferes = (request->kind == REQUEST_PAUSE || request->kind == REQUEST_RESUME) &&
                           running == SHUTDOWN_STOPPING && !shutdown->is_asking;
         if (interferes) {
-            done(ctx, ERR_REFUSED, "the cluster is being stopped. HINT: To go back, run \"pgregent start\".");
+            done(ctx, ERR_REFUSED,
+                 PROBLEM(.message = "the cluster is being stopped",
+                         .hint = "To go back, run \"pgregent start\"."));
         }
         return interferes;
     }
@@ -152,9 +156,9 @@ bool shutdown_take(struct shutdown *shutdown, const struct reconciler_host *host
                                 ? "another stop or start is being stored. HINT: Try again in a moment."
                                 : find_objection(host, core, is_stop);
     if (running == (is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING)) {
-        done(ctx, ERR_OK, "it is already in progress");
+        done(ctx, ERR_OK, PROBLEM(.message = "it is already in progress"));
     } else if (objection != NULL) {
-        done(ctx, ERR_REFUSED, objection);
+        done(ctx, ERR_REFUSED, PROBLEM(.message = objection));
     } else {
         shutdown->done = done;
         shutdown->ctx = ctx;

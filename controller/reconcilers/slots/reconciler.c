@@ -276,10 +276,10 @@ static void start_round(struct cluster *cluster, const struct core *core, uint32
 
 /* --- The memo */
 
-static void on_saved(void *ctx, int code, const char *text)
+static void on_saved(void *ctx, int code, struct problem answer)
 {
     struct cluster *cluster = ctx;
-    (void)text;
+    (void)answer;
     cluster->is_saving = false;
     if (code == ERR_OK) { /* Otherwise the next view brings the same news. */
         wake(cluster, ~(nodeset)0);

@@ -38,8 +38,9 @@ struct api_call {
 
 enum api_member_change { API_MEMBER_ADD, API_MEMBER_REMOVE, API_MEMBER_TRANSFER };
 
-/* @code: enum error_code; @text: the answer, or why not. Borrowed for the call. */
-typedef void (*api_reply_cb)(void *ctx, int code, const char *text);
+/* @code: enum error_code. @answer says why not. With ERR_OK its message is the answer, and it has a code only if that
+ * ends in a warning, which is then its detail. Borrowed for the call. */
+typedef void (*api_reply_cb)(void *ctx, int code, struct problem answer);
 /* An HTTP status and a body, JSON or text. Borrowed for the call. */
 typedef void (*api_answer_cb)(void *ctx, int status, const char *body);
 

@@ -12,7 +12,7 @@
 
 /* --- Requests about a cluster */
 
-static void on_request_done(void *ctx, int code, const char *text)
+static void on_request_done(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     char to[NAME_SIZE];
@@ -20,19 +20,20 @@ static void on_request_done(void *ctx, int code, const char *text)
     bool is_move = exchange->route->what == REQUEST_SWITCHOVER || exchange->route->what == REQUEST_FAILOVER;
     if (code != ERR_OK) {
         const char *node = *exchange->item != '\0' ? exchange->item : argument(exchange, "to", to, sizeof to);
-        answer_error(exchange, code, *node == '\0' ? NULL : node, NULL, "%s", text);
+        answer_error(exchange, code, *node == '\0' ? NULL : node, answer.hint, "%s", answer.message);
         return;
     }
     if (exchange->route->what == REQUEST_SWITCHOVER && argument_is_true(exchange, "dry_run")) {
-        answer_text(exchange, 200, text);
+        answer_text(exchange, 200, answer.message);
         return;
     }
     /* Whoever asked may follow it in the history. */
     json_t *recovery =
         is_move && core != NULL ? json_integer((json_int_t)core->record.recovery.id) : json_null();
-    answer_json(
-        exchange, 200,
-        json_pack("{s:o, s:o}", "message", fields_encode_text(text, strlen(text) + 1), "recovery", recovery));
+    answer_json(exchange, 200,
+                json_pack("{s:o, s:o}", "message",
+                          fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery",
+                          recovery));
 }
 
 /* false: answered that there is no such hook or event. */
@@ -295,7 +296,7 @@ static const struct finding *find_obstacle(const struct core *core, const struct
     return NULL;
 }
 
-static void on_applied(void *ctx, int code, const char *text)
+static void on_applied(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx, **at = &exchange->api->applying;
     while (*at != exchange) {
@@ -303,7 +304,7 @@ static void on_applied(void *ctx, int code, const char *text)
     }
     *at = exchange->next_applying;
     if (code != ERR_OK) {
-        answer_error(exchange, code, NULL, NULL, "%s", text);
+        answer_error(exchange, code, NULL, answer.hint, "%s", answer.message);
         return;
     }
     (void)json_object_set_new(exchange->report, "applied", json_true());
@@ -450,14 +451,17 @@ void change_preflight(struct exchange *exchange)
 
 /* --- The Raft group */
 
-static void on_member_changed(void *ctx, int code, const char *text)
+static void on_member_changed(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     if (code != ERR_OK) {
-        answer_error(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, NULL, "%s", text);
+        answer_error(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, answer.hint, "%s",
+                     answer.message);
         return;
     }
-    answer_json(exchange, 200, json_pack("{s:o}", "message", fields_encode_text(text, strlen(text) + 1)));
+    answer_json(
+        exchange, 200,
+        json_pack("{s:o}", "message", fields_encode_text(answer.message, strlen(answer.message) + 1)));
 }
 
 static bool take_address(struct exchange *exchange, const char *name, char *ret_address, size_t size)

@@ -5,12 +5,12 @@
 #include "base/timestamp.h"
 #include "controller/service/api/internal.h"
 
-static void on_restart_answered(void *ctx, int code, const char *text)
+static void on_restart_answered(void *ctx, int code, struct problem answer)
 {
     if (code == ERR_OK) {
-        answer_text(ctx, 200, text); /* The reconciler answers in JSON. */
+        answer_text(ctx, 200, answer.message); /* The reconciler answers in JSON. */
     } else {
-        answer_error(ctx, code, NULL, NULL, "%s", text);
+        answer_error(ctx, code, NULL, answer.hint, "%s", answer.message);
     }
 }
 
@@ -27,14 +27,14 @@ void change_restart(struct exchange *exchange)
     }
 }
 
-static void on_scheduled(void *ctx, int code, const char *text)
+static void on_scheduled(void *ctx, int code, struct problem answer)
 {
     if (code == ERR_OK) {
-        answer_json(
-            ctx, 200,
-            json_pack("{s:o, s:n}", "message", fields_encode_text(text, strlen(text) + 1), "recovery"));
+        answer_json(ctx, 200,
+                    json_pack("{s:o, s:n}", "message",
+                              fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery"));
     } else {
-        answer_error(ctx, code, NULL, NULL, "%s", text);
+        answer_error(ctx, code, NULL, answer.hint, "%s", answer.message);
     }
 }
 

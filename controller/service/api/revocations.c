@@ -18,13 +18,13 @@ void view_revocations(struct exchange *exchange)
     answer_json(exchange, 200, json_pack("{s:o}", "revocations", list));
 }
 
-static void on_saved(void *ctx, int code, const char *text)
+static void on_saved(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     if (code == ERR_OK) {
         view_revocations(exchange);
     } else {
-        answer_error(exchange, code, exchange->item, NULL, "%s", text);
+        answer_error(exchange, code, exchange->item, answer.hint, "%s", answer.message);
     }
 }
 

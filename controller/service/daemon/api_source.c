@@ -94,13 +94,13 @@ struct application {
     void *ctx;
 };
 
-static void on_rolled_out(void *data, int code, const char *text)
+static void on_rolled_out(void *data, int code, struct problem answer)
 {
     struct application *it = data;
     if (code == ERR_OK) {
         requests_ask(it->parts->requests, &it->request, it->done, it->ctx);
     } else {
-        it->done(it->ctx, code, text);
+        it->done(it->ctx, code, answer);
     }
     free(it);
 }
@@ -194,7 +194,8 @@ struct member_change {
 
 static void end_change(struct member_change *it, int err)
 {
-    it->done(it->ctx, err, err == ERR_OK ? it->change.member.name : it->change.error.message);
+    it->done(it->ctx, err,
+             err == ERR_OK ? PROBLEM(.message = it->change.member.name) : error_problem(&it->change.error));
     free(it);
 }
 
@@ -209,7 +210,9 @@ static void change_member(void *data, enum api_member_change what, const struct 
     const struct api_parts *parts = data;
     struct member_change *it = parts->membership->is_stopping ? NULL : calloc(1, sizeof *it);
     if (it == NULL) {
-        done(ctx, ERR_UNKNOWN, "this controller is shutting down; run the command again");
+        done(ctx, ERR_UNKNOWN,
+             PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
+                     .hint = "Run the command again."));
         return;
     }
     it->change.data = it;
@@ -219,12 +222,16 @@ static void change_member(void *data, enum api_member_change what, const struct 
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
     int rv;
     if (what != API_MEMBER_ADD && id == 0 && member->name[0] != '\0') {
-        rv = error_set(&it->change.error, ERR_NOT_FOUND,
-                       "there is no controller named %s; run \"pgregent controller list\"", member->name);
+        rv = error_report(&it->change.error, ERR_NOT_FOUND,
+                          PROBLEM(.code = "unknown_controller", .subject = member->name,
+                                  .message = PHRASE("there is no controller named %s", member->name),
+                                  .hint = "Run \"pgregent controller list\"."));
     } else if (what == API_MEMBER_ADD && id == 0 &&
                raftlog_members(parts->membership->raftlog, members, RAFTLOG_MEMBERS_MAX) >= CONTROLLERS_MAX) {
-        rv = error_set(&it->change.error, ERR_REFUSED, "a group has at most %d controllers; remove one first",
-                       CONTROLLERS_MAX);
+        rv = error_report(&it->change.error, ERR_REFUSED,
+                          PROBLEM(.code = "limit_reached",
+                                  .message = PHRASE("a group has at most %d controllers", CONTROLLERS_MAX),
+                                  .hint = "Remove one first."));
     } else if (what == API_MEMBER_ADD) {
         rv = raftlog_add(parts->membership->raftlog, &it->change, member, on_changed);
     } else if (what == API_MEMBER_REMOVE) {

@@ -88,14 +88,19 @@ void formats_explain(const struct raftlog_status *status, const char *name, uint
         }
     }
     if (behind[0] == '\0') {
-        (void)error_set(ret_error, ERR_REFUSED,
-                        "%s needs format %u, which the controllers are switching to; try again", name,
-                        needed);
+        (void)error_report(
+            ret_error, ERR_REFUSED,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message =
+                        PHRASE("%s needs format %u, which the controllers are switching to", name, needed),
+                    .hint = "Try again."));
         return;
     }
-    (void)error_set(
+    (void)error_report(
         ret_error, ERR_REFUSED,
-        "%s cannot be used until all controllers run pgregent %s or later (format %u): %s. Upgrade or "
-        "start them, then check \"pgregent controller list\"",
-        name, status->release.version, needed, behind);
+        PROBLEM(.code = "upgrade_incomplete",
+                .message =
+                    PHRASE("%s cannot be used until all controllers run pgregent %s or later (format %u): %s",
+                           name, status->release.version, needed, behind),
+                .hint = "Upgrade or start them, then check \"pgregent controller list\"."));
 }

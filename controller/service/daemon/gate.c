@@ -35,9 +35,9 @@ static uint32_t find_target(const struct gate *gate, const struct core *core)
     return wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0);
 }
 
-static void reply(struct gate *gate, int code, const char *text)
+static void reply(struct gate *gate, int code, struct problem answer)
 {
-    gate->done(gate->ctx, code, text);
+    gate->done(gate->ctx, code, answer);
     json_decref(gate->answer);
     free(gate->findings);
     free(gate);
@@ -164,25 +164,28 @@ static void on_forecast(void *data)
     if (text == NULL) {
         abort();
     }
-    reply(gate, ERR_OK, text);
+    reply(gate, ERR_OK, PROBLEM(.message = text));
     free(text);
 }
 
 /* The forecast comes last, so it delays no refusal, and no other request waits for it. */
-static void on_decided(void *data, int code, const char *text)
+static void on_decided(void *data, int code, struct problem answer)
 {
     struct gate *gate = data;
     if (code != ERR_OK || gate->answer == NULL) {
-        reply(gate, code, text);
+        reply(gate, code, answer);
         return;
     }
     const struct core *core = find_core(gate);
     uint32_t target = core == NULL ? NO_NODE : find_target(gate, core);
     if (target == NO_NODE) {
-        reply(gate, ERR_REFUSED, "the cluster changed during the dry run. Run the command again.");
+        reply(gate, ERR_REFUSED,
+              PROBLEM(.code = "state_changed", .message = "the cluster changed during the dry run",
+                      .hint = "Run the command again."));
         return;
     }
-    (void)json_object_set_new(gate->answer, "message", fields_encode_text(text, strlen(text) + 1));
+    (void)json_object_set_new(gate->answer, "message",
+                              fields_encode_text(answer.message, strlen(answer.message) + 1));
     (void)json_object_set_new(gate->answer, "candidate", json_string(core->record.nodes[target].spec.name));
     forecast_switchover(gate->options.executor, core, target, gate->request.skip_hooks,
                         json_object_get(gate->answer, "problems"), on_forecast, gate);
@@ -218,11 +221,13 @@ static void decide(struct gate *gate)
     char why[READINESS_TEXT_SIZE - 32];
     bool is_refused = is_current && is_barred(gate, core, findings, n, why, sizeof why);
     if (findings == NULL || !gate->options.membership->is_leader || gate->options.membership->is_stopping) {
-        reply(gate, ERR_REFUSED, "this controller is no longer the leader. Run the command again.");
+        reply(gate, ERR_REFUSED,
+              PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
+                      .hint = "Run the command again."));
     } else if (is_refused) {
         char text[READINESS_TEXT_SIZE];
         (void)snprintf(text, sizeof text, "cannot switch over: %s", why);
-        reply(gate, ERR_REFUSED, text);
+        reply(gate, ERR_REFUSED, PROBLEM(.message = text));
     } else {
         if (is_current && gate->answer != NULL) {
             note_findings(gate, core, findings, n);

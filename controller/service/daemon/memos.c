@@ -9,7 +9,7 @@
 
 struct saving {
     struct raftlog_submit submit;
-    void (*done)(void *ctx, int code, const char *text);
+    void (*done)(void *ctx, int code, struct problem answer);
     void *ctx;
 };
 
@@ -21,12 +21,12 @@ const json_t *memos_get(const struct clusters *clusters, const char *cluster, co
 static void on_saved(struct raftlog_submit *submit, int err)
 {
     struct saving *saving = submit->data;
-    saving->done(saving->ctx, err, error_text(err));
+    saving->done(saving->ctx, err, PROBLEM(.message = error_text(err)));
     free(saving);
 }
 
 void memos_save(struct clusters *clusters, const char *cluster, const char *name, json_t *value,
-                void (*done)(void *ctx, int code, const char *text), void *ctx)
+                void (*done)(void *ctx, int code, struct problem answer), void *ctx)
 {
     json_t *json = json_pack("{s:s, s:s, s:s, s:o}", "kind", ENTRY_KIND, "cluster", cluster, "name", name,
                              "value", value);

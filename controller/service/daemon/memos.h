@@ -16,7 +16,7 @@ const json_t *memos_get(const struct clusters *clusters, const char *cluster, co
 /* Commit @value, whose reference is taken over; null removes the memo. @done is called once, perhaps before this
  * returns. On ERR_OK, memos_get() has the value. */
 void memos_save(struct clusters *clusters, const char *cluster, const char *name, json_t *value,
-                void (*done)(void *ctx, int code, const char *text), void *ctx);
+                void (*done)(void *ctx, int code, struct problem answer), void *ctx);
 
 bool memos_is_entry(const json_t *json);
 int memos_apply(struct clusters *clusters, const json_t *json, struct error *err);

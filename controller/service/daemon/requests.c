@@ -13,13 +13,13 @@ struct waiter {
     struct waiter *next;
 };
 
-void requests_reply(struct requests *requests, const struct command *command)
+void requests_reply(struct requests *requests, uint64_t id, int code, struct problem answer)
 {
     for (struct waiter **w = &requests->waiters; *w != NULL; w = &(*w)->next) {
-        if ((*w)->id == command->id) {
+        if ((*w)->id == id) {
             struct waiter *waiter = *w;
             *w = waiter->next;
-            waiter->done(waiter->ctx, command->code, command->text);
+            waiter->done(waiter->ctx, code, answer);
             free(waiter);
             return;
         }
@@ -43,21 +43,24 @@ static int check_format(const struct requests *requests, const struct request *r
 void requests_ask(struct requests *requests, const struct request *request, requests_reply_cb done, void *ctx)
 {
     if (requests->membership->is_stopping) {
-        done(ctx, ERR_UNKNOWN, "this controller is shutting down; try again");
+        done(ctx, ERR_UNKNOWN,
+             PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
+                     .hint = "Try again."));
         return;
     }
     struct error err;
     if (check_format(requests, request, &err) != ERR_OK) {
-        done(ctx, err.code, err.message);
+        done(ctx, err.code, error_problem(&err));
         return;
     }
     struct core *core = clusters_find(requests->clusters, request->cluster);
     bool is_new = request->kind == REQUEST_APPLY && (core == NULL || core->record.version == 0);
     if (is_new && clusters_count(requests->clusters) >= CLUSTERS_MAX) {
-        (void)error_set(&err, ERR_REFUSED,
-                        "these controllers have reached the limit of %d clusters; use another group for %s",
-                        CLUSTERS_MAX, request->cluster);
-        done(ctx, err.code, err.message);
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = "limit_reached",
+                     .message =
+                         PHRASE("these controllers have reached the limit of %d clusters", CLUSTERS_MAX),
+                     .hint = PHRASE("Use another group for %s.", request->cluster)));
         return;
     }
     if (core == NULL && request->kind == REQUEST_APPLY && requests->membership->is_leader) {
@@ -65,10 +68,10 @@ void requests_ask(struct requests *requests, const struct request *request, requ
     }
     struct waiter *waiter = core == NULL ? NULL : malloc(sizeof *waiter);
     if (waiter == NULL) {
-        (void)error_set(&err, ERR_NOT_FOUND,
-                        "there is no such cluster: %s; \"pgregent status\" lists the managed clusters",
-                        request->cluster);
-        done(ctx, err.code, err.message);
+        done(ctx, ERR_NOT_FOUND,
+             PROBLEM(.code = "unknown_cluster",
+                     .message = PHRASE("there is no such cluster: %s", request->cluster),
+                     .hint = "\"pgregent status\" lists the managed clusters."));
         return;
     }
     struct request numbered = *request;
@@ -81,11 +84,8 @@ void requests_ask(struct requests *requests, const struct request *request, requ
 void requests_stop(struct requests *requests)
 {
     while (requests->waiters != NULL) {
-        requests_reply(
-            requests,
-            &(struct command){
-                .id = requests->waiters->id,
-                .code = ERR_UNKNOWN,
-                .text = "this controller is shutting down; check the outcome with \"pgregent status\""});
+        requests_reply(requests, requests->waiters->id, ERR_UNKNOWN,
+                       PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
+                               .hint = "Check the outcome with \"pgregent status\"."));
     }
 }

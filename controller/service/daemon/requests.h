@@ -14,12 +14,12 @@ struct requests {
 };
 
 /* Ask the core of a cluster for something; @done is called once, with an enum error_code and the answer. */
-typedef void (*requests_reply_cb)(void *ctx, int code, const char *text);
+typedef void (*requests_reply_cb)(void *ctx, int code, struct problem answer);
 void requests_ask(struct requests *requests, const struct request *request, requests_reply_cb done,
                   void *ctx);
 
 /* Carry out a COMMAND_REPLY. */
-void requests_reply(struct requests *requests, const struct command *command);
+void requests_reply(struct requests *requests, uint64_t id, int code, struct problem answer);
 
 /* The controller is shutting down: answer all open requests. */
 void requests_stop(struct requests *requests);

@@ -14,23 +14,23 @@ enum { FORMAT_NEEDED = 3 };
 
 struct saving {
     struct raftlog_submit submit;
-    void (*done)(void *ctx, int code, const char *text);
+    void (*done)(void *ctx, int code, struct problem answer);
     void *ctx;
 };
 
 static void on_saved(struct raftlog_submit *submit, int err)
 {
     struct saving *saving = submit->data;
-    saving->done(saving->ctx, err, error_text(err));
+    saving->done(saving->ctx, err, PROBLEM(.message = error_text(err)));
     free(saving);
 }
 
 void revocations_save(struct clusters *clusters, const char *name, int64_t until_s,
-                      void (*done)(void *ctx, int code, const char *text), void *ctx)
+                      void (*done)(void *ctx, int code, struct problem answer), void *ctx)
 {
     const struct membership *membership = clusters->membership;
     if (!membership->is_leader || membership->is_stopping) {
-        done(ctx, ERR_NOT_LEADER, error_text(ERR_NOT_LEADER));
+        done(ctx, ERR_NOT_LEADER, PROBLEM(.code = "not_leader", .message = error_text(ERR_NOT_LEADER)));
         return;
     }
     if (clusters->format < FORMAT_NEEDED) {
@@ -38,7 +38,7 @@ void revocations_save(struct clusters *clusters, const char *name, int64_t until
         struct error why;
         raftlog_status(membership->raftlog, &status);
         formats_explain(&status, "revocation", FORMAT_NEEDED, &why);
-        done(ctx, formats_agreed(&status) >= FORMAT_NEEDED ? ERR_UNREACHABLE : why.code, why.message);
+        done(ctx, formats_agreed(&status) >= FORMAT_NEEDED ? ERR_UNREACHABLE : why.code, error_problem(&why));
         return;
     }
     json_t *json =

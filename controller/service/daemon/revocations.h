@@ -12,7 +12,7 @@
 /* Commits that the certificates of @name are refused if they were issued up to @until_s. @done is called once, perhaps
  * before this returns. */
 void revocations_save(struct clusters *clusters, const char *name, int64_t until_s,
-                      void (*done)(void *ctx, int code, const char *text), void *ctx);
+                      void (*done)(void *ctx, int code, struct problem answer), void *ctx);
 
 bool revocations_is_entry(const json_t *json);
 int revocations_apply(struct clusters *clusters, const json_t *json, struct error *err);

@@ -162,9 +162,9 @@ static void test_format_reaches_the_cores_and_survives_a_snapshot(void **state)
     assert_false(daemon->clusters.is_outdated);
 }
 
-static void note_code(void *ctx, int code, const char *text)
+static void note_code(void *ctx, int code, struct problem answer)
 {
-    (void)text;
+    (void)answer;
     *(int *)ctx = code;
 }
 
@@ -215,9 +215,9 @@ static void test_snapshot_has_nothing_beyond_the_format_of_the_group(void **stat
     }
 }
 
-static void on_reply(void *ctx, int code, const char *text)
+static void on_reply(void *ctx, int code, struct problem answer)
 {
-    (void)error_set(ctx, code, "%s", text);
+    (void)error_report(ctx, code, answer);
 }
 
 static const struct request *new_key_request(void)

@@ -30,7 +30,7 @@ static void on_request(void *data, const struct request *request, reconciler_rep
     } else if (code == ERR_OK) {
         core.record.schedule.at_ms = 0;
     }
-    done(ctx, is_switchover ? code : ERR_OK, text);
+    done(ctx, is_switchover ? code : ERR_OK, PROBLEM(.message = text));
 }
 
 static void pass(uint64_t ms)
