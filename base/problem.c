@@ -25,7 +25,9 @@ struct problem problem_borrow(const struct kept_problem *kept)
 
 char *problem_join(struct problem problem, char *ret_text, size_t size)
 {
+    const char *message = or_empty(problem.message);
     const char *detail = or_empty(problem.detail), *hint = or_empty(problem.hint);
-    return text_format(ret_text, size, "%s%s%s%s%s", or_empty(problem.message),
+    bool needs_period = *message != '\0' && (*detail != '\0' || *hint != '\0') && !ends_with(message, ".");
+    return text_format(ret_text, size, "%s%s%s%s%s%s", message, needs_period ? "." : "",
                        *detail == '\0' ? "" : " DETAIL: ", detail, *hint == '\0' ? "" : " HINT: ", hint);
 }
