@@ -212,7 +212,9 @@ static void acknowledge(void *ctx)
     progress_read(get_memo(watch), &progress);
     watch->is_busy = true;
     if (progress.gap.files != it->gap.files) {
-        on_acknowledged(it, ERR_REFUSED, "the gap has just changed. HINT: Run \"pgregent status\".");
+        on_acknowledged(it, ERR_REFUSED,
+                        PROBLEM(.code = "state_changed", .message = "the gap has just changed",
+                                .hint = "Run \"pgregent status\"."));
         return;
     }
     progress.gap = (struct archive_gap){0};
