@@ -85,6 +85,7 @@ struct setup {
     struct account postgres;
     json_t *done;            /* The names of the finished steps, as keys. */
     json_t *plan, *warnings; /* Arrays of text. */
+    json_t *problems; /* The warnings in parts (base/problem_json.h). */
     const char *primary_host;
     int primary_port;
     enum peers peers;
@@ -110,7 +111,8 @@ int setup_save(const struct setup *setup, struct error *err);
 bool setup_has_done(const struct setup *setup, const char *step);
 
 void plan_add(struct setup *setup, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void plan_warn(struct setup *setup, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* All parts of @problem are whole sentences. */
+void plan_warn(struct setup *setup, struct problem problem);
 /* Adds @step to the plan if it is still to do. */
 bool plan_step(struct setup *setup, const struct step *step);
 int setup_run_step(struct setup *setup, const struct step *step, struct error *err);

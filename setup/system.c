@@ -324,19 +324,11 @@ int file_check_as(const struct account *user, const char *path, bool edits, stru
     struct error why;
     int rv = file_get_as(user, path, &text, &why);
     if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
-        return error_set(
-            err, ERR_REFUSED,
-            "%s\nDETAIL: pgregent opens this file as %s, who can choose its path.\nHINT: Let that "
-            "user read it, or correct the setting that names it.",
-            why.message, user->name);
+        return error_report(err, ERR_REFUSED, PROBLEM(.code = "file_access_failed", .message = why.message, .detail = text_printf("pgregent opens this file as %s, who can choose its path.", user->name), .hint = "Let that user read it, or correct the setting that names it."));
     }
     bool is_allowed = !edits || (can_replace(user, path) && can_replace(user, resolve_as(user, path)));
     return is_allowed ? ERR_OK
-                      : error_set(err, ERR_REFUSED,
-                                  "%s cannot replace %s\nDETAIL: pgregent changes this file as %s, who can "
-                                  "choose its path.\nHINT: Make that user its owner, or correct the setting "
-                                  "that names it.",
-                                  user->name, path, user->name);
+                      : error_report(err, ERR_REFUSED, PROBLEM(.code = "file_access_failed", .message = text_printf("%s cannot replace %s", user->name, path), .detail = text_printf("pgregent changes this file as %s, who can choose its path.", user->name), .hint = "Make that user its owner, or correct the setting that names it."));
 }
 
 int file_edit_as(const struct account *user, const char *path, const char *text, struct error *err)
@@ -420,7 +412,7 @@ static int run(const struct account *account, const char *const *arguments, int 
     pid_t parent = getpid();
     int status = 0;
     if (path == NULL) {
-        return error_set(err, ERR_NOT_FOUND, "%s is not installed", arguments[0]);
+        return error_report(err, ERR_NOT_FOUND, PROBLEM(.code = "program_missing", .message = text_printf("%s is not installed", arguments[0])));
     }
     (void)fflush(NULL);
     pid_t child = fork();
