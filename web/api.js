@@ -9,11 +9,13 @@ export class ApiError extends Error {
    * @param {number} status 0: `pgregent ui` did not answer.
    * @param {string} message
    * @param {string | null} hint
+   * @param {string | null} detail
    */
-  constructor(status, message, hint) {
+  constructor(status, message, hint, detail = null) {
     super(message);
     this.status = status;
     this.hint = hint;
+    this.detail = detail;
   }
 }
 
@@ -48,7 +50,7 @@ async function call(path, options) {
     throw new ApiError(401, "this tab has no valid token", 'Open the address that "pgregent ui" printed.');
   }
   if (!response.ok) {
-    throw new ApiError(response.status, answer.message, answer.hint);
+    throw new ApiError(response.status, answer.message, answer.hint, answer.detail);
   }
   return answer;
 }

@@ -49,9 +49,9 @@ class Form {
     try {
       return await post(path, body);
     } catch (error) {
-      const { status, message, hint } = /** @type {import("./api.js").ApiError} */ (error);
+      const { status, message, detail, hint } = /** @type {import("./api.js").ApiError} */ (error);
       const isUnknown = !body.dry_run && (status === 0 || status === 504);
-      update(this.outcome, h("div.outcome.error", h("p", withCommands(message)), hint && h("p", withCommands(hint)),
+      update(this.outcome, h("div.outcome.error", [message, detail, hint].map((it) => it && h("p", withCommands(it))),
         isUnknown && h("p", h("strong", "It may have been carried out. Check the cluster before you try again."))));
       return null;
     } finally {

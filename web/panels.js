@@ -12,6 +12,9 @@ const EVENTS_SHOWN = 12;
  * @param {Controller} controller
  */
 function opinions(cluster, explanation, controller) {
+  if (!controller.up) {
+    return h("span.note", "no report");
+  }
   const all = explanation.evidence.filter((it) => it.controller === controller.name);
   const age = Math.min(...all.map((it) => it.age_ms));
   if (all.length === 0 || age > OPINION_LASTS_MS) {
@@ -38,10 +41,25 @@ export function controllers(cluster, { explanation }) {
  * @param {Cluster} cluster
  * @param {Pooler} pooler
  */
+function findTest({ path }, pooler) {
+  return path && pooler.kind === "frontend" && path.frontends.find((it) => it.name === pooler.name);
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Pooler} pooler
+ */
 function redirection(cluster, pooler) {
+  const test = findTest(cluster, pooler);
+  // A redirection does not wait for a pooler that is closed, and counts as done.
+  if (pooler.state === "done" && test && test.state === "closed") {
+    return h("span.note", "not confirmed");
+  }
   if (pooler.state === "done") {
     const verb = pooler.kind === "frontend" ? "confirmed on" : "pointed at";
-    return [badge("good", `${verb} ${cluster.primary}`), h("p.note", time(pooler.time))];
+    // It is a past event, so only a login that works now makes it green.
+    const tone = test && test.state === "working" ? "good" : "muted";
+    return [badge(tone, `${verb} ${cluster.primary}`), h("p.note", time(pooler.time))];
   }
   if (pooler.state === "none") {
     return h("span.note", "none on record");
@@ -53,8 +71,8 @@ function redirection(cluster, pooler) {
  * @param {Cluster} cluster
  * @param {Pooler} pooler
  */
-function login({ path }, pooler) {
-  const test = path && pooler.kind === "frontend" && path.frontends.find((it) => it.name === pooler.name);
+function login(cluster, pooler) {
+  const test = findTest(cluster, pooler);
   /** @type {Record<string, Tone>} */
   const tones = { working: "good", pending: "muted", closed: "warning", full: "warning", untestable: "warning" };
   return test ? badge(tones[test.state] || "error", test.state) : "";

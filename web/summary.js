@@ -9,9 +9,28 @@ const PATH_FAULTS = {
   partial: { condition: "Some clients cannot write", writes: "Blocked for some clients" },
 };
 
+const BLOCKED_CODES = ["failover_blocked", "switchover_blocked"];
+
 /** @param {Cluster} cluster */
 export function isUnsettled(cluster) {
   return cluster.recovery !== null && !["committed", "closed"].includes(cluster.recovery.step);
+}
+
+/**
+ * Each cause with its consequences, which the API lists after it.
+ * @param {Cluster} cluster
+ */
+function groups(cluster) {
+  /** @type {{cause: Problem, consequences: Problem[]}[]} */
+  const list = [];
+  for (const problem of cluster.problems || []) {
+    if (problem.cause && list.length > 0) {
+      list[list.length - 1].consequences.push(problem);
+    } else {
+      list.push({ cause: problem, consequences: [] });
+    }
+  }
+  return list;
 }
 
 /**
@@ -19,15 +38,15 @@ export function isUnsettled(cluster) {
  * @returns {{tone: Tone, text: string}}
  */
 export function condition(cluster) {
-  const levels = (cluster.problems || []).map((problem) => problem.level);
+  const levels = groups(cluster).map(({ cause }) => cause.level);
   if (cluster.leader === null) {
     return { tone: "error", text: "No leader" };
   }
   if (cluster.recovery && isUnsettled(cluster)) {
-    const isBlocked = (cluster.problems || []).some((it) => it.level === "error" && / is blocked$/.test(it.message));
+    const isBlocked = (cluster.problems || []).some((it) => BLOCKED_CODES.includes(it.reason_code || ""));
     return isBlocked
       ? { tone: "error", text: `${recoveryTitle(cluster.recovery)} blocked` }
-      : { tone: "warning", text: `${recoveryTitle(cluster.recovery)} in progress` };
+      : { tone: levels.includes("error") ? "error" : "warning", text: `${recoveryTitle(cluster.recovery)} in progress` };
   }
   if (cluster.writes && cluster.writes.accepted === false) {
     return { tone: "error", text: "Writes blocked" };
@@ -38,13 +57,17 @@ export function condition(cluster) {
   if (levels.includes("error")) {
     return { tone: "error", text: "Needs attention" };
   }
+  const isLimited = cluster.failover_ready.state === "limited";
   /** @type {Record<string, string>} */
-  const phases = { paused: "Paused", degraded: "Degraded", "not-ready": "Cannot fail over" };
+  const phases = { paused: "Paused", degraded: "Degraded", ...(isLimited ? {} : { "not-ready": "Cannot fail over" }) };
   if (cluster.phase in phases) {
     return { tone: "warning", text: phases[cluster.phase] };
   }
   const warnings = levels.filter((level) => level === "warning").length;
-  return warnings > 0 ? { tone: "warning", text: count(warnings, "warning") } : { tone: "good", text: "Healthy" };
+  if (warnings > 0) {
+    return { tone: "warning", text: count(warnings, "warning") };
+  }
+  return isLimited ? { tone: "warning", text: "Failover limited" } : { tone: "good", text: "Healthy" };
 }
 
 /**
@@ -76,24 +99,36 @@ function writesFact({ writes, primary, path }) {
 }
 
 /** @param {Cluster} cluster */
-function durabilityFact({ rule }) {
+function durabilityFact({ rule, writes, phase }) {
   if (!rule) {
     return fact("durability", "Durability", "muted", "Unknown", "the cluster is not adopted yet");
   }
-  return rule.acks === 0
-    ? fact("durability", "Durability", "warning", "Asynchronous", "commits wait for no standby")
-    : fact("durability", "Durability", "good", "Synchronous",
-      `commits wait for ${rule.method} ${rule.acks} of ${rule.names.join(", ")}`);
+  // The rule is what pgregent has asked for. Only the primary can say what is in force.
+  const acks = writes ? writes.acks : rule.acks;
+  if (acks === null) {
+    return fact("durability", "Durability", "muted", "Unknown", "no primary answers");
+  }
+  if (acks === 0) {
+    return fact("durability", "Durability", "warning", "Asynchronous", "commits wait for no standby");
+  }
+  return fact("durability", "Durability", phase === "degraded" ? "warning" : "good", "Synchronous", acks === rule.acks
+    ? `commits wait for ${rule.method} ${acks} of ${rule.names.join(", ")}`
+    : `commits wait for ${count(acks, "standby")}`);
+}
+
+/** @param {Cluster} cluster */
+function readinessFact({ failover_ready: { ready, reason, state, problem }, problems: listed = [] }) {
+  if (!problem) {
+    return fact("readiness", "Automatic failover", ready ? "good" : "warning", ready ? "Ready" : "Not ready", reason);
+  }
+  const isHintListed = listed.some((it) => it.hint === problem.hint);
+  return fact("readiness", "Automatic failover", "warning", state === "limited" ? "Limited" : "Not ready",
+    problem.hint && !isHintListed && state !== "limited" ? `${problem.message}. ${problem.hint}` : problem.message);
 }
 
 /** @param {Cluster} cluster */
 export function facts(cluster) {
-  const { ready, reason } = cluster.failover_ready;
-  const [cause, hint] = (reason || "").replace(/^yes,? ?/, "").split(" HINT: ");
-  const isHintListed = (cluster.problems || []).some((problem) => problem.hint === hint);
-  return h("dl.facts", writesFact(cluster), durabilityFact(cluster),
-    fact("readiness", "Automatic failover", ready ? "good" : "warning", ready ? "Ready" : "Not ready",
-      hint && !isHintListed ? `${cause} ${hint}` : cause));
+  return h("dl.facts", writesFact(cluster), durabilityFact(cluster), readinessFact(cluster));
 }
 
 /**
@@ -108,11 +143,32 @@ function line(label, text) {
  * @param {Problem} problem
  * @param {string | null} risk Of a forced failover.
  */
-export function problemItem(problem, risk) {
+function advice(problem, risk) {
+  return [line("detail", problem.detail), line("hint", problem.hint),
+    problem.reason_code === "failover_blocked" && line("risk", risk)];
+}
+
+/**
+ * One line, which opens for its detail and hint.
+ * @param {Problem} problem
+ * @param {string | null} risk
+ */
+function consequenceItem(problem, risk) {
+  return tag("li", { "data-key": `${problem.reason_code} ${problem.subject}` }, problem.detail || problem.hint
+    ? tag("details", { open: problem.level === "error" }, h("summary", problem.message), advice(problem, risk))
+    : problem.message);
+}
+
+/**
+ * @param {Problem} problem
+ * @param {string | null} risk
+ * @param {Problem[]} consequences
+ */
+export function problemItem(problem, risk, consequences = []) {
   return h(`li.${problem.level}`,
-    h("p", h("span.label.level", problem.level), " ", h("strong", problem.message)),
-    line("detail", problem.detail), line("hint", problem.hint),
-    (problem.hint || "").includes("--accept-data-loss") && line("risk", risk));
+    h("p", h("span.label.level", problem.level), " ", h("strong", problem.message)), advice(problem, risk),
+    consequences.length > 0 && h("div.consequences", h("span.label", "effects"),
+      h("ul", consequences.map((it) => consequenceItem(it, risk)))));
 }
 
 /**
@@ -120,9 +176,9 @@ export function problemItem(problem, risk) {
  * @param {Explanation | null} explanation
  */
 export function problems(cluster, explanation) {
-  const list = cluster.problems || [];
+  const list = groups(cluster);
   const loss = explanation && explanation.forced_failover_loses;
   const risk = loss && `A forced failover may lose ${loss}.`;
   return list.length > 0 && tag("ul.problems", { id: "problems", "aria-label": "Problems" },
-    list.map((problem) => problemItem(problem, risk)));
+    list.map(({ cause, consequences }) => problemItem(cause, risk, consequences)));
 }

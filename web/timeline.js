@@ -122,7 +122,8 @@ function recovery(it, isOpen, waitingFor) {
 
 /** @param {Details} details */
 export function timeline({ history, explanation }) {
+  const waitingFor = explanation.problem ? explanation.problem.message : explanation.reason;
   return panel("history", "Failovers and switchovers", history.length === 0
     ? note("There has been none.")
-    : [...history].reverse().map((it, i) => recovery(it, i === 0, explanation.reason)));
+    : [...history].reverse().map((it, i) => recovery(it, i === 0, waitingFor)));
 }

@@ -14,8 +14,10 @@ function role(cluster, node) {
   if (node.health === "down" || node.health === "hung") {
     return { tone: "error", text: isPrimary ? `primary, ${node.health}` : node.health };
   }
-  if (node.health === "suspect") {
-    return { tone: "warning", text: "not answering" };
+  // Without a majority of the controllers, a dead node is only "unknown", and keeps the role of its last answer.
+  if (node.health !== "up") {
+    const text = node.health === "suspect" ? "not answering" : "health unknown";
+    return { tone: "warning", text: isPrimary ? `primary, ${text}` : text };
   }
   if (isPrimary && cluster.recovery && isUnsettled(cluster)) {
     const isChosen = !["begun", "revoked"].includes(cluster.recovery.step);
@@ -23,20 +25,24 @@ function role(cluster, node) {
   }
   /** @type {Record<string, Tone>} */
   const tones = { primary: "notice", standby: "muted" };
-  return { tone: tones[node.role] || "warning", text: node.role };
+  return { tone: (!node.impaired && tones[node.role]) || "warning", text: node.role };
 }
 
 /** @param {ClusterNode} node */
 function flags(node) {
-  const repair = node.duty === "reclone" ? "re-clone" : "rewind";
+  // A former primary that has not diverged rejoins without a rewind.
+  const isRewinding = node.progress && node.progress.phase === "rewinding";
+  const repair = node.duty === "reclone" ? "re-clone" : isRewinding ? "rewind" : "rejoin";
   const pending = node.pending_restart || [];
   return [
     node.held === true && badge("warning", "held for inspection"),
     node.duty !== "none" && !node.held &&
       badge(node.repair === "failed" ? "error" : "warning", `${repair} ${node.repair || "needed"}`),
+    node.impaired === true && node.health === "up" && badge("warning", "impaired"),
     node.drained && badge("warning", "drained"),
     node.delayed && badge("muted", "delayed"),
-    node.role === "standby" && node.streaming && node.readable === false && badge("muted", "no reads"),
+    node.health === "up" && node.role === "standby" && node.streaming && node.readable === false &&
+      badge("muted", "no reads"),
     pending.length > 0 && badge("warning", `restart for ${pending.join(", ")}`),
     node.agent && !node.agent.reachable && badge("warning", "agent unreachable"),
   ].filter(Boolean);
@@ -86,6 +92,9 @@ function link(cluster, node, upstream) {
   const isSynchronous = node.sync && cluster.rule !== null && cluster.rule.acks > 0;
   if (!isLive) {
     return h("div.link.broken", h("span", "not streaming"), h("span", isSynchronous ? "synchronous" : ""));
+  }
+  if (node.health !== "up" || upstream.health !== "up") {
+    return h("div.link.async", h("span", "unknown"), h("span", isSynchronous ? "synchronous" : ""));
   }
   return h(`div.link.${isSynchronous ? "sync" : "async"}`,
     h("span", isSynchronous ? "synchronous" : "asynchronous"), h("span", lag(node)));

@@ -1,5 +1,5 @@
 // The members of controller/service/api/openapi.yaml that the page reads, for the type checker. Optional ones are missing
-// while release 0.1.0 leads, or come from the leader only.
+// while an earlier release leads, or come from the leader only.
 
 type Tone = "good" | "warning" | "error" | "notice" | "muted";
 type Child = Node | string | number | boolean | null | undefined | Child[];
@@ -17,10 +17,10 @@ interface Cluster {
   primary: string | null;
   leader: string | null;
   rule: { method: string; acks: number; names: string[] } | null;
-  failover_ready: { ready: boolean; reason: string | null };
+  failover_ready: { ready: boolean; reason: string | null; state?: string; problem?: Reason | null };
   nodes: ClusterNode[];
   recovery: { id: number; kind: string; step: string; restart?: boolean } | null;
-  writes?: { accepted: boolean | null; reason: string | null };
+  writes?: { accepted: boolean | null; reason: string | null; acks: number | null };
   problems?: Problem[];
   controllers?: Controller[];
   poolers?: Pooler[];
@@ -50,16 +50,23 @@ interface ClusterNode {
   delayed?: boolean;
   upstream?: string | null;
   readable?: boolean;
+  impaired?: boolean;
   pending_restart?: string[];
   agent?: { reachable: boolean };
   progress?: { phase: string; bytes: number; total_bytes: number | null; remaining_seconds: number | null };
 }
 
-interface Problem {
-  level: "error" | "warning" | "notice";
+interface Reason {
+  reason_code?: string | null;
+  subject?: string | null;
   message: string;
   detail: string | null;
   hint: string | null;
+}
+
+interface Problem extends Reason {
+  level: "error" | "warning" | "notice";
+  cause?: { reason_code: string; subject: string | null } | null;
 }
 
 interface Controller {
@@ -143,6 +150,7 @@ interface Discarded {
 
 interface Explanation {
   reason: string | null;
+  problem?: Reason | null;
   forced_failover_loses: string | null;
   evidence: { controller: string | null; node: string; health: string; message: string | null; age_ms: number }[];
 }
