@@ -20,6 +20,7 @@ int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *
 
 /* @remark, which may be NULL, stands between the steps and the warnings. */
 void plan_show(const struct setup *setup, const char *remark);
+void plan_show_warnings(const struct setup *setup, size_t first);
 /* The answer in JSON. It shares the plan and the warnings with @setup. */
 json_t *plan_describe(const struct setup *setup);
 /* EXIT_DONE, or another code after a message. */

@@ -356,6 +356,7 @@ static int begin(struct cli *cli, struct leave *leave, const struct survey *plan
     struct leave now = *leave;
     struct survey survey = *planned;
     now.setup.warnings = keep_json(json_array());
+    now.setup.problems = keep_json(json_array());
     int rv = cli->options[OPTION_YES] == NULL ? decide(cli, &now, &survey, err) : ERR_OK;
     if (rv == ERR_OK && (now.outcome != leave->outcome || survey.standing != planned->standing ||
                          is_last_node(&survey) != is_last_node(planned))) {
@@ -385,9 +386,7 @@ static int run_steps(struct leave *leave, const size_t lines[STEPS_NR], struct e
 static void show_outcome(const struct leave *leave, size_t n_warned)
 {
     const struct setup *setup = &leave->setup;
-    for (size_t i = n_warned; i < json_array_size(setup->warnings); i++) {
-        say_problem(stdout, "warning", json_string_value(json_array_get(setup->warnings, i)), "", "");
-    }
+    plan_show_warnings(setup, n_warned);
     say("%s has left cluster %s\n", setup->bundle.name, setup->bundle.cluster);
     if (leave->outcome == OUTCOME_STANDBY || leave->outcome == OUTCOME_DEMOTED) {
         say_labeled(
@@ -403,8 +402,8 @@ static int report_nothing(const struct cli *cli, const struct error *why)
         return complain(EXIT_REFUSED, "%s\nHINT: To undo a set-up by hand, see docs/without-pgregent.md.",
                         why->message);
     }
-    if (!print_answer(cli, keep_json(json_pack("{s:n, s:n, s:[], s:[], s:b}", "cluster", "node", "plan",
-                                               "warnings", "applied", 0)))) {
+    if (!print_answer(cli, keep_json(json_pack("{s:n, s:n, s:[], s:[], s:[], s:b}", "cluster", "node", "plan",
+                                               "warnings", "problems", "applied", 0)))) {
         say("this host is not set up; nothing to do\n");
     }
     return EXIT_DONE;

@@ -1,7 +1,16 @@
 /* How init, join and leave show their plan. */
 #include <string.h>
 
+#include "base/problem_json.h"
 #include "cli/setup/internal.h"
+
+void plan_show_warnings(const struct setup *setup, size_t first)
+{
+    for (size_t i = first; i < json_array_size(setup->problems); i++) {
+        struct problem warning = problem_decode(json_array_get(setup->problems, i));
+        say_problem(stdout, "warning", warning.message, warning.detail, warning.hint);
+    }
+}
 
 void plan_show(const struct setup *setup, const char *remark)
 {
@@ -20,18 +29,15 @@ void plan_show(const struct setup *setup, const char *remark)
     if (remark != NULL) {
         say("%s\n", remark);
     }
-    json_array_foreach(setup->warnings, i, line)
-    {
-        say_problem(stdout, "warning", json_string_value(line), "", "");
-    }
+    plan_show_warnings(setup, 0);
     (void)fflush(stdout);
 }
 
 json_t *plan_describe(const struct setup *setup)
 {
-    return keep_json(json_pack("{s:s, s:s, s:O, s:O, s:b}", "cluster", setup->bundle.cluster, "node",
+    return keep_json(json_pack("{s:s, s:s, s:O, s:O, s:O, s:b}", "cluster", setup->bundle.cluster, "node",
                                setup->bundle.name, "plan", setup->plan, "warnings", setup->warnings,
-                               "applied", 0));
+                               "problems", setup->problems, "applied", 0));
 }
 
 int plan_confirm(const struct cli *cli)

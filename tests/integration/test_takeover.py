@@ -117,7 +117,7 @@ def check_certificates(lab, db2, token):
     def plan(options, expect=0):
         return db2.run(f"pgregent join --dry-run {options}", typed=token, expect=expect)
 
-    assert "verify-full fail. Pass --server-cert" in plan("")
+    assert "verify-full fail.\n  HINT: Pass --server-cert" in plan("")
     assert "verify-full" not in plan(GIVEN)
     assert "expected both" in plan("--server-cert /etc/own.crt", expect=2)
     assert "cannot read the certificate's key" in plan("--server-cert /etc/own.crt --server-key /etc/own.crt", expect=3)
