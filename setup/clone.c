@@ -137,7 +137,11 @@ static int run_clone(struct setup *setup, struct error *err)
     int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
     rv = rv == ERR_OK ? remove_tree(setup, staging_of(setup), err) : rv;
     if (rv == ERR_OK && server_has_data(setup)) {
-        rv = error_report(err, ERR_REFUSED, PROBLEM(.code = "data_directory_in_use", .message = text_printf("%s has received files since the plan was made", setup->host.data_dir), .hint = "Move them away."));
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "data_directory_in_use",
+                                  .message = text_printf("%s has received files since the plan was made",
+                                                         setup->host.data_dir),
+                                  .hint = "Move them away."));
     }
     if (rv != ERR_OK) {
         return rv;

@@ -91,7 +91,10 @@ static bool plan_access(struct setup *setup)
         plan_add(setup, "Replace %s and %s by those of %s.", host->hba_file, host->ident_file,
                  setup->bundle.origin_address);
         if (refers_to_files(setup->bundle.hba) || refers_to_files(setup->bundle.ident)) {
-            plan_warn(setup, PROBLEM(.code = "server_file_missing", .message = "pg_hba.conf or pg_ident.conf refers to other files.", .hint = text_printf("Copy those from %s first.", setup->bundle.origin_address)));
+            plan_warn(setup, PROBLEM(.code = "server_file_missing",
+                                     .message = "pg_hba.conf or pg_ident.conf refers to other files.",
+                                     .hint = text_printf("Copy those from %s first.",
+                                                         setup->bundle.origin_address)));
         }
         return true;
     }

@@ -210,11 +210,24 @@ static bool plan_console(struct setup *setup)
     (void)inspect(setup, &console, NULL);
     if (setup_has_done(setup, controller_step.name) && !setup_has_done(setup, console_step.name) &&
         !console.has_old_hook && strstr(file_text(CONTROLLER_FILE), CONSOLE_USER) == NULL) {
-        plan_warn(setup, PROBLEM(.code = "upgrade_incomplete", .message = "PgBouncer's console keeps its users, because PGBOUNCER_ADMIN in " CONTROLLER_FILE " was edited.", .hint = "Let it end in \"" OLD_LOGIN "\", and run this command again."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message =
+                        "PgBouncer's console keeps its users, because PGBOUNCER_ADMIN in " CONTROLLER_FILE
+                        " was edited.",
+                    .hint = "Let it end in \"" OLD_LOGIN "\", and run this command again."));
         return false;
     }
     if (console.admits_controllers) {
-        plan_warn(setup, PROBLEM(.code = "upgrade_incomplete", .message = text_printf("The role " CONTROLLER_ROLE " still passes this PgBouncer from %s, because a controller may run release 0.2.0.", setup->bundle.networks), .hint = "Run this command again when all are upgraded."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message = text_printf(
+                        "The role " CONTROLLER_ROLE
+                        " still passes this PgBouncer from %s, because a controller may run release 0.2.0.",
+                        setup->bundle.networks),
+                    .hint = "Run this command again when all are upgraded."));
     }
     if (setup_has_done(setup, console_step.name) && is_current(setup, &console)) {
         return false;
@@ -242,7 +255,12 @@ static int wait_for_console(const struct setup *setup, const struct console *con
             return ERR_OK;
         }
         if (clock_now_ms() - start_ms > WAIT_MS) {
-            return error_report(err, ERR_REJECTED, PROBLEM(.code = "pooler_login_failed", .message = text_printf("could not log in to PgBouncer's console: %.300s", reason), .detail = "The user " CONSOLE_USER " must be admitted to the database pgbouncer. See PgBouncer's log."));
+            return error_report(
+                err, ERR_REJECTED,
+                PROBLEM(.code = "pooler_login_failed",
+                        .message = text_printf("could not log in to PgBouncer's console: %.300s", reason),
+                        .detail = "The user " CONSOLE_USER
+                                  " must be admitted to the database pgbouncer. See PgBouncer's log."));
         }
     }
 }
@@ -284,7 +302,9 @@ static int write_password(struct error *err)
     return account_find(CONTROLLER_USER, &user)
                ? file_put(CONSOLE_PASSFILE, text_printf("*:*:*:" CONSOLE_USER ":%s\n", password), user.uid,
                           user.gid, 0600, err)
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "system_user_missing",
+                                      .message = "the user " CONTROLLER_USER " does not exist"));
 }
 
 /* The old login stays until the new one works and the hook has it. */

@@ -131,7 +131,10 @@ static int find_controller_user(struct account *ret_account, struct error *err)
                          NULL, err);
     return rv != ERR_OK || account_find(CONTROLLER_USER, ret_account)
                ? rv
-               : error_report(err, ERR_IO, PROBLEM(.code = "system_user_missing", .message = "systemd-sysusers did not create the user " CONTROLLER_USER));
+               : error_report(
+                     err, ERR_IO,
+                     PROBLEM(.code = "system_user_missing",
+                             .message = "systemd-sysusers did not create the user " CONTROLLER_USER));
 }
 
 static int install(const struct setup *setup, const char *name, const struct account *owner,

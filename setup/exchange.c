@@ -105,7 +105,10 @@ int exchange_ask(const struct token *token, const char *name, const char *addres
     SSL *ssl = shake_hands(fd, token, false);
     *ret_answer =
         ssl != NULL && send_text(ssl, text_printf("%s %s\n", name, address)) ? receive_all(ssl) : NULL;
-    int rv = ssl == NULL           ? error_report(err, ERR_REJECTED, PROBLEM(.code = "token_refused", .message = text_printf("%s does not know this token", issuer)))
+    int rv = ssl == NULL
+                 ? error_report(err, ERR_REJECTED,
+                                PROBLEM(.code = "token_refused",
+                                        .message = text_printf("%s does not know this token", issuer)))
              : *ret_answer == NULL ? error_set(err, ERR_CLOSED, "%s sent no bundle", issuer)
                                    : ERR_OK;
     SSL_free(ssl);

@@ -29,10 +29,15 @@ static int load_from_traces(struct leave *leave, struct error *err)
         (void)file_get_as(&setup->postgres, setup->host.config_file, &text, NULL);
     }
     if (strstr(text, "# BEGIN pgregent settings\n") == NULL && !path_is_there(LEAVE_FILE)) {
-        return error_report(err, ERR_NOT_FOUND, PROBLEM(.code = "host_not_set_up", .message = "this host was not set up by \"pgregent init\" or \"pgregent join\""));
+        return error_report(
+            err, ERR_NOT_FOUND,
+            PROBLEM(.code = "host_not_set_up",
+                    .message = "this host was not set up by \"pgregent init\" or \"pgregent join\""));
     }
     if (*text == '\0') {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "server_not_found", .message = "could not find the server", .hint = "Name it with --data-dir."));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "server_not_found", .message = "could not find the server",
+                                    .hint = "Name it with --data-dir."));
     }
     (void)gethostname(name, sizeof name - 1);
     (void)file_get(POOLER_INI, &text, NULL);
@@ -61,7 +66,9 @@ int leave_load(struct leave *leave, bool *ret_is_begun, struct error *err)
         int outcome, pooler;
         if (json_unpack(state, "{s:i, s:i}", "outcome", &outcome, "pooler", &pooler) != 0 ||
             outcome < OUTCOME_UNTOUCHED || outcome > OUTCOME_DEMOTED) {
-            return error_report(err, ERR_REFUSED, PROBLEM(.code = "setup_state_damaged", .message = LEAVE_FILE " is damaged", .hint = "Remove it."));
+            return error_report(err, ERR_REFUSED,
+                                PROBLEM(.code = "setup_state_damaged", .message = LEAVE_FILE " is damaged",
+                                        .hint = "Remove it."));
         }
         leave->outcome = (enum outcome)outcome;
         leave->setup.host.pooler = pooler;
@@ -149,7 +156,10 @@ static int await_workers(struct error *err)
     const char *pid;
     for (uint64_t start_ms = clock_now_ms(); (pid = find_worker()) != NULL; (void)usleep(POLL_US)) {
         if (clock_now_ms() - start_ms > WORKER_WAIT_MS) {
-            return error_report(err, ERR_TIMEOUT, PROBLEM(.code = "agent_busy", .message = "a worker of the agent is still repairing this node", .detail = text_printf("It is process %s.", pid)));
+            return error_report(err, ERR_TIMEOUT,
+                                PROBLEM(.code = "agent_busy",
+                                        .message = "a worker of the agent is still repairing this node",
+                                        .detail = text_printf("It is process %s.", pid)));
         }
     }
     return ERR_OK;
@@ -197,7 +207,10 @@ static bool plan_files(struct leave *leave)
              " to a directory \"left\" in each.",
              target);
     if (leave->outcome != OUTCOME_ALONE && path_is_there(CA_DIR "/ca.key")) {
-        plan_warn(setup, PROBLEM(.code = "ca_leaves", .message = "This host has the CA.", .hint = text_printf("No host can join until you move %s/ca to " CA_DIR " on one that stays, and run \"pgregent invite\" there.", target)));
+        plan_warn(setup, PROBLEM(.code = "ca_leaves", .message = "This host has the CA.",
+                                 .hint = text_printf("No host can join until you move %s/ca to " CA_DIR
+                                                     " on one that stays, and run \"pgregent invite\" there.",
+                                                     target)));
     }
     return true;
 }

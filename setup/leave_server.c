@@ -240,7 +240,14 @@ static bool plan_access(struct leave *leave)
         "PostgreSQL.",
         leave->setup.host.hba_file);
     if (leave->outcome == OUTCOME_ALONE && *leave->setup.bundle.client_method != '\0') {
-        plan_warn(&leave->setup, PROBLEM(.code = "clients_locked_out", .message = text_printf("Clients from %s that only pgregent's line admits can no longer log in to PostgreSQL.", leave->setup.bundle.networks), .detail = "That includes your own PgBouncer on a host that has left.", .hint = text_printf("First add lines for them to %s.", leave->setup.host.hba_file)));
+        plan_warn(
+            &leave->setup,
+            PROBLEM(.code = "clients_locked_out",
+                    .message = text_printf(
+                        "Clients from %s that only pgregent's line admits can no longer log in to PostgreSQL.",
+                        leave->setup.bundle.networks),
+                    .detail = "That includes your own PgBouncer on a host that has left.",
+                    .hint = text_printf("First add lines for them to %s.", leave->setup.host.hba_file)));
     }
     return true;
 }
@@ -274,7 +281,11 @@ static bool plan_objects(struct leave *leave)
                  leave->outcome == OUTCOME_ALONE ? " and roles" : " on this server");
     }
     if (*followers != '\0') {
-        plan_warn(setup, PROBLEM(.code = "replication_ends", .message = text_printf("This ends the replication to %s, which logs in as " REPLICATION_ROLE ".", followers)));
+        plan_warn(setup,
+                  PROBLEM(.code = "replication_ends",
+                          .message = text_printf(
+                              "This ends the replication to %s, which logs in as " REPLICATION_ROLE ".",
+                              followers)));
     }
     return leave->outcome != OUTCOME_UNTOUCHED;
 }
@@ -315,7 +326,10 @@ static void drop_slots(struct leave *leave, struct session *session)
     const char *idle = session_run(session, "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots"
                                             " WHERE NOT active AND restart_lsn IS NOT NULL");
     if (*idle != '\0') {
-        plan_warn(&leave->setup, PROBLEM(.code = "leftovers_remain", .message = text_printf("These slots are not in use, and retain WAL: %.300s.", idle), .hint = "Drop those that you do not need."));
+        plan_warn(&leave->setup,
+                  PROBLEM(.code = "leftovers_remain",
+                          .message = text_printf("These slots are not in use, and retain WAL: %.300s.", idle),
+                          .hint = "Drop those that you do not need."));
     }
 }
 
@@ -332,7 +346,10 @@ static void drop_roles(struct leave *leave, struct session *session)
     const char *owners = session_run(session, ROLES_SQL, ""), *roles = session_run(session, ROLES_SQL, "NOT");
     bool has_lookup = session_holds(session, "to_regrole('" LOOKUP_ROLE "') IS NOT NULL");
     if (*owners != '\0') {
-        plan_warn(&leave->setup, PROBLEM(.code = "leftovers_remain", .message = text_printf("These roles own objects, so they stay, without LOGIN: %s.", owners)));
+        plan_warn(&leave->setup,
+                  PROBLEM(.code = "leftovers_remain",
+                          .message = text_printf("These roles own objects, so they stay, without LOGIN: %s.",
+                                                 owners)));
     }
     const char **database = session_column(
         session,
@@ -355,7 +372,10 @@ static int run_objects(struct leave *leave, struct error *err)
 {
     struct session session = await_session(&leave->setup, err);
     if (session.code != ERR_OK && leave->outcome != OUTCOME_ALONE) {
-        plan_warn(&leave->setup, PROBLEM(.code = "leftovers_remain", .message = "PostgreSQL does not accept connections; see its log.", .hint = "Once it does, drop its replication slots that begin with pgregent_."));
+        plan_warn(&leave->setup,
+                  PROBLEM(.code = "leftovers_remain",
+                          .message = "PostgreSQL does not accept connections; see its log.",
+                          .hint = "Once it does, drop its replication slots that begin with pgregent_."));
         (void)session_close(&session);
         return ERR_OK;
     }

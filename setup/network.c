@@ -177,7 +177,11 @@ int network_find_address(const char **ret_address, struct error *err)
         : n > 1 ? count_addresses(AF_INET, find_default_interface(), ret_address)
                 : n;
     return n == 1 ? ERR_OK
-                  : error_report(err, ERR_REFUSED, PROBLEM(.code = "address_unknown", .message = "cannot tell at which address the other hosts reach this one", .hint = "Pass it with --address."));
+                  : error_report(
+                        err, ERR_REFUSED,
+                        PROBLEM(.code = "address_unknown",
+                                .message = "cannot tell at which address the other hosts reach this one",
+                                .hint = "Pass it with --address."));
 }
 
 /* A socket, and in @ret_name the address to bind or connect it to. */

@@ -24,7 +24,8 @@ void setup_init(struct setup *setup)
 {
     *setup = (struct setup){.done = keep_json(json_object()),
                             .plan = keep_json(json_array()),
-                            .warnings = keep_json(json_array()), .problems = keep_json(json_array())};
+                            .warnings = keep_json(json_array()),
+                            .problems = keep_json(json_array())};
 }
 
 int setup_lock(struct error *err)
@@ -35,7 +36,10 @@ int setup_lock(struct error *err)
     }
     return flock(fd, LOCK_EX | LOCK_NB) == 0
                ? ERR_OK
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "setup_running", .message = "another pgregent command is setting up this host", .hint = "Wait until it has finished."));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "setup_running",
+                                      .message = "another pgregent command is setting up this host",
+                                      .hint = "Wait until it has finished."));
 }
 
 int setup_load(struct setup *setup, struct error *err)
@@ -52,11 +56,16 @@ int setup_load(struct setup *setup, struct error *err)
     setup->host.keeps_local_pools = json_is_true(json_object_get(state, "keeps_local_pools"));
     if (failed != 0 || !json_is_object(setup->done) ||
         bundle_decode(json_object_get(state, "bundle"), &setup->bundle, NULL) != ERR_OK) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "setup_state_damaged", .message = STATE_FILE " is damaged", .hint = "Restore it from a backup."));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "setup_state_damaged", .message = STATE_FILE " is damaged",
+                                    .hint = "Restore it from a backup."));
     }
     return account_find(setup->host.owner, &setup->postgres)
                ? ERR_OK
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "system_user_missing", .message = text_printf("the user %s no longer exists", setup->host.owner)));
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "system_user_missing",
+                             .message = text_printf("the user %s no longer exists", setup->host.owner)));
 }
 
 int setup_save(const struct setup *setup, struct error *err)
@@ -84,14 +93,17 @@ void plan_add(struct setup *setup, const char *format, ...)
     va_start(args, format);
     json_t *line = json_vsprintf(format, args);
     va_end(args);
-    (void)json_array_append_new(setup->plan, line != NULL ? line : json_string("(text that is not valid UTF-8)"));
+    (void)json_array_append_new(setup->plan,
+                                line != NULL ? line : json_string("(text that is not valid UTF-8)"));
 }
 
 void plan_warn(struct setup *setup, struct problem problem)
 {
     json_t *parts = problem_encode(problem);
     struct problem valid = problem_decode(parts); /* In UTF-8, and without NULL. */
-    (void)json_array_append_new(setup->warnings, json_sprintf("%s%s%s%s%s", valid.message, *valid.detail == '\0' ? "" : " ", valid.detail, *valid.hint == '\0' ? "" : " ", valid.hint));
+    (void)json_array_append_new(setup->warnings,
+                                json_sprintf("%s%s%s%s%s", valid.message, *valid.detail == '\0' ? "" : " ",
+                                             valid.detail, *valid.hint == '\0' ? "" : " ", valid.hint));
     (void)json_array_append_new(setup->problems, parts);
 }
 

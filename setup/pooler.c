@@ -42,12 +42,18 @@ int pooler_survey(struct setup *setup, struct error *err)
         return ERR_OK;
     }
     if (program_find("pgbouncer") == NULL || !path_is_there(POOLER_INI)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "program_missing", .message = "PgBouncer is not installed", .hint = "Install it, " SKIP_HINT));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "program_missing", .message = "PgBouncer is not installed",
+                                    .hint = "Install it, " SKIP_HINT));
     }
     json_t *entries = ini_section(ini, "databases");
     setup->host.pooler = json_object_size(entries) == 0 && !ini_has_include(ini) ? POOLER_NEW : POOLER_OWN;
     if (ini_setting(ini, "auth_file", "")[0] != '/') {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "pooler_unsupported", .message = POOLER_INI " does not itself set auth_file to an absolute path", .hint = "Set it, " SKIP_HINT));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "pooler_unsupported",
+                    .message = POOLER_INI " does not itself set auth_file to an absolute path",
+                    .hint = "Set it, " SKIP_HINT));
     }
     const char *users = ini_setting(ini, "auth_file", "");
     struct account user = account_choosing(POOLER_INI, &setup->postgres);
@@ -56,10 +62,21 @@ int pooler_survey(struct setup *setup, struct error *err)
         return ERR_REFUSED;
     }
     if (stat(users, &status) == 0 && (status.st_mode & S_IRWXO) != 0) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "password_exposed", .message = text_printf("%s is open to every user, and pgregent would add a password to it", users), .hint = "Make it readable only by PgBouncer's user, " SKIP_HINT));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "password_exposed",
+                    .message = text_printf(
+                        "%s is open to every user, and pgregent would add a password to it", users),
+                    .hint = "Make it readable only by PgBouncer's user, " SKIP_HINT));
     }
     if (setup->host.pooler == POOLER_NEW && !units_guard_pooler(setup)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "pooler_unsupported", .message = "the agent could not give PgBouncer its users and databases", .hint = text_printf("Let PgBouncer run as %s, with a unix_socket_dir and without so_reuseport, " SKIP_HINT, setup->host.owner)));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "pooler_unsupported",
+                    .message = "the agent could not give PgBouncer its users and databases",
+                    .hint = text_printf(
+                        "Let PgBouncer run as %s, with a unix_socket_dir and without so_reuseport, " SKIP_HINT,
+                        setup->host.owner)));
     }
     return setup->host.pooler == POOLER_OWN ? takeover_survey(setup, ini, err) : ERR_OK;
 }
@@ -140,7 +157,9 @@ static int write_routes(const struct setup *setup, const char *text, struct erro
 {
     struct account controller;
     if (!account_find(CONTROLLER_USER, &controller)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
     }
     mode_t mode = setup->host.pooler == POOLER_NEW ? 0660 : 0640;
     int rv = directory_make(path_parent(POOLER_ROUTES), controller.uid, setup->postgres.gid, 02750, err);
@@ -172,7 +191,9 @@ static int run_pooler(struct setup *setup, struct error *err)
     }
     const char *edited = ini_edit(ini, settings, moved, POOLER_ROUTES);
     if (edited == NULL) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "pooler_config_invalid", .message = POOLER_INI " has no [pgbouncer] section"));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "pooler_config_invalid", .message = POOLER_INI " has no [pgbouncer] section"));
     }
     rv = write_routes(setup, is_new ? first_entries(setup) : pools_format(moved), err);
     rv = rv == ERR_OK ? file_edit(POOLER_INI, edited, err) : rv;

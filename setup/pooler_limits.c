@@ -94,7 +94,11 @@ static bool plan_limits(struct setup *setup)
     plan_add(setup, "Remove the short timeouts of release 0.2.0 from " POOLER_INI "%s%s",
              *limits == '\0' ? "." : ", and add:\n", text_trim(limits));
     if (!will_restart(setup)) { /* Clients inherit it from the listening socket. */
-        plan_warn(setup, PROBLEM(.code = "pooler_needs_restart", .message = "A PgBouncer that has started with tcp_user_timeout keeps it until you restart it."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "pooler_needs_restart",
+                    .message =
+                        "A PgBouncer that has started with tcp_user_timeout keeps it until you restart it."));
     }
     return true;
 }

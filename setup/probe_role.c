@@ -53,7 +53,11 @@ static bool must_set_role(struct setup *setup)
         return false;
     }
     if (!is_primary) {
-        plan_warn(setup, PROBLEM(.code = "upgrade_incomplete", .message = "The role " PROBE_ROLE " is missing or out of date.", .hint = "Run \"pgregent init\" or \"pgregent join\" again on the primary's host too."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message = "The role " PROBE_ROLE " is missing or out of date.",
+                    .hint = "Run \"pgregent init\" or \"pgregent join\" again on the primary's host too."));
     }
     return is_primary;
 }
@@ -83,7 +87,9 @@ static int write_passfile(const struct setup *setup, struct error *err)
     struct account user;
     return account_find(CONTROLLER_USER, &user)
                ? file_put(passfile_path(setup), passfile_text(setup), user.uid, user.gid, 0600, err)
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "system_user_missing",
+                                      .message = "the user " CONTROLLER_USER " does not exist"));
 }
 
 static int run_probe(struct setup *setup, struct error *err)

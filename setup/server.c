@@ -140,7 +140,10 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
     bool has_owner = server_has_data(setup) ? account_owning(host->data_dir, &setup->postgres)
                                             : account_find("postgres", &setup->postgres);
     if (!has_owner || setup->postgres.uid == 0) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "wrong_owner", .message = text_printf("%s does not belong to a PostgreSQL user", host->data_dir)));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "wrong_owner",
+                    .message = text_printf("%s does not belong to a PostgreSQL user", host->data_dir)));
     }
     if (server_is_running(setup) && readlink(process_file(setup, "exe"), program, sizeof program - 1) > 0) {
         host->bin_dir = path_parent(program);
@@ -148,7 +151,10 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
         host->bin_dir = text_printf("/usr/pgsql-%d/bin", version);
     }
     if (version != 0 && program_find(server_program(setup, "pg_basebackup")) == NULL) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "program_missing", .message = text_printf("PostgreSQL %d, which the primary runs, is not installed", version)));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "program_missing",
+                                    .message = text_printf(
+                                        "PostgreSQL %d, which the primary runs, is not installed", version)));
     }
     return ERR_OK;
 }
@@ -162,7 +168,12 @@ static int check_data_directory(const struct setup *setup, struct error *err)
         (account_owning(path, &owner) && owner.uid == setup->postgres.uid)) {
         return ERR_OK;
     }
-    return error_report(err, ERR_REFUSED, PROBLEM(.code = "wrong_owner", .message = text_printf("data_directory is %s, which does not belong to %s", path, setup->postgres.name), .hint = text_printf("Correct %s, or confirm that directory with --data-dir.", setup->host.config_file)));
+    return error_report(err, ERR_REFUSED,
+                        PROBLEM(.code = "wrong_owner",
+                                .message = text_printf("data_directory is %s, which does not belong to %s",
+                                                       path, setup->postgres.name),
+                                .hint = text_printf("Correct %s, or confirm that directory with --data-dir.",
+                                                    setup->host.config_file)));
 }
 
 int server_check_files(const struct setup *setup, struct error *err)
@@ -187,12 +198,22 @@ int server_locate(struct setup *setup, int version, struct error *err)
         rv = check_data_directory(setup, err);
         rv = rv == ERR_OK ? read_configuration(setup, err) : rv;
     } else if (n > 1) {
-        rv = error_report(err, ERR_REFUSED, PROBLEM(.code = "server_ambiguous", .message = text_printf("this host has %u PostgreSQL clusters", n), .hint = "Choose one from \"pg_lsclusters\" with --data-dir."));
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "server_ambiguous",
+                                  .message = text_printf("this host has %u PostgreSQL clusters", n),
+                                  .hint = "Choose one from \"pg_lsclusters\" with --data-dir."));
     } else if (setup->wishes.data_dir != NULL) {
         rv = use_plain_directory(setup, version, err);
     } else {
         const char *major = version == 0 ? "VERSION" : text_printf("%d", version);
-        rv = error_report(err, ERR_REFUSED, PROBLEM(.code = "server_not_found", .message = text_printf("found no PostgreSQL%s%s cluster in " DEBIAN_CONFIG, version == 0 ? "" : " ", version == 0 ? "" : major), .hint = text_printf("Install postgresql-%s, run \"pg_createcluster --start %s main\", or name a data directory with --data-dir.", major, major)));
+        rv = error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "server_not_found",
+                    .message = text_printf("found no PostgreSQL%s%s cluster in " DEBIAN_CONFIG,
+                                           version == 0 ? "" : " ", version == 0 ? "" : major),
+                    .hint = text_printf(
+                        "Install postgresql-%s, run \"pg_createcluster --start %s main\", or name a data directory with --data-dir.",
+                        major, major)));
     }
     setup->host.owner = setup->postgres.name;
     setup->host.service = setup->wishes.service != NULL ? setup->wishes.service : setup->host.service;
@@ -224,8 +245,14 @@ struct session session_open(const struct setup *setup, const char *database, str
     struct session session = {.conn = PQconnectdb(conninfo), .err = err};
     act_as(&root_account);
     if (PQstatus(session.conn) != CONNECTION_OK) {
-        session.code =
-            error_report(err, ERR_REFUSED, PROBLEM(.code = "local_query_failed", .message = text_printf("could not log in to PostgreSQL: %.300s", text_trim(PQerrorMessage(session.conn))), .hint = text_printf("pgregent logs in over the Unix socket as %s. Set PGUSER or PGPASSWORD if it needs them.", setup->postgres.name)));
+        session.code = error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "local_query_failed",
+                    .message = text_printf("could not log in to PostgreSQL: %.300s",
+                                           text_trim(PQerrorMessage(session.conn))),
+                    .hint = text_printf(
+                        "pgregent logs in over the Unix socket as %s. Set PGUSER or PGPASSWORD if it needs them.",
+                        setup->postgres.name)));
     }
     return session;
 }
@@ -254,7 +281,9 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
             }
         }
     }
-    return error_report(err, ERR_IO, PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start", .detail = text_printf("The reason is in %s.", find_log(setup))));
+    return error_report(err, ERR_IO,
+                        PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start",
+                                .detail = text_printf("The reason is in %s.", find_log(setup))));
 }
 
 int server_launch(const struct setup *setup, struct error *err)

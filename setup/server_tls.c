@@ -65,17 +65,32 @@ static bool outlasts_setup(const struct setup *setup, const char *path)
 static int check_given(const struct setup *setup, struct pair pair, struct error *err)
 {
     if (setup->bundle.verifies) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "server_certificate_unusable", .message = "the servers of this cluster have certificates from pgregent's CA, and accept no others", .hint = "Leave out --server-cert and --server-key."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "server_certificate_unusable",
+                    .message =
+                        "the servers of this cluster have certificates from pgregent's CA, and accept no others",
+                    .hint = "Leave out --server-cert and --server-key."));
     }
     if (!outlasts_setup(setup, pair.cert) || !outlasts_setup(setup, pair.key)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "server_certificate_unusable", .message = text_printf("the certificate or its key is in %s, which is to be replaced", setup->host.data_dir), .hint = "Put both elsewhere."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "server_certificate_unusable",
+                    .message = text_printf("the certificate or its key is in %s, which is to be replaced",
+                                           setup->host.data_dir),
+                    .hint = "Put both elsewhere."));
     }
     act_as(&setup->postgres);
     const char *flaw = find_flaw(setup, pair);
     act_as(&root_account);
     return flaw == NULL
                ? ERR_OK
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "server_certificate_unusable", .message = flaw, .hint = text_printf("PostgreSQL needs a valid certificate that %s can read, and its key with that owner and mode 0600.", setup->postgres.name)));
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "server_certificate_unusable", .message = flaw,
+                             .hint = text_printf(
+                                 "PostgreSQL needs a valid certificate that %s can read, and its key with that owner and mode 0600.",
+                                 setup->postgres.name)));
 }
 
 static bool names_address(X509 *certificate, const char *address)
@@ -96,9 +111,21 @@ static void compare_with_primary(struct setup *setup, const char *path, PGconn *
     X509 *theirs = ssl == NULL ? NULL : SSL_get0_peer_certificate(ssl);
     if (own != NULL && theirs != NULL) {
         if (X509_NAME_cmp(X509_get_issuer_name(own), X509_get_issuer_name(theirs)) != 0) {
-            plan_warn(setup, PROBLEM(.code = "server_certificate_differs", .message = text_printf("The certificate %s has another issuer than the primary's.", path), .detail = "After a failover to this host, clients with sslmode=verify-ca or verify-full fail unless they trust both."));
+            plan_warn(
+                setup,
+                PROBLEM(.code = "server_certificate_differs",
+                        .message =
+                            text_printf("The certificate %s has another issuer than the primary's.", path),
+                        .detail =
+                            "After a failover to this host, clients with sslmode=verify-ca or verify-full fail unless they trust both."));
         } else if (names_address(theirs, setup->primary_host) && !names_address(own, setup->bundle.address)) {
-            plan_warn(setup, PROBLEM(.code = "server_certificate_differs", .message = text_printf("The certificate %s does not name %s.", path, setup->bundle.address), .detail = "After a failover to this host, clients with sslmode=verify-full fail if they connect by address."));
+            plan_warn(
+                setup,
+                PROBLEM(.code = "server_certificate_differs",
+                        .message =
+                            text_printf("The certificate %s does not name %s.", path, setup->bundle.address),
+                        .detail =
+                            "After a failover to this host, clients with sslmode=verify-full fail if they connect by address."));
         }
     }
     X509_free(own);
@@ -114,7 +141,12 @@ static int check_other_files(const struct setup *setup, struct error *err)
         const char *path = json_string_value(json_object_get(setup->bundle.settings, names[i])), *text;
         if (path != NULL && *path == '/' && outlasts_setup(setup, path) &&
             file_get_as(&setup->postgres, path, &text, NULL) != ERR_OK) {
-            return error_report(err, ERR_REFUSED, PROBLEM(.code = "server_file_missing", .message = text_printf("the cluster's %s is %.200s, which %s cannot read here", names[i], path, setup->postgres.name), .hint = text_printf("Copy it from %s.", setup->bundle.origin_address)));
+            return error_report(
+                err, ERR_REFUSED,
+                PROBLEM(.code = "server_file_missing",
+                        .message = text_printf("the cluster's %s is %.200s, which %s cannot read here",
+                                               names[i], path, setup->postgres.name),
+                        .hint = text_printf("Copy it from %s.", setup->bundle.origin_address)));
         }
     }
     return ERR_OK;
@@ -145,10 +177,21 @@ int server_tls_survey(struct setup *setup, PGconn *primary, struct error *err)
         return rv;
     }
     if (setup->bundle.verifies && pair.cert != NULL) {
-        plan_warn(setup, PROBLEM(.code = "server_certificate_differs", .message = text_printf("The server stops using %s, because the other nodes accept only pgregent's CA.", pair.cert), .detail = "Clients that verify its certificate then need " SERVER_CA_FILE "."));
+        plan_warn(setup,
+                  PROBLEM(.code = "server_certificate_differs",
+                          .message = text_printf(
+                              "The server stops using %s, because the other nodes accept only pgregent's CA.",
+                              pair.cert),
+                          .detail = "Clients that verify its certificate then need " SERVER_CA_FILE "."));
         pair.cert = NULL;
     } else if (!setup->bundle.verifies && pair.cert == NULL) {
-        plan_warn(setup, PROBLEM(.code = "server_certificate_differs", .message = "The cluster has a certificate of your own, but this server gets one from pgregent's CA.", .detail = "After a failover to it, clients with sslmode=verify-ca or verify-full fail.", .hint = "Pass --server-cert and --server-key."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "server_certificate_differs",
+                    .message =
+                        "The cluster has a certificate of your own, but this server gets one from pgregent's CA.",
+                    .detail = "After a failover to it, clients with sslmode=verify-ca or verify-full fail.",
+                    .hint = "Pass --server-cert and --server-key."));
     } else if (pair.cert != NULL && primary != NULL) {
         compare_with_primary(setup, pair.cert, primary);
     }

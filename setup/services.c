@@ -161,7 +161,9 @@ static int run_controller_step(struct setup *setup, struct error *err)
 {
     struct account user;
     if (!account_find(CONTROLLER_USER, &user)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
     }
     const char *text = controller_configuration(setup);
     int rv = file_put(CONTROLLER_FILE, units_guard_pooler(setup) ? controller_file_guard_hook(text) : text, 0,

@@ -85,7 +85,7 @@ struct setup {
     struct account postgres;
     json_t *done;            /* The names of the finished steps, as keys. */
     json_t *plan, *warnings; /* Arrays of text. */
-    json_t *problems; /* The warnings in parts (base/problem_json.h). */
+    json_t *problems;        /* The warnings in parts (base/problem_json.h). */
     const char *primary_host;
     int primary_port;
     enum peers peers;

@@ -31,12 +31,19 @@ int survey_is_bare(struct error *err)
                                         CA_DIR,          RAFT_DIR};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         if (path_is_there(paths[i])) {
-            return error_report(err, ERR_REFUSED, PROBLEM(.code = "host_already_set_up", .message = text_printf("%s exists, so this host was set up before", paths[i]), .hint = "To start over, run \"pgregent leave\". After a set-up by hand, move " ETC_DIR " and " RAFT_DIR " away."));
+            return error_report(
+                err, ERR_REFUSED,
+                PROBLEM(.code = "host_already_set_up",
+                        .message = text_printf("%s exists, so this host was set up before", paths[i]),
+                        .hint = "To start over, run \"pgregent leave\". After a set-up by hand, move " ETC_DIR
+                                " and " RAFT_DIR " away."));
         }
     }
     return path_is_there("/run/systemd/system")
                ? ERR_OK
-               : error_report(err, ERR_REFUSED, PROBLEM(.code = "host_unsupported", .message = "this host does not run systemd", .hint = "Set it up by hand, as in docs/manual.md."));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "host_unsupported", .message = "this host does not run systemd",
+                                      .hint = "Set it up by hand, as in docs/manual.md."));
 }
 
 static int begin(struct setup *setup, int version, struct error *err)
@@ -51,14 +58,29 @@ static int begin(struct setup *setup, int version, struct error *err)
         return rv;
     }
     if (strcmp(setup->host.owner, "postgres") != 0) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "wrong_owner", .message = text_printf("%s belongs to %s, but the agent's unit runs as postgres", setup->host.data_dir, setup->host.owner), .hint = "Set this host up by hand, as in docs/manual.md."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "wrong_owner",
+                    .message = text_printf("%s belongs to %s, but the agent's unit runs as postgres",
+                                           setup->host.data_dir, setup->host.owner),
+                    .hint = "Set this host up by hand, as in docs/manual.md."));
     }
     if (*setup->host.service != '\0' && program_find("pkcheck") == NULL) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "program_missing", .message = text_printf("polkit is not installed, and the agent needs it to start and stop %s", setup->host.service), .hint = "Run \"apt install polkitd\"."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "program_missing",
+                    .message =
+                        text_printf("polkit is not installed, and the agent needs it to start and stop %s",
+                                    setup->host.service),
+                    .hint = "Run \"apt install polkitd\"."));
     }
     struct account owner;
     if (account_owning(text_printf("%s/lost+found", setup->host.data_dir), &owner) && owner.uid == 0) {
-        plan_warn(setup, PROBLEM(.code = "file_access_failed", .message = text_printf("PostgreSQL cannot read %s/lost+found, so this node cannot be cloned.", setup->host.data_dir), .hint = "Remove it."));
+        plan_warn(setup, PROBLEM(.code = "file_access_failed",
+                                 .message = text_printf(
+                                     "PostgreSQL cannot read %s/lost+found, so this node cannot be cloned.",
+                                     setup->host.data_dir),
+                                 .hint = "Remove it."));
     }
     return ERR_OK;
 }
@@ -74,12 +96,36 @@ static void refuse_if(struct session *session, const char *condition, struct pro
 static void check_running_server(struct setup *setup, struct session *session)
 {
     struct host *host = &setup->host;
-    refuse_if(session, "NOT current_setting('is_superuser')::bool", PROBLEM(.code = "local_query_failed", .message = "the local login is not a superuser", .hint = "Set PGUSER to one."));
-    refuse_if(session, "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%')", PROBLEM(.code = "server_already_managed", .message = "Patroni is connected to this server", .hint = "Pause and stop it first, as in docs/patroni.md."));
-    refuse_if(session, "NOT current_setting('fsync')::bool OR EXISTS (SELECT FROM (SELECT setting FROM pg_file_settings WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1) AS last WHERE lower(setting) NOT IN ('on', 'true', 'yes', '1', 'remote_apply'))", PROBLEM(.code = "server_unsupported", .message = "fsync or synchronous_commit is not on, so a failover could lose acknowledged commits", .hint = "Turn it on and reload."));
-    refuse_if(session, "current_setting('allow_alter_system', true) = 'off'", PROBLEM(.code = "server_unsupported", .message = "allow_alter_system is off, so the controllers could not reconfigure this server", .hint = "Turn it on and reload."));
-    refuse_if(session, "EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL) OR NOT EXISTS (SELECT FROM pg_file_settings WHERE applied)", PROBLEM(.code = REASON_SERVER_WOULD_NOT_START, .message = "PostgreSQL's configuration files have an error, so it would not restart", .hint = "Look at the column \"error\" of pg_file_settings and pg_hba_file_rules."));
-    refuse_if(session, "current_setting('server_version_num')::int < 140000 AND current_setting('restore_command') <> ''", PROBLEM(.code = "server_unsupported", .message = "restore_command must be empty on PostgreSQL 13, where a failover cannot clear it", .hint = "Remove it and restart the server."));
+    refuse_if(session, "NOT current_setting('is_superuser')::bool",
+              PROBLEM(.code = "local_query_failed", .message = "the local login is not a superuser",
+                      .hint = "Set PGUSER to one."));
+    refuse_if(session, "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%')",
+              PROBLEM(.code = "server_already_managed", .message = "Patroni is connected to this server",
+                      .hint = "Pause and stop it first, as in docs/patroni.md."));
+    refuse_if(
+        session,
+        "NOT current_setting('fsync')::bool OR EXISTS (SELECT FROM (SELECT setting FROM pg_file_settings WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1) AS last WHERE lower(setting) NOT IN ('on', 'true', 'yes', '1', 'remote_apply'))",
+        PROBLEM(.code = "server_unsupported",
+                .message =
+                    "fsync or synchronous_commit is not on, so a failover could lose acknowledged commits",
+                .hint = "Turn it on and reload."));
+    refuse_if(
+        session, "current_setting('allow_alter_system', true) = 'off'",
+        PROBLEM(.code = "server_unsupported",
+                .message = "allow_alter_system is off, so the controllers could not reconfigure this server",
+                .hint = "Turn it on and reload."));
+    refuse_if(
+        session,
+        "EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL) OR NOT EXISTS (SELECT FROM pg_file_settings WHERE applied)",
+        PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
+                .message = "PostgreSQL's configuration files have an error, so it would not restart",
+                .hint = "Look at the column \"error\" of pg_file_settings and pg_hba_file_rules."));
+    refuse_if(
+        session,
+        "current_setting('server_version_num')::int < 140000 AND current_setting('restore_command') <> ''",
+        PROBLEM(.code = "server_unsupported",
+                .message = "restore_command must be empty on PostgreSQL 13, where a failover cannot clear it",
+                .hint = "Remove it and restart the server."));
     if (session->code == ERR_OK) {
         host->config_file = session_setting(session, "config_file");
         host->hba_file = session_setting(session, "hba_file");
@@ -89,7 +135,12 @@ static void check_running_server(struct setup *setup, struct session *session)
         host->has_archive = *session_setting(session, "restore_command") != '\0';
     }
     if (*host->service == '\0') {
-        plan_warn(setup, PROBLEM(.code = "unit_unverified", .message = "No systemd unit is known for PostgreSQL, so pgregent uses pg_ctl, and nothing starts it at boot.", .hint = "If it has a unit, name it with --service."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "unit_unverified",
+                    .message =
+                        "No systemd unit is known for PostgreSQL, so pgregent uses pg_ctl, and nothing starts it at boot.",
+                    .hint = "If it has a unit, name it with --service."));
     }
 }
 
@@ -97,9 +148,20 @@ static void check_running_server(struct setup *setup, struct session *session)
 
 static void check_primary(struct session *session)
 {
-    refuse_if(session, "pg_is_in_recovery()", PROBLEM(.code = "wrong_role", .message = "this server is a standby", .hint = "Run \"pgregent init\" on the primary's host, then \"pgregent join\" here."));
-    refuse_if(session, "current_setting('pgregent.stamp', true) NOT IN ('', 'none')", PROBLEM(.code = "server_already_managed", .message = "a group of controllers manages this server", .hint = "To set it up anew, first run \"pgregent forget CLUSTER --release\" on that group."));
-    refuse_if(session, "EXISTS (SELECT FROM pg_roles WHERE rolname IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE "'))", PROBLEM(.code = "role_exists", .message = "one of the roles " CONTROLLER_ROLE " and " REPLICATION_ROLE " exists, and its password would be replaced", .hint = "Rename or drop it."));
+    refuse_if(session, "pg_is_in_recovery()",
+              PROBLEM(.code = "wrong_role", .message = "this server is a standby",
+                      .hint = "Run \"pgregent init\" on the primary's host, then \"pgregent join\" here."));
+    refuse_if(
+        session, "current_setting('pgregent.stamp', true) NOT IN ('', 'none')",
+        PROBLEM(.code = "server_already_managed", .message = "a group of controllers manages this server",
+                .hint = "To set it up anew, first run \"pgregent forget CLUSTER --release\" on that group."));
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_roles WHERE rolname IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE
+              "'))",
+              PROBLEM(.code = "role_exists",
+                      .message = "one of the roles " CONTROLLER_ROLE " and " REPLICATION_ROLE
+                                 " exists, and its password would be replaced",
+                      .hint = "Rename or drop it."));
 }
 
 static const char *choose_client_method(struct setup *setup, struct session *session)
@@ -111,7 +173,10 @@ static const char *choose_client_method(struct setup *setup, struct session *ses
         return session_holds(session, "current_setting('password_encryption') = 'md5'") ? "md5"
                                                                                         : "scram-sha-256";
     }
-    plan_warn(setup, PROBLEM(.code = "md5_passwords", .message = text_printf("These roles have MD5 passwords: %.300s.", roles), .detail = "So the method for clients is md5, which uses SCRAM for the other roles."));
+    plan_warn(setup,
+              PROBLEM(.code = "md5_passwords",
+                      .message = text_printf("These roles have MD5 passwords: %.300s.", roles),
+                      .detail = "So the method for clients is md5, which uses SCRAM for the other roles."));
     return "md5";
 }
 
@@ -120,13 +185,23 @@ static void describe_cluster(struct setup *setup, struct session *session)
     struct bundle *bundle = &setup->bundle;
     bundle->version = (int)(session_number(session, "server_version_num") / 10000);
     if (session->code == ERR_OK && bundle->version < VERSION_LEAST) {
-        session->code =
-            error_report(session->err, ERR_REFUSED, PROBLEM(.code = "server_unsupported", .message = text_printf("this is PostgreSQL %d, and pgregent needs %d or later", bundle->version, VERSION_LEAST)));
+        session->code = error_report(
+            session->err, ERR_REFUSED,
+            PROBLEM(.code = "server_unsupported",
+                    .message = text_printf("this is PostgreSQL %d, and pgregent needs %d or later",
+                                           bundle->version, VERSION_LEAST)));
     }
     bundle->system_identifier = session_run(session, IDENTIFIER_SQL);
     bundle->verifies = !has_own_certificate(session);
     if (!bundle->verifies) {
-        plan_warn(setup, PROBLEM(.code = "server_certificate_unverified", .message = text_printf("The server keeps its certificate %s.", session_setting(session, "ssl_cert_file")), .detail = "pgregent encrypts its connections to the servers, but does not verify their certificates.", .hint = "Give each other host one of yours, with \"pgregent join --server-cert\"."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "server_certificate_unverified",
+                    .message = text_printf("The server keeps its certificate %s.",
+                                           session_setting(session, "ssl_cert_file")),
+                    .detail =
+                        "pgregent encrypts its connections to the servers, but does not verify their certificates.",
+                    .hint = "Give each other host one of yours, with \"pgregent join --server-cert\"."));
     }
     bundle->endpoints = host_and_port(bundle->address, API_PORT);
     bundle->origin_address = bundle->address;
@@ -147,14 +222,21 @@ static void survey_standbys(struct setup *setup, struct session *session)
                                                     " AND client_addr IS NOT NULL");
     for (const char **standby = standbys; *standby != NULL; standby++) {
         if (!network_covers(bundle->networks, *standby)) {
-            plan_warn(setup, PROBLEM(.code = "outside_network", .message = text_printf("The standby at %s is outside %s and could not join.", *standby, bundle->networks), .hint = "Include it with --network."));
+            plan_warn(setup,
+                      PROBLEM(.code = "outside_network",
+                              .message = text_printf("The standby at %s is outside %s and could not join.",
+                                                     *standby, bundle->networks),
+                              .hint = "Include it with --network."));
         }
     }
     const char *consumers =
         session_run(session, "SELECT string_agg(application_name, ', ') FROM pg_stat_replication"
                              " WHERE sync_state <> 'async' AND pid NOT IN (SELECT pid " FROM_STANDBYS ")");
     if (*consumers != '\0') {
-        plan_warn(setup, PROBLEM(.code = "synchronous_consumer_dropped", .message = text_printf("Commits wait for %.200s, which is no standby.", consumers), .detail = "They stop doing so when the first host joins."));
+        plan_warn(setup,
+                  PROBLEM(.code = "synchronous_consumer_dropped",
+                          .message = text_printf("Commits wait for %.200s, which is no standby.", consumers),
+                          .detail = "They stop doing so when the first host joins."));
     }
     takeover_choose(setup, standbys,
                     session_holds(session, "(pg_stat_file('patroni.dynamic.json', true)).size IS NOT NULL"));
@@ -168,7 +250,14 @@ int survey_founder(struct setup *setup, struct error *err)
         return rv;
     }
     if (!server_is_running(setup)) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "server_not_running", .message = text_printf("PostgreSQL is not running in %s", setup->host.data_dir), .hint = !server_has_data(setup) ? "Create a cluster there with initdb, and start it." : *setup->host.service == '\0' ? "Start it." : text_printf("Run \"systemctl start %s\".", setup->host.service)));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "server_not_running",
+                    .message = text_printf("PostgreSQL is not running in %s", setup->host.data_dir),
+                    .hint = !server_has_data(setup) ? "Create a cluster there with initdb, and start it."
+                            : *setup->host.service == '\0'
+                                ? "Start it."
+                                : text_printf("Run \"systemctl start %s\".", setup->host.service)));
     }
     struct session session = session_open(setup, "postgres", err);
     describe_cluster(setup, &session);
@@ -197,8 +286,15 @@ static int try_primary(const struct setup *setup, const char *ca_file, PGconn **
                     quote_setting(setup->bundle.replication_password)));
     int rv = ERR_OK;
     if (PQstatus(conn) != CONNECTION_OK) {
-        rv =
-            error_report(err, ERR_REFUSED, PROBLEM(.code = "primary_query_failed", .message = text_printf("could not log in to the primary: %.300s", text_trim(PQerrorMessage(conn))), .hint = network_covers(setup->bundle.networks, setup->bundle.address) ? "Check that it is up, and that no firewall blocks its port." : "This host is outside the network of \"pgregent init\". Copy pgregent's lines in pg_hba.conf for this host's network, on every node, and reload."));
+        rv = error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "primary_query_failed",
+                    .message = text_printf("could not log in to the primary: %.300s",
+                                           text_trim(PQerrorMessage(conn))),
+                    .hint =
+                        network_covers(setup->bundle.networks, setup->bundle.address)
+                            ? "Check that it is up, and that no firewall blocks its port."
+                            : "This host is outside the network of \"pgregent init\". Copy pgregent's lines in pg_hba.conf for this host's network, on every node, and reload."));
     }
     return rv;
 }
@@ -213,7 +309,11 @@ static bool is_unused(const struct setup *setup, struct session *session)
 
 static int refuse_data(const struct setup *setup, const char *what, const char *remedy, struct error *err)
 {
-    return error_report(err, ERR_REFUSED, PROBLEM(.code = "data_directory_in_use", .message = text_printf("%s %s", setup->host.data_dir, what), .hint = text_printf("%sTo move it aside and copy the primary instead, pass --replace-data.", remedy)));
+    return error_report(
+        err, ERR_REFUSED,
+        PROBLEM(.code = "data_directory_in_use", .message = text_printf("%s %s", setup->host.data_dir, what),
+                .hint = text_printf("%sTo move it aside and copy the primary instead, pass --replace-data.",
+                                    remedy)));
 }
 
 static int survey_running_joiner(struct setup *setup, struct error *err)
@@ -252,7 +352,11 @@ static void compare_rules(struct setup *setup)
     (void)file_get_as(&setup->postgres, setup->host.hba_file, &own, NULL);
     const char *missing = hba_find_missing(setup->bundle.hba, own);
     if (missing != NULL) { /* Its options may hold a password. */
-        plan_warn(setup, PROBLEM(.code = "clients_locked_out", .message = text_printf("%s lacks lines that %s has, such as \"%.*s\".", setup->host.hba_file, setup->bundle.origin_address, (int)strcspn(missing, "="), missing), .detail = "Clients that need them fail after a failover to this host."));
+        plan_warn(setup, PROBLEM(.code = "clients_locked_out",
+                                 .message = text_printf("%s lacks lines that %s has, such as \"%.*s\".",
+                                                        setup->host.hba_file, setup->bundle.origin_address,
+                                                        (int)strcspn(missing, "="), missing),
+                                 .detail = "Clients that need them fail after a failover to this host."));
     }
 }
 
@@ -272,7 +376,10 @@ static int survey_data(struct setup *setup, struct error *err)
     int fd = rv == ERR_OK && !server_is_running(setup) ? network_connect("127.0.0.1", host->port) : -1;
     if (fd >= 0) {
         (void)close(fd);
-        rv = error_report(err, ERR_REFUSED, PROBLEM(.code = "port_in_use", .message = text_printf("another server listens on port %d", host->port), .hint = "Stop it."));
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "port_in_use",
+                                  .message = text_printf("another server listens on port %d", host->port),
+                                  .hint = "Stop it."));
     }
     if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
         host->aside = text_printf("%s.before-pgregent", host->data_dir);

@@ -324,11 +324,23 @@ int file_check_as(const struct account *user, const char *path, bool edits, stru
     struct error why;
     int rv = file_get_as(user, path, &text, &why);
     if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
-        return error_report(err, ERR_REFUSED, PROBLEM(.code = "file_access_failed", .message = why.message, .detail = text_printf("pgregent opens this file as %s, who can choose its path.", user->name), .hint = "Let that user read it, or correct the setting that names it."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "file_access_failed", .message = why.message,
+                    .detail =
+                        text_printf("pgregent opens this file as %s, who can choose its path.", user->name),
+                    .hint = "Let that user read it, or correct the setting that names it."));
     }
     bool is_allowed = !edits || (can_replace(user, path) && can_replace(user, resolve_as(user, path)));
-    return is_allowed ? ERR_OK
-                      : error_report(err, ERR_REFUSED, PROBLEM(.code = "file_access_failed", .message = text_printf("%s cannot replace %s", user->name, path), .detail = text_printf("pgregent changes this file as %s, who can choose its path.", user->name), .hint = "Make that user its owner, or correct the setting that names it."));
+    return is_allowed
+               ? ERR_OK
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "file_access_failed",
+                             .message = text_printf("%s cannot replace %s", user->name, path),
+                             .detail = text_printf(
+                                 "pgregent changes this file as %s, who can choose its path.", user->name),
+                             .hint = "Make that user its owner, or correct the setting that names it."));
 }
 
 int file_edit_as(const struct account *user, const char *path, const char *text, struct error *err)
@@ -412,7 +424,9 @@ static int run(const struct account *account, const char *const *arguments, int 
     pid_t parent = getpid();
     int status = 0;
     if (path == NULL) {
-        return error_report(err, ERR_NOT_FOUND, PROBLEM(.code = "program_missing", .message = text_printf("%s is not installed", arguments[0])));
+        return error_report(
+            err, ERR_NOT_FOUND,
+            PROBLEM(.code = "program_missing", .message = text_printf("%s is not installed", arguments[0])));
     }
     (void)fflush(NULL);
     pid_t child = fork();

@@ -166,7 +166,17 @@ static int compare_login(struct comparison *it, const struct login *login, const
     if (login_survives(login, before, after)) {
         return ERR_OK;
     }
-    return error_report(err, ERR_REFUSED, PROBLEM(.code = "clients_locked_out", .message = text_printf("PgBouncer's entry %.40s could no longer log in as %.40s once it follows the primary", it->name, name), .detail = text_printf("Line %d of pg_hba.conf admits it by %s. From %s, %s would apply.", (int)json_count_at(before, "line_number"), hba_method(before), it->setup->bundle.address, after == NULL ? "no line" : hba_method(after)), .hint = text_printf("%s, " SKIP_HINT, advise(it, name, after))));
+    return error_report(
+        err, ERR_REFUSED,
+        PROBLEM(.code = "clients_locked_out",
+                .message = text_printf(
+                    "PgBouncer's entry %.40s could no longer log in as %.40s once it follows the primary",
+                    it->name, name),
+                .detail =
+                    text_printf("Line %d of pg_hba.conf admits it by %s. From %s, %s would apply.",
+                                (int)json_count_at(before, "line_number"), hba_method(before),
+                                it->setup->bundle.address, after == NULL ? "no line" : hba_method(after)),
+                .hint = text_printf("%s, " SKIP_HINT, advise(it, name, after))));
 }
 
 /* An entry logs in as its auth_user, and as its forced user or else as any role that a client can name. */
@@ -232,7 +242,13 @@ int takeover_check_logins(struct setup *setup, const char *ini, json_t *sources,
         }
     }
     if (json_object_size(it.admitted) > 0) {
-        plan_warn(setup, PROBLEM(.code = "access_widened", .message = text_printf("pg_hba.conf has kept these roles from logging in through PgBouncer, but admits them from %s: %.300s.", setup->bundle.address, text_list_keys(it.admitted)), .hint = "To keep them out, first add a line that rejects them."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "access_widened",
+                    .message = text_printf(
+                        "pg_hba.conf has kept these roles from logging in through PgBouncer, but admits them from %s: %.300s.",
+                        setup->bundle.address, text_list_keys(it.admitted)),
+                    .hint = "To keep them out, first add a line that rejects them."));
     }
     return rv;
 }

@@ -188,7 +188,13 @@ static bool plan_units(struct setup *setup)
             "Let systemd restart PgBouncer, and the agent close it while it leads to the wrong server: %s.",
             drop_in_path("pgbouncer"));
     } else if (is_new && setup->host.pooler != POOLER_NONE) {
-        plan_warn(setup, PROBLEM(.code = "pooler_unguarded", .message = text_printf("The agent cannot guard PgBouncer, because %s.", find_guard_obstacle(setup)), .detail = "While this host's controller is down, its PgBouncer does not follow a failover."));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "pooler_unguarded",
+                    .message = text_printf("The agent cannot guard PgBouncer, because %s.",
+                                           find_guard_obstacle(setup)),
+                    .detail =
+                        "While this host's controller is down, its PgBouncer does not follow a failover."));
     }
     if (changes[POOLER_CONFIGURATION].path != NULL) {
         plan_add(setup, "Include the routes before the settings in " POOLER_INI ".");

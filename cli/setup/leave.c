@@ -181,7 +181,10 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
             "commits rely on this standby, since another is out of service\nHINT: Repair or remove that "
             "one first, or pass --force.");
     }
-    plan_warn(setup, PROBLEM(.code = "commits_will_stall", .message = text_printf("Commits will wait for %s.", n_able == 0 ? "no standby" : "fewer standbys"), .detail = "That takes durability.degrade_after, and so does this command."));
+    plan_warn(setup, PROBLEM(.code = "commits_will_stall",
+                             .message = text_printf("Commits will wait for %s.",
+                                                    n_able == 0 ? "no standby" : "fewer standbys"),
+                             .detail = "That takes durability.degrade_after, and so does this command."));
     return ERR_OK;
 }
 
@@ -273,7 +276,12 @@ static void plan_removal(struct leave *leave, const struct survey *survey)
                  survey->is_controller ? text_printf("\nRemove the controller %s.", name) : "");
     }
     if (survey->standing == STANDING_UNKNOWN && leave->outcome != OUTCOME_ALONE) {
-        plan_warn(setup, PROBLEM(.code = "leftovers_remain", .message = "The controllers are not told.", .hint = text_printf("If they still list this host, run \"pgregent node remove %s %s\" on another one.", cluster, name)));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "leftovers_remain", .message = "The controllers are not told.",
+                    .hint = text_printf(
+                        "If they still list this host, run \"pgregent node remove %s %s\" on another one.",
+                        cluster, name)));
     }
 }
 
@@ -342,7 +350,14 @@ static int run_removal(struct cli *cli, struct leave *leave, const struct survey
     rv = rv == ERR_OK && leave->outcome == OUTCOME_ALONE ? leave_save(leave, err) : rv;
     struct error why = {0};
     if (rv == ERR_OK && api_revoke(cli, bundle->name, &why) != ERR_OK) {
-        plan_warn(setup, PROBLEM(.code = "leftovers_remain", .message = text_printf("The certificates of %s are still valid: %s.", bundle->name, *text_split(why.message, '\n')), .hint = text_printf("When that is fixed, run \"pgregent node remove %s %s --force\" on another host.", bundle->cluster, bundle->name)));
+        plan_warn(
+            setup,
+            PROBLEM(.code = "leftovers_remain",
+                    .message = text_printf("The certificates of %s are still valid: %s.", bundle->name,
+                                           *text_split(why.message, '\n')),
+                    .hint = text_printf(
+                        "When that is fixed, run \"pgregent node remove %s %s --force\" on another host.",
+                        bundle->cluster, bundle->name)));
     }
     (void)FAILPOINT("leave.revoked");
     return rv;
