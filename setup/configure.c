@@ -165,21 +165,10 @@ static void reload(struct session *session)
     }
 }
 
-/* Debian starts a cluster at boot only if its start.conf says so, and Patroni's says "manual". */
-static int enable_service(const struct setup *setup, struct error *err)
-{
-    const struct host *host = &setup->host;
-    const char *start_conf;
-    (void)file_get_as(&setup->postgres, text_printf("%s/start.conf", path_parent(host->config_file)),
-                      &start_conf, NULL);
-    bool is_automatic = strstr(text_printf("\n%s", start_conf), "\nauto") != NULL;
-    return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
-}
-
 static int run_restart(struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
-    int rv = enable_service(setup, err);
+    int rv = server_enable(setup, err);
     rv = rv == ERR_OK ? server_launch(setup, err) : rv;
     if (rv != ERR_OK) {
         return rv;

@@ -49,6 +49,23 @@ static void create_role(struct session *session, const char *name, const char *o
                       session_literal(session, verifier_format(password)));
 }
 
+static void grant_for_version(const struct setup *setup, struct session *session)
+{
+    const struct bundle *bundle = &setup->bundle;
+    if (bundle->version >= 14) {
+        (void)session_run(session, "ALTER ROLE " CONTROLLER_ROLE " SET idle_session_timeout = 0");
+    }
+    if (bundle->version >= 15) {
+        (void)session_run(session, "%s", controller_grants);
+    }
+    if (bundle->version >= 15 && setup->host.has_archive) {
+        (void)session_run(session, "GRANT ALTER SYSTEM ON PARAMETER restore_command TO " CONTROLLER_ROLE);
+    }
+    if (bundle->version >= 17) {
+        (void)session_run(session, "%s", failover_slot_grants);
+    }
+}
+
 static int run_roles(struct setup *setup, struct error *err)
 {
     const struct bundle *bundle = &setup->bundle;
@@ -61,23 +78,21 @@ static int run_roles(struct setup *setup, struct error *err)
     if (*bundle->client_method != '\0') {
         (void)session_run(&session, "%s", catalog_grant);
     }
-    if (bundle->version >= 14) {
-        (void)session_run(&session, "ALTER ROLE " CONTROLLER_ROLE " SET idle_session_timeout = 0");
-    }
-    if (bundle->version >= 15) {
-        (void)session_run(&session, "%s", controller_grants);
-    }
-    if (bundle->version >= 15 && setup->host.has_archive) {
-        (void)session_run(&session, "GRANT ALTER SYSTEM ON PARAMETER restore_command TO " CONTROLLER_ROLE);
-    }
-    if (bundle->version >= 17) {
-        (void)session_run(&session, "%s", failover_slot_grants);
-    }
+    grant_for_version(setup, &session);
     (void)session_run(&session, "COMMIT");
     return session_close(&session);
 }
 
 const struct step roles_step = {"roles", plan_roles, run_roles, false};
+
+int roles_update_privileges(const struct setup *setup, struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    if (session_holds(&session, "NOT pg_is_in_recovery()")) {
+        grant_for_version(setup, &session);
+    }
+    return session_close(&session);
+}
 
 /* --- For a cluster of release 0.2.0, on the primary's host */
 

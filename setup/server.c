@@ -220,6 +220,26 @@ int server_locate(struct setup *setup, int version, struct error *err)
     return rv;
 }
 
+bool server_find_successor(const struct setup *setup, struct setup *ret_setup)
+{
+    if (server_is_running(setup) || !text_starts_with(setup->host.config_file, DEBIAN_CONFIG "/")) {
+        return false;
+    }
+    const char *name = strrchr(path_parent(setup->host.config_file), '/') + 1;
+    for (char **major = list_directory(DEBIAN_CONFIG); major != NULL && *major != NULL; major++) {
+        *ret_setup = *setup;
+        ret_setup->wishes.data_dir = NULL;
+        if (consider_cluster(ret_setup, *major, name) &&
+            strcmp(ret_setup->host.config_file, setup->host.config_file) != 0 &&
+            ret_setup->postgres.uid == setup->postgres.uid && server_is_in_service(ret_setup) &&
+            check_data_directory(ret_setup, NULL) == ERR_OK &&
+            read_configuration(ret_setup, NULL) == ERR_OK && ret_setup->host.port == setup->host.port) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- Running it */
 
 static const char *local_conninfo(const struct setup *setup)
@@ -284,6 +304,17 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
     return error_report(err, ERR_IO,
                         PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start",
                                 .detail = text_printf("The reason is in %s.", find_log(setup))));
+}
+
+/* Debian starts a cluster at boot only if its start.conf says so, and Patroni's says "manual". */
+int server_enable(const struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    const char *start_conf;
+    (void)file_get_as(&setup->postgres, text_printf("%s/start.conf", path_parent(host->config_file)),
+                      &start_conf, NULL);
+    bool is_automatic = strstr(text_printf("\n%s", start_conf), "\nauto") != NULL;
+    return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
 }
 
 int server_launch(const struct setup *setup, struct error *err)

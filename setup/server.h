@@ -8,6 +8,9 @@
 
 /* Fills in its paths, owner, unit and port. @version 0: any. ERR_REFUSED. */
 int server_locate(struct setup *setup, int version, struct error *err);
+/* Whether it is down, and Debian's cluster of the same name in another major release runs on its port. @ret_setup is then
+ * @setup with that cluster's paths and unit. */
+bool server_find_successor(const struct setup *setup, struct setup *ret_setup);
 /* ERR_REFUSED unless its user can open the configuration files that set-up reads and changes. */
 int server_check_files(const struct setup *setup, struct error *err);
 bool server_has_data(const struct setup *setup);
@@ -19,6 +22,8 @@ const char *server_program(const struct setup *setup, const char *name);
 int server_ask_setting(const struct setup *setup, const char *name, const char **ret_value,
                        struct error *err);
 
+/* Has its unit started at boot. */
+int server_enable(const struct setup *setup, struct error *err);
 /* These return when it accepts connections, or has ended. */
 int server_launch(const struct setup *setup, struct error *err);
 int server_stop(const struct setup *setup, struct error *err);

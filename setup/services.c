@@ -86,20 +86,24 @@ static const char *polkit_rule(const struct setup *setup)
         quote_yaml(text_printf("%s.service", setup->host.service)));
 }
 
-static int run_agent(struct setup *setup, struct error *err)
+int agent_launch(const struct setup *setup, struct error *err)
 {
-    const char *text = agent_configuration(setup);
-    int rv = file_put(AGENT_FILE, units_guard_pooler(setup) ? agent_file_guard_pooler(text) : text, 0, 0,
-                      0644, err);
-    if (rv == ERR_OK && *setup->host.service != '\0') {
-        rv = file_put(POLKIT_RULE, polkit_rule(setup), 0, 0, 0644, err);
-    }
+    int rv =
+        *setup->host.service != '\0' ? file_put(POLKIT_RULE, polkit_rule(setup), 0, 0, 0644, err) : ERR_OK;
     rv = rv == ERR_OK
              ? account_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
                            NULL, err)
              : rv;
     rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
+}
+
+static int run_agent(struct setup *setup, struct error *err)
+{
+    const char *text = agent_configuration(setup);
+    int rv = file_put(AGENT_FILE, units_guard_pooler(setup) ? agent_file_guard_pooler(text) : text, 0, 0,
+                      0644, err);
+    return rv == ERR_OK ? agent_launch(setup, err) : rv;
 }
 
 const struct step agent_step = {"agent", plan_agent, run_agent, false};

@@ -67,6 +67,7 @@ struct host {
     int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
     int pooler;          /* enum pooler_kind */
     int keeps_local_pools; /* PgBouncer's entries for this host's server do not follow the primary. */
+    json_t *former; /* The paths and unit from before a major upgrade, until nothing names them; or NULL. */
 };
 
 /* From the command line; NULL where not given. */
@@ -128,6 +129,16 @@ int survey_is_bare(struct error *err);
 /* Updates the bundle with the current configuration and passwords of this host, for the next one. */
 int survey_origin(struct setup *setup, struct error *err);
 
+/* --- major_upgrade.c */
+
+/* Updates the loaded decisions if the server now runs under another major release. */
+void survey_major_upgrade(struct setup *setup);
+
+/* --- roles.c */
+
+/* Grants what this release of PostgreSQL needs. On a standby it does nothing. */
+int roles_update_privileges(const struct setup *setup, struct error *err);
+
 /* --- credentials.c */
 
 /* Puts new certificates for the bundle's name and address into it. Needs the CA's key. */
@@ -143,9 +154,13 @@ const char *node_members(const struct setup *setup);
 const char *frontend_members(const struct setup *setup); /* NULL: it is none. */
 const char *first_specification(const struct setup *setup);
 
+/* Writes the polkit rule, checks agent.yaml, and starts or restarts the agent. */
+int agent_launch(const struct setup *setup, struct error *err);
+
 /* The steps, in their order. */
-extern const struct step start_step, credentials_step, aside_step, clone_step, unpack_step, settings_step,
-    access_step, restart_step, roles_step, probe_step, login_step, grant_step, refit_step, pooler_step,
-    pools_step, binding_step, console_step, agent_step, units_step, limits_step, lists_step, controller_step;
+extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, clone_step,
+    unpack_step, settings_step, access_step, restart_step, roles_step, probe_step, login_step, grant_step,
+    refit_step, pooler_step, pools_step, binding_step, console_step, agent_step, units_step, limits_step,
+    lists_step, controller_step;
 
 #endif

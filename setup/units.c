@@ -1,6 +1,8 @@
 /* The step that ties PostgreSQL's and PgBouncer's systemd units to the agent. It compares what is there with what should
  * be, so it also converts a host that an earlier release has set up. */
+#include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "setup/install_paths.h"
 #include "setup/pooler.h"
@@ -66,6 +68,17 @@ const char *controller_file_guard_hook(const char *yaml)
 static const char *drop_in_path(const char *unit)
 {
     return text_printf("/etc/systemd/system/%s.service.d/" DROP_IN_NAME, unit);
+}
+
+int units_retire(const char *unit, struct error *err)
+{
+    const char *path = drop_in_path(unit);
+    if (unlink(path) != 0 && errno != ENOENT) {
+        return path_error(err, "remove", path);
+    }
+    (void)rmdir(path_parent(path));
+    (void)SYSTEMCTL(NULL, "disable", unit); /* It may be gone with its package. */
+    return SYSTEMCTL(err, "daemon-reload");
 }
 
 /* A drop-in can only append commands, so ours repeats those of the unit after its own. */

@@ -14,11 +14,11 @@
 enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
 
 static const struct step *const steps[] = {
-    &start_step,     &credentials_step, &aside_step, &clone_step,      &unpack_step,  &settings_step,
-    &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,   &refit_step,
-    &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step, &agent_step,
-    &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,  &node_step,
-    &endpoints_step, &routes_step};
+    &major_upgrade_step, &start_step,     &credentials_step, &aside_step, &clone_step,      &unpack_step,
+    &settings_step,      &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,
+    &refit_step,         &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step,
+    &agent_step,         &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,
+    &node_step,          &endpoints_step, &routes_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 /* --- The command line */
@@ -314,6 +314,7 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
         return rv;
     }
     json_t *cluster;
+    survey_major_upgrade(setup);
     use_credentials(cli, setup);
     setup->primary_host = setup->bundle.address;
     setup->primary_port = setup->host.port;
