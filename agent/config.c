@@ -136,16 +136,17 @@ static int check_clone(const void *object, struct error *err)
 
 static const struct key postgres_keys[] = {
     KEY("data_dir", struct agent_config, data_dir, PATH, NULL),
-    KEY("bin_dir", struct agent_config, bin_dir, PATH, ""),
+    KEY_IMPLIED("bin_dir", struct agent_config, bin_dir, PATH,
+                "/usr/lib/postgresql/N/bin or /usr/pgsql-N/bin"),
     KEY("service", struct agent_config, service, TEXT, ""),
-    KEY("config_file", struct agent_config, config_file, PATH, ""),
+    KEY_IMPLIED("config_file", struct agent_config, config_file, PATH, "the one last used"),
     KEY("restart", struct agent_config, restarts, BOOL, "true"),
     KEYS_END,
 };
 static const struct key pooler_keys[] = {
     KEY("routes", struct agent_config, pooler_routes, PATH, ""),
     KEY("socket", struct agent_config, pooler_socket, PATH, "/run/postgresql/.s.PGSQL.6432"),
-    KEY("database", struct agent_config, pooler_database, TEXT, ""),
+    KEY_IMPLIED("database", struct agent_config, pooler_database, TEXT, "the first write pool"),
     KEY("log", struct agent_config, pooler_log, PATH, ""),
     KEY("users", struct agent_config, pooler_users, PATH, ""),
     KEY("settings", struct agent_config, pooler_settings, PATH, ""),
@@ -165,7 +166,7 @@ static const struct key discarded_keys[] = {
 static const struct key health_keys[] = {
     KEY("listen", struct agent_config, health_listen, ADDRESS, ""),
     KEY("tls", struct agent_config, health_tls, BOOL, "true"),
-    KEY("dsn", struct agent_config, health_dsn, TEXT, ""),
+    KEY_IMPLIED("dsn", struct agent_config, health_dsn, TEXT, "the Unix socket"),
     KEY_ARRAY("tags", KEY_PAIRS, struct agent_config, tags, n_tags),
     KEYS_END,
 };

@@ -30,6 +30,12 @@ __attribute__((format(printf, 3, 4))) static int change(struct cli *cli, const c
 
 /* --- Specifications */
 
+/* A key that is not given has an empty value. */
+static const char *value_or_default(const json_t *change, const char *value)
+{
+    return *value != '\0' ? value : text_of(change, "default");
+}
+
 static void show_changes(const json_t *changes)
 {
     const json_t *change;
@@ -43,7 +49,7 @@ static void show_changes(const json_t *changes)
         } else if (json_is_null(json_object_get(change, "after"))) {
             say("- %s: %s\n", key, before);
         } else {
-            say("  %s: %s -> %s\n", key, before, after);
+            say("  %s: %s -> %s\n", key, value_or_default(change, before), value_or_default(change, after));
         }
     }
     if (json_array_size(changes) == 0) {

@@ -28,6 +28,7 @@ struct key {
     size_t offset;
     struct value_type type;
     const char *fallback;   /* SINGLE: the default; "" leaves the member zero, NULL: must be given. */
+    const char *implied;    /* What applies while the member is zero, for display: "30s", "same as host". */
     const struct key *keys; /* Ends with KEYS_END. */
     size_t count_offset;    /* LIST, PAIRS: where the unsigned is that counts the elements, */
     size_t element_size;
@@ -40,6 +41,17 @@ struct key {
 #define KEY(key_name, owner, member, value_kind, default_text, ...)                                          \
     {                                                                                                        \
         .name = (key_name), .offset = offsetof(owner, member), .fallback = (default_text), .type = {         \
+            .kind = VALUE_##value_kind,                                                                      \
+            .size = sizeof(((owner *)0)->member),                                                            \
+            __VA_ARGS__                                                                                      \
+        }                                                                                                    \
+    }
+/* The member stays zero unless the key is given, and its user applies the default. A key that was added after the first
+ * release needs that, because an earlier release cannot read it in a file or in the Raft log. */
+#define KEY_IMPLIED(key_name, owner, member, value_kind, implied_text, ...)                                  \
+    {                                                                                                        \
+        .name = (key_name), .offset = offsetof(owner, member), .fallback = "", .implied = (implied_text),    \
+        .type = {                                                                                            \
             .kind = VALUE_##value_kind,                                                                      \
             .size = sizeof(((owner *)0)->member),                                                            \
             __VA_ARGS__                                                                                      \
@@ -62,14 +74,19 @@ struct key {
 int keys_read(const struct key *keys, const char *text, size_t length, const char *name, void *object,
               struct error *err);
 
+/* The default as the manual shows it: a value, the words of .implied, "none" or "required". */
+const char *key_default(const struct key *key);
+
 /* The same as a file, with the defaults written out; for tables without sets and pairs. The caller frees it.
  */
 char *keys_write(const struct key *keys, const void *object);
 
 /* Calls @report for each value that differs: "durability.acks", "1", "2". Elements of a list are the same
- * when their first members are; one that only one side has comes whole, with NULL for the other side. */
-void keys_compare(const struct key *keys, const void *before, const void *after,
-                  void (*report)(void *data, const char *path, const char *before, const char *after),
+ * when their first members are; one that only one side has comes whole, with NULL for the other side. A key that
+ * is not given has "", and @implied says what then applies, or is NULL. */
+typedef void (*keys_difference_cb)(void *data, const char *path, const char *before, const char *after,
+                                   const char *implied);
+void keys_compare(const struct key *keys, const void *before, const void *after, keys_difference_cb report,
                   void *data);
 
 #endif

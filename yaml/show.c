@@ -16,6 +16,18 @@ static const void *at(const void *object, size_t offset)
     return (const char *)object + offset;
 }
 
+const char *key_default(const struct key *key)
+{
+    bool is_single = key->shape == KEY_SINGLE;
+    if (key->implied != NULL) {
+        return key->implied;
+    }
+    if (is_single ? key->fallback == NULL : key->elements_least > 0) {
+        return "required";
+    }
+    return is_single && *key->fallback != '\0' ? key->fallback : "none";
+}
+
 /* A key without a default leaves its member zero. */
 static bool is_omitted(const struct key *key, const void *object)
 {
@@ -173,7 +185,7 @@ static const void *find_namesake(const struct key *key, const void *element, con
 struct comparison {
     const struct key *keys;
     const void *before, *after; /* NULL: it is on one side only. */
-    void (*report)(void *data, const char *path, const char *before, const char *after);
+    keys_difference_cb report;
     void *data;
 };
 
@@ -193,7 +205,7 @@ static void compare_elements(const struct comparison *c, const char *path)
     if (out != NULL) {
         write_map(out, c->keys, c->before != NULL ? c->before : c->after);
         (void)fclose(out);
-        c->report(c->data, inner_path, c->before != NULL ? text : NULL, c->after != NULL ? text : NULL);
+        c->report(c->data, inner_path, c->before != NULL ? text : NULL, c->after != NULL ? text : NULL, NULL);
         free(text);
     }
 }
@@ -244,13 +256,12 @@ static void compare_maps(const struct comparison *c, const char *path)
             compare_maps(&inner, inner_path);
         } else if (strcmp(format_for_comparison(key, c->before, before),
                           format_for_comparison(key, c->after, after)) != 0) {
-            c->report(c->data, inner_path, before, after);
+            c->report(c->data, inner_path, before, after, key->implied);
         }
     }
 }
 
-void keys_compare(const struct key *keys, const void *before, const void *after,
-                  void (*report)(void *data, const char *path, const char *before, const char *after),
+void keys_compare(const struct key *keys, const void *before, const void *after, keys_difference_cb report,
                   void *data)
 {
     const struct comparison c = {keys, before, after, report, data};

@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "cluster/agent_protocol.h"
 #include "controller/service/config/specification.h"
 
 static char directory[] = "/tmp/pgregent-test-config-XXXXXX";
@@ -245,12 +246,48 @@ static void test_specification_reads_what_it_writes(void **state)
     free(text);
 }
 
-static void collect(void *data, const char *key, const char *before, const char *after)
+static void collect(void *data, const char *key, const char *before, const char *after, const char *implied)
 {
     char *text = data;
     size_t used = strlen(text);
-    (void)snprintf(text + used, 1024 - used, "%s: %s -> %s\n", key, before == NULL ? "-" : before,
-                   after == NULL ? "-" : after);
+    (void)snprintf(text + used, 1024 - used, "%s: %s -> %s%s%s\n", key, before == NULL ? "-" : before,
+                   after == NULL ? "-" : after, implied == NULL ? "" : ", default ",
+                   implied == NULL ? "" : implied);
+}
+
+/* Gives each key its displayed default, where that is a value and not a description. Returns how many those are. */
+static unsigned spell_out_defaults(const struct key *keys, void *object)
+{
+    unsigned n = 0;
+    for (const struct key *key = keys; key->name != NULL; key++) {
+        char *member = (char *)object + key->offset;
+        if (key->keys != NULL) {
+            n += spell_out_defaults(key->keys, key->shape == KEY_LIST ? member : object);
+        } else if (key->implied != NULL && strchr(key->implied, ' ') == NULL) {
+            assert_true(value_parse(&key->type, key->implied, member));
+            n++;
+        }
+    }
+    return n;
+}
+
+static void test_displayed_defaults_are_those_that_apply(void **state)
+{
+    (void)state;
+    struct spec plain, spelt;
+    parse("cluster: main\nnodes: [{name: a, host: a}]\n", &plain);
+    spelt = plain;
+    assert_int_equal(spell_out_defaults(spec_keys, &spelt), 9); /* A further one needs a line below. */
+    const struct settings *a = &plain.settings, *b = &spelt.settings;
+    assert_int_equal(spelt.nodes[0].agent_port, AGENT_PORT);
+    assert_int_equal(plain.nodes[0].no_reads, spelt.nodes[0].no_reads);
+    assert_int_equal(a->write_probe, b->write_probe);
+    assert_int_equal(a->on_loss, b->on_loss);
+    assert_int_equal(a->slots_mode, b->slots_mode);
+    assert_int_equal(settings_reads_max_lag_ms(a), settings_reads_max_lag_ms(b));
+    assert_int_equal(settings_reads_hysteresis_ms(a), settings_reads_hysteresis_ms(b));
+    assert_int_equal(settings_slots_max_wal_bytes(a), settings_slots_max_wal_bytes(b));
+    assert_int_equal(settings_slots_idle_timeout_ms(a), settings_slots_idle_timeout_ms(b));
 }
 
 static void test_specification_shows_differences(void **state)
@@ -290,15 +327,15 @@ static void test_specification_writes_and_compares_keys_without_a_default(void *
           "slots: {mode: off, max_wal: 16MB, idle_timeout: 1h, ignore: [barman, \"*_tmp\"]}\n",
           &after);
     spec_compare(&before, &after, collect, changes);
-    assert_string_equal(changes, "nodes.a.no_reads:  -> true\n"
-                                 "nodes.a.host_ops.agent_port:  -> 7000\n"
-                                 "nodes.b.replicate_from:  -> a\n"
-                                 "reads.max_lag:  -> 1MB\n"
-                                 "reads.max_lag_time:  -> 5s\n"
-                                 "reads.hysteresis:  -> 1ms\n"
-                                 "slots.mode:  -> off\n"
-                                 "slots.max_wal:  -> 16MB\n"
-                                 "slots.idle_timeout:  -> 1h\n"
+    assert_string_equal(changes, "nodes.a.no_reads:  -> true, default false\n"
+                                 "nodes.a.host_ops.agent_port:  -> 7000, default 7433\n"
+                                 "nodes.b.replicate_from:  -> a, default the primary\n"
+                                 "reads.max_lag:  -> 1MB, default same as failover.max_lag\n"
+                                 "reads.max_lag_time:  -> 5s, default 30s\n"
+                                 "reads.hysteresis:  -> 1ms, default 3s\n"
+                                 "slots.mode:  -> off, default auto\n"
+                                 "slots.max_wal:  -> 16MB, default 10GB\n"
+                                 "slots.idle_timeout:  -> 1h, default 30min\n"
                                  "slots.ignore:  -> [barman, \"*_tmp\"]\n");
     char *text = spec_write(&after);
     parse(text, &back);
@@ -438,6 +475,7 @@ int main(void)
         cmocka_unit_test(test_config_that_is_not_there),
         cmocka_unit_test(test_specification_has_defaults),
         cmocka_unit_test(test_specification_reads_what_it_writes),
+        cmocka_unit_test(test_displayed_defaults_are_those_that_apply),
         cmocka_unit_test(test_specification_shows_differences),
         cmocka_unit_test(test_specification_writes_and_compares_keys_without_a_default),
         cmocka_unit_test(test_specification_names_line_key_and_what_was_expected),

@@ -77,12 +77,8 @@ static void expect_keys(struct page *page, const struct key *keys, const char *p
 {
     for (const struct key *key = keys; key->name != NULL; key++) {
         char path[160], type[VALUE_TEXT_SIZE], row[ROW_SIZE];
-        const char *fallback = key->fallback;
         (void)snprintf(path, sizeof path, "%s%s", prefix, key->name);
         describe_type(&key->type, type);
-        if (key->shape != KEY_SINGLE) {
-            fallback = key->elements_least == 0 ? "" : NULL;
-        }
         if (key->shape == KEY_LIST) {
             (void)snprintf(type, sizeof type, "a list of up to %zu", key->elements_most);
         } else if (key->shape == KEY_PAIRS) {
@@ -91,11 +87,7 @@ static void expect_keys(struct page *page, const struct key *keys, const char *p
             (void)memcpy(type, "any", strlen("any")); /* In place of "one of …". */
         }
         if (key->shape != KEY_MAP) {
-            (void)snprintf(row, sizeof row, "\n| `%s` | %s | %s | ", path,
-                           fallback == NULL    ? "required"
-                           : *fallback == '\0' ? "none"
-                                               : fallback,
-                           type);
+            (void)snprintf(row, sizeof row, "\n| `%s` | %s | %s | ", path, key_default(key), type);
             expect_row(page, row);
         }
         if (key->keys != NULL) {

@@ -216,10 +216,11 @@ static bool meets_condition(struct exchange *exchange, const struct core *core)
     return true;
 }
 
-static void add_difference(void *data, const char *path, const char *before, const char *after)
+static void add_difference(void *data, const char *path, const char *before, const char *after,
+                           const char *implied)
 {
-    (void)json_array_append_new(
-        data, json_pack("{s:s, s:s?, s:s?}", "key", path, "before", before, "after", after));
+    (void)json_array_append_new(data, json_pack("{s:s, s:s?, s:s?, s:s?}", "key", path, "before", before,
+                                                "after", after, "default", implied));
 }
 
 /* Against nothing, only the cluster's name is new: the rest is in the file. */
@@ -228,7 +229,7 @@ static json_t *show_differences(const struct core *core, const struct spec *spec
     json_t *differences = json_array();
     struct spec *before = malloc(sizeof *before);
     if (core == NULL) {
-        add_difference(differences, "cluster", NULL, spec->settings.cluster);
+        add_difference(differences, "cluster", NULL, spec->settings.cluster, NULL);
     } else if (before != NULL) {
         specification_in_force(&core->record, before);
         spec_compare(before, spec, add_difference, differences);

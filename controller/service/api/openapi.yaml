@@ -1234,6 +1234,7 @@ components:
         key: {type: string}
         before: {$ref: "#/components/schemas/Text"}
         after: {$ref: "#/components/schemas/Text"}
+        default: {type: string, nullable: true, description: What applies where `before` or `after` is empty.}
 
     Group:
       type: object

@@ -204,7 +204,8 @@ static const struct key hook_keys[] = {
      .elements_least = 1},
     KEY("run_on", struct hook_config, run_on, WORD, "leader", .words = run_ons),
     KEY("timeout", struct hook_config, timeout_ms, DURATION, "5s", .least = 10, .most = 86400000),
-    KEY_ARRAY("clusters", KEY_LIST, struct hook_config, clusters, n_clusters, .type.kind = VALUE_NAME),
+    KEY_ARRAY("clusters", KEY_LIST, struct hook_config, clusters, n_clusters, .type.kind = VALUE_NAME,
+              .implied = "all"),
     KEY("required", struct hook_config, required, BOOL, "false"),
     KEY("guarded", struct hook_config, guarded, BOOL, "false"),
     {.name = "retry", .shape = KEY_MAP, .keys = retry_keys},
@@ -213,7 +214,8 @@ static const struct key hook_keys[] = {
 };
 static const struct key agents_keys[] = {
     KEY("enabled", struct config, agents.enabled, BOOL, "false"),
-    KEY_ARRAY("clusters", KEY_LIST, struct config, agents.clusters, agents.n_clusters, .type.kind = VALUE_NAME),
+    KEY_ARRAY("clusters", KEY_LIST, struct config, agents.clusters, agents.n_clusters,
+              .type.kind = VALUE_NAME, .implied = "all"),
     KEY("fence", struct config, agents.fence, BOOL, "false"),
     KEY("timeout", struct config, agents.timeout_ms, DURATION, "30s", .least = 1000, .most = 86400000),
     KEY("rejoin_timeout", struct config, agents.rejoin_timeout_ms, DURATION, "1h", .least = 1000,

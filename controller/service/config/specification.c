@@ -200,24 +200,26 @@ static int check_detection(const void *object, struct error *err)
 
 static const struct key host_ops_keys[] = {
     KEY("data_dir", struct node_spec, data_dir, TEXT, "", .is_remote_path = true),
-    KEY("bin_dir", struct node_spec, bin_dir, TEXT, "", .is_remote_path = true),
+    KEY_IMPLIED("bin_dir", struct node_spec, bin_dir, TEXT, "/usr/lib/postgresql/N/bin or /usr/pgsql-N/bin",
+                .is_remote_path = true),
     KEY("service", struct node_spec, service, TEXT, ""),
-    KEY("ssh", struct node_spec, ssh, TEXT, ""),
-    KEY("agent_port", struct node_spec, agent_port, NUMBER, "", .least = 1, .most = 65535),
+    KEY_IMPLIED("ssh", struct node_spec, ssh, TEXT, "same as host"),
+    KEY_IMPLIED("agent_port", struct node_spec, agent_port, NUMBER, "7433", .least = 1, .most = 65535),
     KEYS_END,
 };
 static const struct key node_keys[] = {
     KEY("name", struct node_spec, name, NAME, NULL),
     KEY("host", struct node_spec, host, HOST, NULL),
     KEY("port", struct node_spec, port, NUMBER, "5432", .least = 1, .most = 65535),
-    KEY("replication_host", struct node_spec, replication_host, HOST, ""),
-    KEY("replication_port", struct node_spec, replication_port, NUMBER, "", .least = 1, .most = 65535),
+    KEY_IMPLIED("replication_host", struct node_spec, replication_host, HOST, "same as host"),
+    KEY_IMPLIED("replication_port", struct node_spec, replication_port, NUMBER, "same as port", .least = 1,
+                .most = 65535),
     KEY("priority", struct node_spec, priority, NUMBER, "0", .most = 1000000),
     KEY("promote", struct node_spec, promote, WORD, "neutral", .words = promote_names),
     KEY("sync", struct node_spec, sync, BOOL, "true"),
     KEY("site", struct node_spec, site, NAME, ""),
-    KEY("replicate_from", struct node_spec, replicate_from, NAME, ""),
-    KEY("no_reads", struct node_spec, no_reads, BOOL, ""),
+    KEY_IMPLIED("replicate_from", struct node_spec, replicate_from, NAME, "the primary"),
+    KEY_IMPLIED("no_reads", struct node_spec, no_reads, BOOL, "false"),
     {.name = "host_ops", .shape = KEY_MAP, .keys = host_ops_keys},
     KEYS_END,
 };
@@ -234,8 +236,9 @@ static const struct key replication_keys[] = {
     KEYS_END,
 };
 static const struct key rewind_keys[] = {
-    KEY("user", struct spec, settings.rewind_user, TEXT, ""),
-    KEY("passfile", struct spec, settings.rewind_passfile, TEXT, "", .is_remote_path = true),
+    KEY_IMPLIED("user", struct spec, settings.rewind_user, TEXT, "same as replication.user"),
+    KEY_IMPLIED("passfile", struct spec, settings.rewind_passfile, TEXT, "same as replication.passfile",
+                .is_remote_path = true),
     KEYS_END,
 };
 static const struct key durability_keys[] = {
@@ -256,7 +259,7 @@ static const struct key detection_keys[] = {
         .most = HOUR_MS),
     KEY("postmaster_hung_after", struct spec, settings.postmaster_hung_after_ms, DURATION, "10s",
         .least = SECOND_MS, .most = HOUR_MS),
-    KEY("write_probe", struct spec, settings.write_probe, WORD, "", .words = write_probe_names),
+    KEY_IMPLIED("write_probe", struct spec, settings.write_probe, WORD, "always", .words = write_probe_names),
     KEYS_END,
 };
 static const struct key failover_keys[] = {
@@ -275,20 +278,23 @@ static const struct key switchover_keys[] = {
     KEYS_END,
 };
 static const struct key rejoin_keys[] = {
-    KEY("on_loss", struct spec, settings.on_loss, WORD, "", .words = on_loss_names),
+    KEY_IMPLIED("on_loss", struct spec, settings.on_loss, WORD, "repair", .words = on_loss_names),
     KEYS_END,
 };
 static const struct key reads_keys[] = {
-    KEY("max_lag", struct spec, settings.reads_max_lag_bytes, SIZE, "", .least = 1),
-    KEY("max_lag_time", struct spec, settings.reads_max_lag_ms, DURATION, "", .least = 100, .most = YEAR_MS),
-    KEY("hysteresis", struct spec, settings.reads_hysteresis_ms, DURATION, "", .least = 1, .most = HOUR_MS),
+    KEY_IMPLIED("max_lag", struct spec, settings.reads_max_lag_bytes, SIZE, "same as failover.max_lag",
+                .least = 1),
+    KEY_IMPLIED("max_lag_time", struct spec, settings.reads_max_lag_ms, DURATION, "30s", .least = 100,
+                .most = YEAR_MS),
+    KEY_IMPLIED("hysteresis", struct spec, settings.reads_hysteresis_ms, DURATION, "3s", .least = 1,
+                .most = HOUR_MS),
     KEYS_END,
 };
 static const struct key slots_keys[] = {
-    KEY("mode", struct spec, settings.slots_mode, WORD, "", .words = slots_mode_names),
-    KEY("max_wal", struct spec, settings.slots_max_wal_bytes, SIZE, "", .least = 1),
-    KEY("idle_timeout", struct spec, settings.slots_idle_timeout_ms, DURATION, "", .least = SECOND_MS,
-        .most = YEAR_MS),
+    KEY_IMPLIED("mode", struct spec, settings.slots_mode, WORD, "auto", .words = slots_mode_names),
+    KEY_IMPLIED("max_wal", struct spec, settings.slots_max_wal_bytes, SIZE, "10GB", .least = 1),
+    KEY_IMPLIED("idle_timeout", struct spec, settings.slots_idle_timeout_ms, DURATION, "30min",
+                .least = SECOND_MS, .most = YEAR_MS),
     KEY_ARRAY("ignore", KEY_LIST, struct spec, settings.ignored_slots, settings.n_ignored_slots,
               .type.kind = VALUE_TEXT),
     KEYS_END,
@@ -366,9 +372,7 @@ char *spec_write(const struct spec *spec)
     return keys_write(spec_keys, spec);
 }
 
-void spec_compare(const struct spec *before, const struct spec *after,
-                  void (*report)(void *data, const char *path, const char *before, const char *after),
-                  void *data)
+void spec_compare(const struct spec *before, const struct spec *after, keys_difference_cb report, void *data)
 {
     keys_compare(spec_keys, before, after, report, data);
 }

@@ -23,8 +23,6 @@ int spec_check(const struct spec *spec, struct error *err);
 char *spec_write(const struct spec *spec);
 
 /* What `apply` would change: "durability.acks", "1", "2"; a node that comes or goes has NULL on one side. */
-void spec_compare(const struct spec *before, const struct spec *after,
-                  void (*report)(void *data, const char *path, const char *before, const char *after),
-                  void *data);
+void spec_compare(const struct spec *before, const struct spec *after, keys_difference_cb report, void *data);
 
 #endif

@@ -62,11 +62,7 @@ static void test_mistakes_in_agent_yaml_are_named(void **state)
 static void expect_documented(const char *page, const struct key *keys, const char *prefix)
 {
     for (const struct key *key = keys; key->name != NULL; key++) {
-        const char *fallback = key->shape != KEY_SINGLE ? "" : key->fallback;
-        const char *row = TEXT("\n| `%s%s` | %s |", prefix, key->name,
-                               fallback == NULL    ? "required"
-                               : *fallback == '\0' ? "none"
-                                                   : fallback);
+        const char *row = TEXT("\n| `%s%s` | %s |", prefix, key->name, key_default(key));
         if (key->shape == KEY_MAP) {
             expect_documented(page, key->keys, TEXT("%s.", key->name));
         } else if (strstr(page, row) == NULL) {
