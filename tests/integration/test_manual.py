@@ -16,16 +16,16 @@ from lab.hosts import NotYet, wait_for
 from lab.writer import Writer, check
 
 MANUAL = (ROOT / "docs/manual.md").read_text()
-SSH = "ssh instead of agents"
+HOOKS = (ROOT / "hooks/README.md").read_text()
 CLIENTS = """
 CREATE ROLE app LOGIN PASSWORD 'SECRET';
 CREATE DATABASE app OWNER app;
 """
 
 
-def blocks(heading):
+def blocks(heading, page=MANUAL):
     """What stands between ``` in a section."""
-    section = re.search(rf"^## (?:\d+\. )?{heading}$([\s\S]*?)(?:^## |\Z)", MANUAL, re.MULTILINE)[1]
+    section = re.search(rf"^## (?:\d+\. )?{heading}$([\s\S]*?)(?:^## |\Z)", page, re.MULTILINE)[1]
     return re.findall(r"^```.*\n([\s\S]*?)^```$", section, re.MULTILINE)
 
 
@@ -110,7 +110,8 @@ class Site:
         config = yaml.safe_load(self.here((ROOT / "packaging/pgregent.yaml").read_text()))
         if ssh:
             del config["agents"]
-            config["hooks"] += [{**hook, "env": {"HOOK_SSH": ssh.command}} for hook in yaml.safe_load(blocks(SSH)[0])]
+            entries = yaml.safe_load(blocks("ssh-node", HOOKS)[0])
+            config["hooks"] += [{**hook, "env": {"HOOK_SSH": ssh.command}} for hook in entries]
         name = config["name"] = f"c{self.number}"
         for port in ("peer", "api"):
             config[port]["listen"] = config["controllers"][self.number - 1][port]
@@ -131,7 +132,7 @@ def specification(sites, ssh):
     """packaging/main.yaml, with the files of these hosts."""
     spec = yaml.safe_load((ROOT / "packaging/main.yaml").read_text())
     for node, site in zip(spec["nodes"], sites if ssh else []):
-        target = yaml.safe_load(blocks(SSH)[1].replace("10.0.0.11", site.host.address))["host_ops"]["ssh"]
+        target = yaml.safe_load(blocks("ssh-node", HOOKS)[1].replace("10.0.0.11", site.host.address))["host_ops"]["ssh"]
         node["host_ops"] = {"data_dir": str(site.server.data), "bin_dir": str(postgres.programs()), "ssh": target}
     spec["switchover"] = {"deadline": "60s", "pause_deadline": "30s"}  # Three hosts on one machine.
     spec["replication"] = {"passfile": str(sites[0].host.directory / ".pgpass")}
