@@ -47,7 +47,8 @@ static void take_rules(struct action *action, struct hba *hba)
         if (action_true(action, row, 5) && type[0] == '\0') {
             hba->is_known = false; /* The server keeps its old rules, which nothing shows. */
             finding_set_fix(
-                finding_add(action, FINDING_WARNING, EFFECT_SHOWN, action->command.node,
+                finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "hba_invalid"),
+                            action->command.node,
                             "pg_hba.conf has an error in line %s, so the server would not restart",
                             action_text(action, row, 6)),
                 "Correct the line. SELECT * FROM pg_hba_file_rules WHERE error IS NOT NULL;");
@@ -194,7 +195,7 @@ static void judge_rules(struct action *action, uint32_t node)
         if (has_same_role && hba_refuses(&facts->hba, HBA_STANDBY, address, has_tls(facts))) {
             unsigned effects = is_candidate(action, node) ? effects_of_losing(action, other) : EFFECT_SHOWN;
             suggest_rule(
-                finding_add(action, FINDING_WARNING, effects, node,
+                finding_add(action, FINDING(FINDING_WARNING, effects, .code = "hba_refuses_standby"), node,
                             "pg_hba.conf refuses replication connections from %s (%s), which could not"
                             " follow this node",
                             name, address),
@@ -202,7 +203,9 @@ static void judge_rules(struct action *action, uint32_t node)
         }
         if (settings->rewind_user[0] != '\0' &&
             hba_refuses(&facts->hba, HBA_REWIND, address, has_tls(facts))) {
-            suggest_rule(finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
+            suggest_rule(finding_add(action,
+                                     FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "hba_refuses_rewind"),
+                                     node,
                                      "pg_hba.conf refuses pg_rewind from %s (%s), which could not be rewound"
                                      " from this node",
                                      name, address),
@@ -210,7 +213,7 @@ static void judge_rules(struct action *action, uint32_t node)
         }
     }
     if (action->inspection->n_findings == n_before) {
-        finding_add(action, FINDING_OK, 0, node, "no rule in pg_hba.conf is known to refuse another node");
+        finding_add(action, PASSED, node, "no rule in pg_hba.conf is known to refuse another node");
     }
 }
 
@@ -223,14 +226,15 @@ static void judge_without_rules(struct action *action, uint32_t node)
     struct finding *finding = NULL;
     if (nodes[node].login.outcome == LOGIN_NO_ENTRY && at_primary != LOGIN_NO_ENTRY &&
         at_primary != LOGIN_UNKNOWN) {
-        finding = finding_add(action, FINDING_WARNING, EFFECT_NO_FAILOVER_TO, node,
-                              "pg_hba.conf refuses a replication connection that the primary's admits, so"
-                              " standbys may be unable to follow this node");
+        finding = finding_add(
+            action, FINDING(FINDING_WARNING, EFFECT_NO_FAILOVER_TO, .code = "hba_refuses_standby"), node,
+            "pg_hba.conf refuses a replication connection that the primary's admits, so"
+            " standbys may be unable to follow this node");
         finding_set_fix(finding,
                         "Copy the primary's replication lines and reload, or allow an exact check: ");
     } else if (!nodes[node].may_read_hba) {
         finding = finding_add(
-            action, FINDING_WARNING, 0, node,
+            action, FINDING(FINDING_WARNING, 0, .code = "hba_unreadable"), node,
             "pg_hba.conf cannot be read, so it is unknown whether standbys could follow this node");
     }
     if (finding != NULL) {
@@ -251,7 +255,8 @@ static void judge_password(struct action *action, uint32_t node)
     }
     if (is_used && nodes[node].login.outcome == LOGIN_BAD_PASSWORD) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, EFFECT_UNFIT, node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNFIT, .code = "replication_login_fails"),
+                        node,
                         "the password of replication role \"%s\" in %.100s is rejected, so standbys"
                         " could not follow this node",
                         nodes[node].replicator, settings->replication_passfile),
@@ -285,7 +290,8 @@ static void judge_listening(struct action *action, uint32_t node)
     if (hba_address_parse(host, &wanted) && strcmp(host, facts->server_address) != 0 &&
         !may_listen_on(listening, &wanted)) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, EFFECT_UNFIT, node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNFIT, .code = "listen_address_missing"),
+                        node,
                         "listen_addresses lacks the replication address %.46s, so standbys could not"
                         " follow this node",
                         host),
@@ -302,8 +308,10 @@ void access_judge(struct action *action)
             continue;
         }
         if (hba_refuses(&facts->hba, HBA_CONTROLLER, facts->controller_address, has_tls(facts))) {
-            suggest_rule(finding_add(action, FINDING_WARNING, EFFECT_UNUSABLE | EFFECT_NO_LOGIN, node,
-                                     "pg_hba.conf will refuse controller %s after the next reload",
+            suggest_rule(finding_add(action,
+                                     FINDING(FINDING_WARNING, EFFECT_UNUSABLE | EFFECT_NO_LOGIN,
+                                             .code = "hba_refuses_controller"),
+                                     node, "pg_hba.conf will refuse controller %s after the next reload",
                                      action->executor->options.controller),
                          settings->login_dbname, settings->login_user, facts->controller_address);
         }

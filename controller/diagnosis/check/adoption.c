@@ -32,7 +32,7 @@ void adoption_refuse_old_stamps(struct action *action)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if ((outdated & NODE_BIT(i)) != 0) {
             finding_set_fix(
-                finding_add(action, FINDING_ERROR, 0, i,
+                finding_add(action, FINDING(FINDING_ERROR, 0, .code = "stamp_outdated"), i,
                             "its pgregent.stamp is older than the primary's, so it may be a restored"
                             " backup of an abandoned timeline"),
                 "Re-clone it with pg_basebackup. If it has only ever followed this primary, run"
@@ -59,7 +59,7 @@ static void warn_of_login(struct action *action, uint32_t node)
     const char *host = node_replication_host(primary);
     if (conninfo_has_password(facts->settings[SETTING_PRIMARY_CONNINFO].value)) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, 0, node,
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "conninfo_has_password"), node,
                         "primary_conninfo contains a password, which PostgreSQL logs at each change"),
             "Move the password to a password file.");
     }
@@ -72,7 +72,7 @@ static void warn_of_login(struct action *action, uint32_t node)
         (!is_same_host || facts->sender_port != node_replication_port(primary))) {
         finding_set_fix(
             finding_add(
-                action, FINDING_WARNING, 0, node,
+                action, FINDING(FINDING_WARNING, 0, .code = "replication_address_differs"), node,
                 "it streams from %.70s:%u; apply will point it at %.70s:%u, and fail if it does not stream from there",
                 facts->sender_host, facts->sender_port, host, node_replication_port(primary)),
             "If replication has its own network, set nodes.replication_host in the specification.");
@@ -93,8 +93,7 @@ void adoption_announce(struct action *action, uint32_t node)
     const struct record *record = &action->record;
     const struct facts *facts = &action->inspection->nodes[node];
     char slot[64] = "", standby[64], lost[TEXT_SIZE / 2];
-    struct finding *finding =
-        finding_add(action, FINDING_OK, 0, node, "adopting the cluster changes settings");
+    struct finding *finding = finding_add(action, PASSED, node, "adopting the cluster changes settings");
     FILE *out = fmemopen(finding->mend, sizeof finding->mend - 1, "w");
     assert(out != NULL);
     (void)fprintf(out, "pgregent.stamp from 'none' to a value that identifies these controllers\n");
@@ -126,10 +125,10 @@ void adoption_announce(struct action *action, uint32_t node)
     if (conninfo_lost(facts->settings[SETTING_PRIMARY_CONNINFO].value,
                       action->notes->settings[SETTING_PRIMARY_CONNINFO].wanted, lost,
                       sizeof lost)[0] != '\0') {
-        finding_set_fix(
-            finding_add(action, FINDING_WARNING, 0, node, "its primary_conninfo will be without %s", lost),
-            "Put the password into the file replication.passfile, and certificates into"
-            " ~postgres/.postgresql, on every node.");
+        finding_set_fix(finding_add(action, FINDING(FINDING_WARNING, 0, .code = "conninfo_loses_options"),
+                                    node, "its primary_conninfo will be without %s", lost),
+                        "Put the password into the file replication.passfile, and certificates into"
+                        " ~postgres/.postgresql, on every node.");
     }
     warn_of_login(action, node);
 }

@@ -38,24 +38,27 @@ static void judge_identity(struct action *action, uint32_t node)
     const struct record *record = &action->record;
     const struct facts *nodes = action->inspection->nodes;
     if (nodes[node].system_identifier != find_original(nodes)->system_identifier) {
-        finding_set_fix(finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE, node,
-                                    "it is not a copy of the other nodes: system identifiers differ"),
-                        "Correct its address, or clone it with pg_basebackup.");
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_ERROR, EFFECT_UNUSABLE, .code = "system_identifier_differs"),
+                        node, "it is not a copy of the other nodes: system identifiers differ"),
+            "Correct its address, or clone it with pg_basebackup.");
     }
     for (uint32_t other = 0; other < node; other++) {
         const char *name = record->nodes[other].spec.name;
         char slot[64], other_slot[64];
         if (nodes[other].is_known && strcmp(nodes[node].started, nodes[other].started) == 0) {
-            finding_set_fix(finding_add(action, FINDING_ERROR, 0, node,
+            finding_set_fix(finding_add(action, FINDING(FINDING_ERROR, 0, .code = "duplicate_node"), node,
                                         "its address leads to the same server as that of %s", name),
                             "Correct its address in the specification.");
         }
         if ((record_needs_slots(record) || record->settings.slots_mode != SLOTS_OFF) &&
             strcmp(slot_format(record, node, slot, sizeof slot),
                    slot_format(record, other, other_slot, sizeof other_slot)) == 0) {
-            finding_set_fix(finding_add(action, record_needs_slots(record) ? FINDING_ERROR : FINDING_WARNING,
-                                        0, node,
-                                        "its replication slot would have the same name as that of %s", name),
+            finding_set_fix(finding_add(action,
+                                        FINDING(record_needs_slots(record) ? FINDING_ERROR : FINDING_WARNING,
+                                                0, .code = "slot_name_collision"),
+                                        node, "its replication slot would have the same name as that of %s",
+                                        name),
                             "Choose node names that differ in more than - and _.");
         }
     }
@@ -78,7 +81,7 @@ static void leave_out_former_primaries(struct action *action)
         if (nodes[i].is_known && !nodes[i].in_recovery && is_fenced(&nodes[i])) {
             nodes[i].is_known = nodes[i].is_read = false;
             finding_set_fix(
-                finding_add(action, FINDING_WARNING, 0, i,
+                finding_add(action, FINDING(FINDING_WARNING, 0, .code = "former_primary_fenced"), i,
                             "it is a fenced former primary, and was not compared with the other nodes"),
                 "Run \"pgregent status\" to see what its repair waits for.");
         }
@@ -107,7 +110,7 @@ static void judge_cluster(struct action *action)
     }
     if (n_primaries > 1 || (n_primaries == 0 && n_unknown == 0)) {
         finding_set_fix(
-            finding_add(action, FINDING_ERROR, 0, NO_NODE,
+            finding_add(action, FINDING(FINDING_ERROR, 0, .code = "not_one_primary"), NO_NODE,
                         "exactly one node must be the primary, but %u are out of recovery", n_primaries),
             n_primaries == 0 ? "Add the primary to the specification, or promote a standby."
                              : "Stop the nodes that should be standbys, and clone them with pg_basebackup.");
@@ -171,10 +174,21 @@ void run_check(struct action *action, int step)
 
 /* --- Hooks */
 
+static void add_hook_finding(struct action *action, const char *hook, struct finding_kind kind, int length,
+                             const char *text)
+{
+    struct finding *finding = finding_add(action, kind, NO_NODE, "hook %s: %.*s", hook, length, text);
+    (void)snprintf(finding->subject, sizeof finding->subject, "%s", hook);
+    if (kind.level == FINDING_ERROR) {
+        finding_set_fix(finding, "Fix what the hook reports. The controller's log has its full output.");
+    }
+}
+
 /* Each line of a failed hook is an error, unless it is marked as a warning. */
 static void add_hook_findings(struct action *action, const struct hook_result *result)
 {
-    static const char fix[] = "Fix what the hook reports. The controller's log has its full output.";
+    const struct finding_kind error = {FINDING_ERROR, 0, REASON_HOOK_CHECK_FAILED},
+                              warning = {FINDING_WARNING, EFFECT_SHOWN, .code = "hook_check_warning"};
     const int prefix = (int)strlen(WARNING_PREFIX);
     const char *line = hooks_output(action, result->name);
     unsigned n_errors = 0, n_warnings = 0;
@@ -182,23 +196,19 @@ static void add_hook_findings(struct action *action, const struct hook_result *r
         int length = (int)strcspn(line, "\n");
         if (strncmp(line, WARNING_PREFIX, (size_t)prefix) == 0) {
             if (n_warnings++ < HOOK_LINES_MAX) {
-                finding_add(action, FINDING_WARNING, EFFECT_SHOWN, NO_NODE, "hook %s: %.*s", result->name,
-                            length - prefix, line + prefix);
+                add_hook_finding(action, result->name, warning, length - prefix, line + prefix);
             }
         } else if (!result->done && length > 0 && n_errors++ < HOOK_LINES_MAX) {
-            finding_set_fix(
-                finding_add(action, FINDING_ERROR, 0, NO_NODE, "hook %s: %.*s", result->name, length, line),
-                fix);
+            add_hook_finding(action, result->name, error, length, line);
         }
         line += length;
     }
     if (result->done) {
-        finding_add(action, FINDING_OK, 0, NO_NODE, "hook %s passed its check", result->name);
+        finding_add(action, PASSED, NO_NODE, "hook %s passed its check", result->name);
     } else if (n_errors == 0) {
-        finding_set_fix(finding_add(action, FINDING_ERROR, 0, NO_NODE, "hook %s: %s", result->name,
-                                    result->exit_code < 0 ? "it timed out or could not be started"
-                                                          : "its check failed without a message"),
-                        fix);
+        add_hook_finding(action, result->name, error, TEXT_SIZE,
+                         result->exit_code < 0 ? "it timed out or could not be started"
+                                               : "its check failed without a message");
     }
 }
 
@@ -246,8 +256,9 @@ static void conclude_check(struct action *action, int code)
 {
     const struct inspection *it = action->inspection;
     if (code != ERR_OK) {
-        struct finding *finding = finding_add(action, FINDING_ERROR, 0, NO_NODE,
-                                              "the check was interrupted: %.200s", action->result.text);
+        struct finding *finding =
+            finding_add(action, FINDING(FINDING_ERROR, 0, .code = "check_interrupted"), NO_NODE,
+                        "the check was interrupted: %.200s", action->result.text);
         finding_set_fix(finding, "Run the command again.");
         finding->is_silent = true;
     }

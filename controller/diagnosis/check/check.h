@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "base/fields.h"
+#include "base/problem.h"
 #include "controller/core/core.h"
 
 struct executor;
@@ -38,11 +39,19 @@ struct finding {
     char what[TEXT_SIZE];
     char mend[2048];  /* The fix, mostly SQL for a superuser on that node. For a passing finding: details. */
     unsigned effects; /* enum finding_effect. Not part of the schema. */
+    char code[40];    /* Empty if it passed, or came from an earlier release. */
+    char subject[HOOK_NAME_SIZE];
 };
 extern const struct schema finding_schema;
 
 /* One line with the node, the cause and the fix. */
 char *finding_format(const struct finding *finding, const char *cluster, char *ret_text, size_t size);
+
+/* The same in parts. */
+void finding_to_problem(const struct finding *finding, const char *cluster, struct kept_problem *ret_problem);
+
+/* A new object, as in the answer of `check`. */
+json_t *finding_encode(const struct finding *finding);
 
 /* @findings are borrowed for the call, in the order of the nodes. */
 typedef void (*executor_check_cb)(void *data, const struct finding *findings, unsigned n_findings);

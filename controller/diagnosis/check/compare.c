@@ -91,18 +91,19 @@ static void compare_limit_with_primary(struct action *action, uint32_t node, enu
     long needed_later = number(value_of(action, primary, setting)->configured);
     struct finding *finding = NULL;
     if (running < needed) {
-        finding = finding_add(action, FINDING_WARNING, EFFECT_UNUSABLE, node,
-                              "%s is %ld, lower than %ld on primary %s, so PostgreSQL stops replay here",
-                              name, running, needed, name_of(action, primary));
+        finding =
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNUSABLE, .code = "limit_too_low"), node,
+                        "%s is %ld, lower than %ld on primary %s, so PostgreSQL stops replay here", name,
+                        running, needed, name_of(action, primary));
     } else if (configured < needed) {
-        finding = finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
+        finding = finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "limit_too_low"), node,
                               "%s will be %ld after a restart, lower than %ld on primary %s, so this standby"
                               " would not start",
                               name, configured, needed, name_of(action, primary));
     } else if (running < needed_later) {
         needed = needed_later;
         finding =
-            finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "limit_too_low"), node,
                         "%s is %ld, but will be %ld on primary %s after its restart, which stops replay here",
                         name, running, needed, name_of(action, primary));
     }
@@ -123,16 +124,18 @@ static void compare_limit_as_primary(struct action *action, uint32_t node, enum 
         const struct compared_value *value = value_of(action, other, setting);
         long others = number(other == action->record.primary ? value->configured : value->running);
         if (action->inspection->nodes[other].is_read && other != node && others < own) {
-            finding_set_fix(
-                finding_add(action, FINDING_WARNING,
-                            do_standbys_survive ? EFFECT_NO_SWITCHOVER_TO : effects_of_losing(action, other),
-                            node,
-                            "%s is %ld here but %ld on %s, which could not replay this node's WAL"
-                            " after a promotion",
-                            compared_names[setting], own, others, name_of(action, other)),
-                "Set %s to %ld on %s%s, or lower it on %s and restart that node.", compared_names[setting],
-                own, name_of(action, other), other == action->record.primary ? "" : " and restart it",
-                name_of(action, node));
+            finding_set_fix(finding_add(action,
+                                        FINDING(FINDING_WARNING,
+                                                do_standbys_survive ? EFFECT_NO_SWITCHOVER_TO
+                                                                    : effects_of_losing(action, other),
+                                                .code = "limit_too_high"),
+                                        node,
+                                        "%s is %ld here but %ld on %s, which could not replay this node's WAL"
+                                        " after a promotion",
+                                        compared_names[setting], own, others, name_of(action, other)),
+                            "Set %s to %ld on %s%s, or lower it on %s and restart that node.",
+                            compared_names[setting], own, name_of(action, other),
+                            other == action->record.primary ? "" : " and restart it", name_of(action, node));
         }
     }
 }
@@ -151,11 +154,11 @@ static void compare_equal(struct action *action, uint32_t node, enum compared se
     bool is_reloaded = setting == COMPARED_SSL || setting == COMPARED_OUTPUT_PLUGIN_LIBRARIES;
     struct finding *finding = NULL;
     if (strcmp(own->running, wanted->running) != 0) {
-        finding = finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
+        finding = finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "setting_differs"), node,
                               "%s is '%.70s' here but '%.70s' on primary %s", name, own->running,
                               wanted->running, name_of(action, primary));
     } else if (is_pending && !is_reloaded) {
-        finding = finding_add(action, FINDING_WARNING, 0, node,
+        finding = finding_add(action, FINDING(FINDING_WARNING, 0, .code = "setting_differs"), node,
                               "after a restart, %s will be '%.60s' here but '%.60s' on primary %s", name,
                               own->configured, wanted->configured, name_of(action, primary));
     }
@@ -183,7 +186,8 @@ static void compare_as_primary(struct action *action, uint32_t node)
     }
     if (archives(action, primary) && !archives(action, node)) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, EFFECT_SHOWN, node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "candidate_does_not_archive"),
+                        node,
                         "archive_mode is off or archive_command is empty, so WAL archiving would stop"
                         " if this node replaced %s",
                         name_of(action, primary)),
@@ -192,7 +196,7 @@ static void compare_as_primary(struct action *action, uint32_t node)
     if (is_on(value_of(action, node, COMPARED_READ_ONLY)->configured) &&
         !is_on(value_of(action, primary, COMPARED_READ_ONLY)->configured)) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, EFFECT_UNFIT, node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNFIT, .code = "candidate_read_only"), node,
                         "default_transaction_read_only is on, so this node would refuse writes after"
                         " a promotion"),
             "Remove the setting from postgresql.conf and reload. A standby is read-only without it.");
@@ -211,7 +215,8 @@ static void judge_archive_gap(struct action *action)
     }
     if (!has_agents && archives(action, primary) &&
         strcmp(value_of(action, primary, COMPARED_ARCHIVE_MODE)->running, "on") == 0) {
-        finding_set_fix(finding_add(action, FINDING_WARNING, 0, NO_NODE,
+        finding_set_fix(finding_add(action, FINDING(FINDING_WARNING, 0, .code = "archive_gap_possible"),
+                                    NO_NODE,
                                     "archive_mode is on and the nodes have no agents, so a failover can leave"
                                     " a gap in the WAL archive"),
                         "Set up pgregent-agent, or use archive_mode = always. See docs/archiving.md.");
@@ -231,7 +236,7 @@ static void count_synchronous_standbys(struct action *action)
         if (is_candidate(action, i) && left < record->settings.acks) {
             finding_set_fix(
                 finding_add(
-                    action, FINDING_WARNING, 0, NO_NODE,
+                    action, FINDING(FINDING_WARNING, 0, .code = REASON_NO_SPARE_STANDBY), NO_NODE,
                     "a failover to %s would leave too few synchronous standbys (%u of %u), so commits would"
                     " %s until the old primary rejoins",
                     name_of(action, i), left, record->settings.acks,
@@ -252,8 +257,9 @@ void compare_nodes(struct action *action)
             continue;
         }
         if (it->nodes[node].version / 10000 != primary->version / 10000) {
-            finding_set_fix(finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE, node,
-                                        "it runs PostgreSQL %u, but the primary runs %u",
+            finding_set_fix(finding_add(action,
+                                        FINDING(FINDING_ERROR, EFFECT_UNUSABLE, .code = "version_differs"),
+                                        node, "it runs PostgreSQL %u, but the primary runs %u",
                                         it->nodes[node].version / 10000, primary->version / 10000),
                             "Install the primary's major version and clone this node with pg_basebackup.");
         }
@@ -267,8 +273,7 @@ void compare_nodes(struct action *action)
             compare_as_primary(action, node);
         }
         if (it->n_findings == n_before) {
-            finding_add(action, FINDING_OK, 0, node,
-                        "its settings are compatible with those of the other nodes");
+            finding_add(action, PASSED, node, "its settings are compatible with those of the other nodes");
         }
     }
     count_synchronous_standbys(action);

@@ -2,6 +2,7 @@
 #ifndef CHECK_INSPECTION_H
 #define CHECK_INSPECTION_H
 
+#include "cluster/reasons.h"
 #include "controller/act/action/action.h"
 #include "controller/act/steps/settings.h"
 #include "controller/act/steps/slot_view.h"
@@ -75,9 +76,17 @@ void run_check(struct action *action, int step);
 
 /* --- findings.c */
 
+struct finding_kind {
+    enum finding_level level;
+    unsigned effects;
+    const char *code;
+};
+#define FINDING(...) ((struct finding_kind){__VA_ARGS__})
+#define PASSED       FINDING(FINDING_OK, 0, "")
+
 /* @node: a slot, or NO_NODE. The result is valid until the next finding is added. */
-struct finding *finding_add(struct action *action, enum finding_level level, unsigned effects, uint32_t node,
-                            const char *format, ...) __attribute__((format(printf, 5, 6)));
+struct finding *finding_add(struct action *action, struct finding_kind kind, uint32_t node,
+                            const char *format, ...) __attribute__((format(printf, 4, 5)));
 void finding_set_fix(struct finding *finding, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Appends @script to the fix, with the login role for '@' and the settings that it changes for '#'. */

@@ -100,11 +100,11 @@ static void add_answers(struct action *action, const struct requirement *table)
         bool applies = i >= PQnfields(action->answer) || PQntuples(action->answer) == 0 ||
                        !PQgetisnull(action->answer, 0, i);
         if (action_true(action, 0, i)) {
-            finding_add(action, FINDING_OK, 0, action->command.node, "%s", it->passed);
+            finding_add(action, PASSED, action->command.node, "%s", it->passed);
         } else if (applies) {
-            finding_add_script(
-                finding_add(action, it->level, it->effects, action->command.node, "%s", it->failed), action,
-                it->fix);
+            finding_add_script(finding_add(action, FINDING(it->level, it->effects, it->code),
+                                           action->command.node, "%s", it->failed),
+                               action, it->fix);
         }
     }
 }
@@ -135,9 +135,12 @@ static void add_failure(struct action *action)
     bool is_missing_database = strcmp(err->sqlstate, "3D000") == 0;
     bool is_denied = strcmp(err->sqlstate, "42501") == 0;
     bool is_refused = is_login || is_missing_database || is_denied;
-    struct finding *finding =
-        finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE | EFFECT_NO_LOGIN, action->command.node,
-                    "%s: %.200s", is_refused ? "login refused" : "no answer", err->message);
+    const unsigned effects = EFFECT_UNUSABLE | EFFECT_NO_LOGIN;
+    struct finding *finding = finding_add(
+        action,
+        is_refused ? FINDING(FINDING_ERROR, effects, .code = "login_refused")
+                   : FINDING(FINDING_ERROR, effects, .code = "node_silent"),
+        action->command.node, "%s: %.200s", is_refused ? "login refused" : "no answer", err->message);
     finding->is_silent = !is_refused;
     if (is_login && strstr(err->message, "pg_hba") != NULL) {
         finding_add_script(finding, action,
@@ -174,14 +177,15 @@ static void take_facts(struct action *action)
     (void)snprintf(facts->sender_host, sizeof facts->sender_host, "%s", action_text(action, 0, 10));
     facts->sender_port = (uint32_t)strtoul(action_text(action, 0, 11), NULL, 10);
     if (!stamp_parse(stamp, &facts->stamp) || is_foreign(action, &facts->stamp)) {
-        finding_set_fix(finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE, action->command.node,
+        finding_set_fix(finding_add(action, FINDING(FINDING_ERROR, EFFECT_UNUSABLE, .code = "foreign_stamp"),
+                                    action->command.node,
                                     "another controller group manages this node: pgregent.stamp is %.180s",
                                     stamp),
                         "If those controllers are gone for good, run \"pgregent apply --take-over GROUP\"."
                         " GROUP is the first part of the stamp.");
     } else if (is_of_another_cluster(action, &facts->stamp)) {
-        finding_set_fix(finding_add(action, FINDING_ERROR, EFFECT_UNUSABLE, action->command.node,
-                                    "it belongs to cluster %s", facts->stamp.cluster),
+        finding_set_fix(finding_add(action, FINDING(FINDING_ERROR, EFFECT_UNUSABLE, .code = "foreign_stamp"),
+                                    action->command.node, "it belongs to cluster %s", facts->stamp.cluster),
                         "Run \"pgregent forget %s --release\". If that cluster is no longer managed:"
                         " ALTER SYSTEM SET pgregent.stamp = 'none'; SELECT pg_reload_conf();",
                         facts->stamp.cluster);
@@ -192,7 +196,8 @@ static void take_overrides(struct action *action)
 {
     for (int row = 0; action->record.settings.acks > 0 && row < PQntuples(action->answer); row++) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, EFFECT_SHOWN, action->command.node,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "weak_durability"),
+                        action->command.node,
                         "synchronous_commit is %.20s for %.150s, so a failover can lose its commits",
                         action_text(action, row, 1), action_text(action, row, 0)),
             "%s", action_text(action, row, 2));

@@ -18,6 +18,7 @@ struct requirement {
     const char *condition;
     const char *passed, *failed;
     const char *fix; /* '@' stands for the controllers' role, '#' for the settings that it has to change. */
+    const char *code;
 };
 
 /* Each ends with a row without a condition. */

@@ -48,13 +48,13 @@ static void judge_logical_slots(struct action *action)
     }
     if (view_of(action, primary)->version < 170000) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, 0, primary,
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "logical_slot_not_carried"), primary,
                         "before PostgreSQL 17, a failover or switchover leaves logical slots behind: %s",
                         names),
             "Upgrade to PostgreSQL 17, or follow the procedure in docs/slots.md.");
     } else {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, 0, primary,
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "logical_slot_not_carried"), primary,
                         "a failover or switchover leaves logical slots without the failover option"
                         " behind: %s",
                         names),
@@ -67,11 +67,11 @@ static void judge_synchronization(struct action *action, uint32_t node)
 {
     const struct slot_view *view = view_of(action, node);
     if (view->syncs_slots && view->has_feedback && view->is_logical) {
-        finding_add(action, FINDING_OK, 0, node, "as a standby it synchronizes failover slots");
+        finding_add(action, PASSED, node, "as a standby it synchronizes failover slots");
         return;
     }
     finding_set_fix(
-        finding_add(action, FINDING_WARNING, 0, node,
+        finding_add(action, FINDING(FINDING_WARNING, 0, .code = "slot_sync_off"), node,
                     "as a standby it does not synchronize failover slots, which its promotion would lose"),
         "Set these in postgresql.conf: wal_level = logical, hot_standby_feedback = on,"
         " sync_replication_slots = on. Then %s.",
@@ -99,19 +99,18 @@ static void judge_grants(struct action *action, bool has_cdc)
     const struct slot_view *view = view_of(action, primary);
     struct finding *finding = NULL;
     if (view->may_set_list) {
-        finding_add(action, FINDING_OK, 0, primary,
-                    "the controllers' role can change synchronized_standby_slots");
+        finding_add(action, PASSED, primary, "the controllers' role can change synchronized_standby_slots");
     } else if (lists_a_standbys_own_slot(action)) {
-        finding = finding_add(action, FINDING_ERROR, 0, primary,
+        finding = finding_add(action, FINDING(FINDING_ERROR, 0, .code = "missing_privilege"), primary,
                               "synchronized_standby_slots names a slot that pgregent would rename, and the"
                               " controllers' role cannot change it");
     } else if (has_cdc) {
         finding =
-            finding_add(action, FINDING_WARNING, EFFECT_SHOWN, primary,
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "missing_privilege"), primary,
                         "the controllers' role cannot change synchronized_standby_slots, so logical consumers"
                         " may receive changes that a failover discards");
     } else {
-        finding = finding_add(action, FINDING_OK, 0, primary, "optional: failover slots need these grants");
+        finding = finding_add(action, PASSED, primary, "optional: failover slots need these grants");
     }
     if (finding != NULL) {
         finding_add_script(finding, action, grants);
@@ -124,7 +123,7 @@ static void judge_limits(struct action *action, uint32_t node, unsigned n_needed
     unsigned max_slots = view->n_slots + view->n_free;
     if (has_slots && max_slots < n_needed) {
         finding_set_fix(
-            finding_add(action, FINDING_WARNING, 0, node,
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "too_few_slots"), node,
                         "max_replication_slots is %u, but standbys, consumers and a clone need %u", max_slots,
                         n_needed),
             "ALTER SYSTEM SET max_replication_slots = %u; -- then restart the server", n_needed + 10);
@@ -133,10 +132,10 @@ static void judge_limits(struct action *action, uint32_t node, unsigned n_needed
         return;
     }
     finding_set_fix(
-        has_slots ? finding_add(action, FINDING_WARNING, 0, node,
+        has_slots ? finding_add(action, FINDING(FINDING_WARNING, 0, .code = "slot_wal_unlimited"), node,
                                 "max_slot_wal_keep_size is unlimited, so a consumer that is gone could"
                                 " fill the disk, as could any slot while the controllers are down")
-                  : finding_add(action, FINDING_OK, 0, node,
+                  : finding_add(action, PASSED, node,
                                 "optional: with max_slot_wal_keep_size, standbys get replication slots"),
         "ALTER SYSTEM SET max_slot_wal_keep_size = '10GB';" RELOAD);
 }
@@ -167,7 +166,7 @@ void slots_judge(struct action *action)
         if (view_of(action, i) != NULL && view_of(action, i)->syncs_slots &&
             record->nodes[i].spec.replicate_from[0] != '\0') {
             finding_set_fix(
-                finding_add(action, FINDING_WARNING, EFFECT_SHOWN, i,
+                finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "slot_sync_on_cascade"), i,
                             "a cascading standby cannot synchronize slots, so its copies would hold back"
                             " VACUUM for good"),
                 "Set sync_replication_slots = off on this node and reload.");

@@ -238,21 +238,11 @@ static json_t *show_differences(const struct core *core, const struct spec *spec
     return differences;
 }
 
-static json_t *show_finding(const struct finding *finding)
-{
-#define X(name, text) text,
-    static const char *const levels[] = {FINDING_LEVEL_MAP(X)};
-#undef X
-    return json_pack("{s:s, s:o, s:o, s:o}", "level", levels[finding->level], "node",
-                     SHOW_TEXT(finding->node), "what", SHOW_TEXT(finding->what), "mend",
-                     SHOW_TEXT(finding->mend));
-}
-
 static json_t *show_findings(const struct finding *findings, unsigned n)
 {
     json_t *list = json_array();
     for (unsigned i = 0; i < n; i++) {
-        (void)json_array_append_new(list, show_finding(&findings[i]));
+        (void)json_array_append_new(list, finding_encode(&findings[i]));
     }
     return list;
 }
@@ -416,7 +406,7 @@ static void on_checked(void *ctx, const struct finding *findings, unsigned n)
         struct finding finding = {.level = *spec->settings.forced == '\0' ? FINDING_ERROR : FINDING_WARNING,
                                   .mend = "Change the specification."};
         (void)snprintf(finding.what, sizeof finding.what, "%.255s", err.message);
-        (void)json_array_append_new(list, show_finding(&finding));
+        (void)json_array_append_new(list, finding_encode(&finding));
     }
     exchange->report = json_pack("{s:s, s:o}", "cluster", exchange->cluster, "findings", list);
     const struct api_source *source = &exchange->api->source;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/core/schema.h"
 #include "controller/core/status.h"
 
@@ -76,7 +77,9 @@ static void add_theirs(struct preflight *it, const char *controller, const struc
 static void add_silent(struct preflight *it, const char *controller)
 {
     struct finding finding = {.level = FINDING_WARNING,
-                              .mend = "Start pgregentd on that host, and run the check again."};
+                              .mend = "Start pgregentd on that host, and run the check again.",
+                              .code = "controller_silent"};
+    (void)snprintf(finding.subject, sizeof finding.subject, "%s", controller);
     (void)snprintf(finding.what, sizeof finding.what, "controller %s does not answer", controller);
     if (it->n_findings < it->n_allocated) {
         it->findings[it->n_findings++] = finding;
@@ -95,7 +98,9 @@ static void add_missing_data(struct preflight *it)
             struct finding *finding = &it->findings[it->n_findings++];
             *finding = (struct finding){
                 .level = FINDING_WARNING,
-                .mend = "Check its mounts and disks. If data is lost there, run \"pgregent node reclone\"."};
+                .mend = "Check its mounts and disks. If data is lost there, run \"pgregent node reclone\".",
+                .code = REASON_DATA_MISSING};
+            (void)memcpy(finding->subject, core->record.nodes[i].spec.name, sizeof finding->node);
             (void)memcpy(finding->node, core->record.nodes[i].spec.name, sizeof finding->node);
             (void)memcpy(finding->what, status.latest->observation.missing_data, sizeof finding->what);
         }
