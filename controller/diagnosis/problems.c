@@ -10,6 +10,7 @@
 #include "controller/core/hold.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/phase.h"
+#include "controller/diagnosis/problem_list.h"
 #include "controller/diagnosis/problems.h"
 #include "controller/diagnosis/quorum.h"
 
@@ -610,12 +611,12 @@ json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
         list_as_warning(&report);
     }
     for (unsigned i = 0; i < readiness->n_warnings; i++) {
-        problem(&report, LEVEL_WARNING, NULL, "%s", readiness->warnings[i]);
+        const struct readiness_warning *warning = &readiness->warnings[i];
+        json_t *list = report.problems[LEVEL_WARNING];
+        problem_list_add(list, REPORT_WARNING, *warning->node == '\0' ? NULL : warning->node,
+                         problem_borrow(&warning->problem));
+        report.last = json_array_get(list, json_array_size(list) - 1);
         list_as_warning(&report);
-        if (strstr(readiness->warnings[i], "HINT: ") == NULL &&
-            strstr(readiness->warnings[i], "Run ") == NULL) {
-            hint(&report, "Run \"pgregent check %s\" for the fix.", core->cluster);
-        }
     }
     for (int level = LEVEL_ERROR + 1; level < LEVEL_NR; level++) {
         (void)json_array_extend(report.problems[LEVEL_ERROR], report.problems[level]);

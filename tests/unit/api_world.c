@@ -46,8 +46,7 @@ static void readiness(void *data, const struct core *core, struct readiness *ret
     const struct world *world = data;
     *ret_readiness = world->readiness;
     if (*world->readiness.reason == '\0') {
-        ret_readiness->is_ready =
-            core_failover_ready(core, ret_readiness->reason, sizeof ret_readiness->reason);
+        readiness_ask_core(core, ret_readiness);
     }
 }
 

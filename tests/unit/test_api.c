@@ -203,8 +203,8 @@ static void test_readiness_is_the_same_everywhere(void **state)
 {
     struct world *world = *state;
     static const char metric[] = "pgregent_failover_ready{cluster=\"main\"} 0\n";
-    world->readiness =
-        (struct readiness){.reason = "pg2 lacks a grant", .n_warnings = 1, .warnings = {"fsync is off"}};
+    world->readiness = (struct readiness){
+        .reason = "pg2 lacks a grant", .n_warnings = 1, .warnings = {{.problem.message = "fsync is off"}}};
     expect_member(world, "GET " CLUSTER, "failover_ready/reason", "pg2 lacks a grant");
     expect_member(world, "GET " CLUSTER, "warnings", "[\"fsync is off\"]");
     expect_member(world, "GET " CLUSTER "/explain", "failover_ready/ready", "false");

@@ -3,37 +3,44 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "raftlog/raftlog.h"
 
-/* The place for one more warning. When there are too many, the last one says so. */
-static char *next_warning(struct readiness *readiness, const char *cluster)
+const char *const readiness_state_names[] = {"ready", "limited", "blocked"};
+
+/* When there are too many, the last one says so. */
+static void warn(struct readiness *readiness, const char *cluster, const char *node, struct problem problem)
 {
-    if (readiness->n_warnings < READINESS_WARNINGS_MAX) {
-        return readiness->warnings[readiness->n_warnings++];
-    }
-    (void)snprintf(readiness->warnings[READINESS_WARNINGS_MAX - 1], READINESS_TEXT_SIZE,
-                   "there are more problems. Run \"pgregent check %s\" to see them all.", cluster);
-    return NULL;
+    bool is_full = readiness->n_warnings == READINESS_WARNINGS_MAX;
+    readiness->n_warnings += !is_full;
+    struct readiness_warning *warning = &readiness->warnings[readiness->n_warnings - 1];
+    (void)snprintf(warning->node, sizeof warning->node, "%s", is_full ? "" : node);
+    problem_keep(&warning->problem,
+                 is_full ? PROBLEM(.code = "more_problems", .message = "there are more problems",
+                                   .hint = PHRASE("Run \"pgregent check %s\" to see them all.", cluster))
+                         : problem);
 }
 
-static void warn(struct readiness *readiness, const char *cluster, const char *text)
+void readiness_set_obstacle(struct readiness *readiness, enum readiness_state state, struct problem problem)
 {
-    char *warning = next_warning(readiness, cluster);
-    if (warning != NULL) {
-        (void)snprintf(warning, READINESS_TEXT_SIZE, "%s", text);
-    }
+    bool has_hint = problem.hint != NULL && problem.hint[0] != '\0';
+    readiness->is_ready = false;
+    readiness->state = state;
+    (void)snprintf(readiness->reason, sizeof readiness->reason, "%s%s%s", problem.message,
+                   has_hint ? ". " : "", has_hint ? problem.hint : "");
+    problem_keep(&readiness->obstacle, problem);
 }
 
-/* The first obstacle becomes the reason, and later ones become warnings. */
-static void report(struct readiness *readiness, const char *cluster, bool blocks, const char *text)
+/* The first obstacle becomes the reason, and later ones become warnings. So what blocks is judged first. */
+static void report(struct readiness *readiness, const char *cluster, enum readiness_state state,
+                   const char *node, struct problem problem)
 {
-    if (blocks && readiness->is_ready) {
-        readiness->is_ready = false;
-        (void)snprintf(readiness->reason, sizeof readiness->reason, "%s", text);
+    if (state != READINESS_READY && readiness->is_ready) {
+        readiness_set_obstacle(readiness, state, problem);
     } else {
-        warn(readiness, cluster, text);
+        warn(readiness, cluster, node, problem);
     }
 }
 
@@ -47,7 +54,8 @@ static bool is_beside_primary(const struct core *core, const char *address)
     return port == address + length + 2 * bracket && strncmp(address + bracket, host, length) == 0;
 }
 
-static void judge_quorum(const struct readiness_input *input, struct readiness *readiness)
+/* Returns true if there is a quorum that would be lost with the primary's host. That is the first warning then. */
+static bool judge_quorum(const struct readiness_input *input, struct readiness *readiness)
 {
     const struct raftlog_status *raft = input->raft;
     const struct core *core = input->core;
@@ -63,20 +71,30 @@ static void judge_quorum(const struct readiness_input *input, struct readiness *
     }
     unsigned majority = n_voters / 2 + 1;
     if (raft->leader_id == 0 || n_connected < majority) {
-        readiness->is_ready = false;
-        (void)snprintf(readiness->reason, sizeof readiness->reason,
-                       "the controllers have no %s: %u of %u are connected, and %u are needed. Run \"pgregent"
-                       " controller list\", and start those that are down.",
-                       n_connected < majority ? "quorum" : "leader", n_connected, n_voters, majority);
-    } else if (has_primary && n_elsewhere < majority) {
-        char text[TEXT_SIZE];
-        (void)snprintf(
-            text, sizeof text,
-            "the controllers would lose their quorum with the host of primary %s, and could not fail"
-            " over then. Run %u controllers on other hosts.",
-            core->record.nodes[core->record.primary].spec.name, majority);
-        warn(readiness, core->cluster, text);
+        readiness_set_obstacle(
+            readiness, READINESS_BLOCKED,
+            PROBLEM(.code = n_connected < majority ? REASON_NO_QUORUM : REASON_NO_LEADER,
+                    .message =
+                        PHRASE("the controllers have no %s: %u of %u are connected, and %u are needed",
+                               n_connected < majority ? "quorum" : "leader", n_connected, n_voters, majority),
+                    .hint = "Run \"pgregent controller list\", and start those that are down."));
+        return false;
     }
+    if (!has_primary || n_elsewhere >= majority) {
+        return false;
+    }
+    const char *primary = core->record.nodes[core->record.primary].spec.name;
+    warn(
+        readiness, core->cluster, "",
+        PROBLEM(.code = REASON_QUORUM_BESIDE_PRIMARY, .subject = primary,
+                .message =
+                    PHRASE("the controllers would lose their quorum with the host of primary %s", primary),
+                .detail =
+                    "If that whole host fails, nothing fails over. A failure of PostgreSQL alone leaves the quorum.",
+                .hint = n_connected < n_voters
+                            ? "Run \"pgregent controller list\", and start those that are down."
+                            : PHRASE("Run %u controllers on other hosts.", majority)));
+    return true;
 }
 
 /* --- Nodes */
@@ -87,20 +105,47 @@ static nodeset node_of(const struct core *core, const struct finding *finding)
     return node == NO_NODE ? 0 : NODE_BIT(node) & recheck_nodes(core);
 }
 
-static void judge_nodes(const struct readiness_input *input, struct readiness *readiness)
+static void add_finding(struct readiness *readiness, const char *cluster, enum readiness_state state,
+                        const struct finding *finding)
+{
+    struct kept_problem problem;
+    bool was_ready = readiness->is_ready;
+    finding_to_problem(finding, cluster, &problem);
+    report(readiness, cluster, state, finding->node, problem_borrow(&problem));
+    if (was_ready && !readiness->is_ready) {
+        (void)finding_format(finding, cluster, readiness->reason, sizeof readiness->reason);
+    }
+}
+
+/* Could a failover do without the standbys that cannot be frozen? Returns the finding that it has reported, or NULL. */
+static const struct finding *judge_unusable(const struct readiness_input *input, struct readiness *readiness)
 {
     const struct core *core = input->core;
-    const struct rule *rule = record_newest_rule(&core->record);
+    const struct finding *first = NULL;
     nodeset primary = NODE_BIT(core->record.primary), unusable = 0;
     for (unsigned i = 0; i < input->nodes.n; i++) {
         const struct finding *finding = &input->nodes.list[i];
         unusable |= (finding->effects & EFFECT_NO_FREEZE) != 0 ? node_of(core, finding) & ~primary : 0;
+        first = first == NULL && unusable != 0 ? finding : first;
     }
     char text[READINESS_TEXT_SIZE];
-    bool are_needed = unusable != 0 && !core_failover_ready_without(core, unusable, text, sizeof text);
-    if (readiness->is_ready && unusable != 0 && !are_needed) {
-        (void)memcpy(readiness->reason, text, sizeof text);
+    if (!readiness->is_ready || first == NULL) {
+        return NULL;
     }
+    if (core_failover_ready_without(core, unusable, text, sizeof text)) {
+        (void)memcpy(readiness->reason, text, sizeof text);
+        return NULL;
+    }
+    add_finding(readiness, core->cluster, READINESS_BLOCKED, first);
+    return first;
+}
+
+static void judge_nodes(const struct readiness_input *input, const struct finding *reported,
+                        struct readiness *readiness)
+{
+    const struct core *core = input->core;
+    const struct rule *rule = record_newest_rule(&core->record);
+    const nodeset primary = NODE_BIT(core->record.primary);
     /* A synchronous candidate may have the only copy of a commit, and an unfit one may be unable to pass it on. */
     nodeset candidates = core_candidates(core), spare = 0, listed = rule == NULL ? 0 : rule_members(rule);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -111,13 +156,11 @@ static void judge_nodes(const struct readiness_input *input, struct readiness *r
     for (unsigned i = 0; i < input->nodes.n; i++) {
         const struct finding *finding = &input->nodes.list[i];
         nodeset node = node_of(core, finding);
-        bool blocks = ((finding->effects & EFFECT_NO_FAILOVER_TO) != 0 && (node & candidates) != 0) ||
-                      ((finding->effects & EFFECT_NO_FREEZE) != 0 && (node & unusable) != 0 && are_needed) ||
+        bool limits = ((finding->effects & EFFECT_NO_FAILOVER_TO) != 0 && (node & candidates) != 0) ||
                       ((finding->effects & EFFECT_NOT_DURABLE) != 0 && (node & holders) != 0);
         bool is_current = node != 0 || finding->node[0] == '\0';
-        if (is_current && (finding->effects != 0 || finding->level == FINDING_ERROR)) {
-            report(readiness, core->cluster, blocks,
-                   finding_format(finding, core->cluster, text, sizeof text));
+        if (finding != reported && is_current && (finding->effects != 0 || finding->level == FINDING_ERROR)) {
+            add_finding(readiness, core->cluster, limits ? READINESS_LIMITED : READINESS_READY, finding);
         }
     }
 }
@@ -132,10 +175,11 @@ static void judge_freezes(const struct core *core, struct readiness *readiness)
     const char *name = core->record.nodes[node].spec.name;
     size_t used = strlen(readiness->reason);
     if (fitness->cannot_freeze) {
-        readiness->is_ready = false;
-        (void)snprintf(readiness->reason, sizeof readiness->reason,
-                       "a failover needs %s, but %s. Fix that, or start another standby.", name,
-                       fitness->obstacle);
+        readiness_set_obstacle(
+            readiness, READINESS_BLOCKED,
+            PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name,
+                    .message = PHRASE("a failover needs %s, but %s", name, fitness->obstacle),
+                    .hint = "Fix that, or start another standby."));
     } else if (fitness->replay_ms > FREEZE_QUICK_MS) {
         (void)snprintf(readiness->reason + used, sizeof readiness->reason - used,
                        "; a failover would wait for %s: %s", name, fitness->obstacle);
@@ -151,13 +195,14 @@ static void judge_synchronous_list(const struct core *core, struct readiness *re
     if (readiness->is_ready && record->settings.acks > 0 && status.verdict == VERDICT_UP &&
         status.latest != NULL && !status.latest->observation.in_recovery &&
         status.latest->observation.sync_names[0] == '\0') {
-        char text[TEXT_SIZE];
-        (void)snprintf(
-            text, sizeof text,
-            "%s: synchronous_standby_names is empty, so a failover could lose acknowledged commits."
-            " Run \"pgregent explain %s\".",
-            record->nodes[record->primary].spec.name, core->cluster);
-        report(readiness, core->cluster, true, text);
+        const char *name = record->nodes[record->primary].spec.name;
+        readiness_set_obstacle(
+            readiness, READINESS_LIMITED,
+            PROBLEM(.code = "weak_durability", .subject = name,
+                    .message = PHRASE(
+                        "%s: synchronous_standby_names is empty, so a failover could lose acknowledged commits",
+                        name),
+                    .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
 }
 
@@ -174,47 +219,84 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
     }
     unsigned left = nodeset_count(synchronous) - ((synchronous & candidates) != 0);
     if (readiness->is_ready && left < settings->acks) {
-        char text[TEXT_SIZE];
-        (void)snprintf(
-            text, sizeof text,
-            "a failover now would leave too few synchronous standbys (%u of %u), so commits would %s"
-            " until another standby streams. Start or add a standby.",
-            left, settings->acks, settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected");
-        warn(readiness, core->cluster, text);
+        warn(
+            readiness, core->cluster, "",
+            PROBLEM(.code = REASON_NO_SPARE_STANDBY,
+                    .message = PHRASE(
+                        "a failover now would leave too few synchronous standbys (%u of %u), so commits would %s"
+                        " until another standby streams",
+                        left, settings->acks,
+                        settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
+                    .hint = "Start or add a standby."));
     }
+}
+
+/* A hook's line has its own advice, and `check` would only repeat it. */
+void readiness_explain_hook(const struct finding *finding, struct kept_problem *ret_problem)
+{
+    const char *prefix = finding->level == FINDING_ERROR ? "a failover might not move the clients: " : "";
+    problem_keep(ret_problem,
+                 PROBLEM(finding->code, finding->subject, .message = PHRASE("%s%s", prefix, finding->what)));
 }
 
 static void judge_hooks(const struct readiness_input *input, struct readiness *readiness)
 {
     for (unsigned i = 0; i < input->hooks.n; i++) {
         const struct finding *finding = &input->hooks.list[i];
-        char text[READINESS_TEXT_SIZE];
-        bool has_failed = finding->level == FINDING_ERROR;
-        (void)snprintf(text, sizeof text, "%s%s", has_failed ? HOOK_FAILURE_PREFIX : "", finding->what);
-        report(readiness, input->core->cluster, has_failed, text);
+        struct kept_problem problem;
+        readiness_explain_hook(finding, &problem);
+        report(readiness, input->core->cluster,
+               finding->level == FINDING_ERROR ? READINESS_LIMITED : READINESS_READY, "",
+               problem_borrow(&problem));
+    }
+}
+
+static void judge_steady_cluster(const struct readiness_input *input, struct readiness *readiness)
+{
+    const struct core *core = input->core;
+    const struct finding *reported = input->is_checked ? judge_unusable(input, readiness) : NULL;
+    judge_freezes(core, readiness);
+    if (input->is_checked) {
+        judge_nodes(input, reported, readiness);
+    } else if (readiness->is_ready) {
+        readiness_set_obstacle(
+            readiness, READINESS_LIMITED,
+            PROBLEM(.code = "check_pending",
+                    .message = "the prerequisites are being checked; ask again in a moment"));
+    }
+    judge_hooks(input, readiness);
+    for (unsigned i = 0; i < input->n_peer_problems; i++) {
+        const struct peer_problem *peer = input->peer_problems[i];
+        report(readiness, core->cluster, peer->blocks ? READINESS_LIMITED : READINESS_READY, peer->node,
+               problem_borrow(&peer->problem));
+    }
+    judge_synchronous_list(core, readiness);
+    count_standbys_left(core, readiness);
+}
+
+void readiness_ask_core(const struct core *core, struct readiness *ret_readiness)
+{
+    *ret_readiness = (struct readiness){0};
+    ret_readiness->is_ready = core_failover_ready(core, ret_readiness->reason, sizeof ret_readiness->reason);
+    if (!ret_readiness->is_ready) {
+        ret_readiness->state = READINESS_BLOCKED;
+        problem_keep(&ret_readiness->obstacle, PROBLEM(.message = ret_readiness->reason));
     }
 }
 
 void readiness_judge(const struct readiness_input *input, struct readiness *ret_readiness)
 {
     const struct core *core = input->core;
-    ret_readiness->n_warnings = 0;
-    ret_readiness->is_ready = core_failover_ready(core, ret_readiness->reason, sizeof ret_readiness->reason);
-    judge_quorum(input, ret_readiness);
-    if (!core->record.adopted || record_is_unsettled(&core->record)) {
-        return;
+    readiness_ask_core(core, ret_readiness);
+    bool needs_host = judge_quorum(input, ret_readiness);
+    if (core->record.adopted && !record_is_unsettled(&core->record)) {
+        judge_steady_cluster(input, ret_readiness);
     }
-    if (input->is_checked) {
-        judge_nodes(input, ret_readiness);
-    } else if (ret_readiness->is_ready) {
-        report(ret_readiness, core->cluster, true,
-               "the prerequisites are being checked; ask again in a moment");
+    if (needs_host && ret_readiness->is_ready) {
+        size_t used = strlen(ret_readiness->reason);
+        ret_readiness->state = READINESS_LIMITED;
+        ret_readiness->obstacle = ret_readiness->warnings[0].problem;
+        (void)snprintf(ret_readiness->reason + used, sizeof ret_readiness->reason - used,
+                       "; but not if the whole host of %s fails", ret_readiness->obstacle.subject);
     }
-    judge_freezes(core, ret_readiness);
-    judge_hooks(input, ret_readiness);
-    for (unsigned i = 0; i < input->n_peer_problems; i++) {
-        report(ret_readiness, core->cluster, input->peer_problems[i]->blocks, input->peer_problems[i]->text);
-    }
-    judge_synchronous_list(core, ret_readiness);
-    count_standbys_left(core, ret_readiness);
 }

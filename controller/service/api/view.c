@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "controller/core/hold.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
 /* --- GET /v1/clusters/{cluster} */
@@ -93,13 +94,14 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
     if (source->readiness != NULL) {
         source->readiness(source->data, core, ret);
     } else {
-        ret->is_ready = core_failover_ready(core, ret->reason, sizeof ret->reason);
+        readiness_ask_core(core, ret);
     }
     struct raftlog_status raft;
     source->raft(source->data, &raft);
     if (ret->is_ready && raft.leader_id == 0) {
-        ret->is_ready = false;
-        (void)snprintf(ret->reason, sizeof ret->reason, "the controllers have no leader");
+        readiness_set_obstacle(
+            ret, READINESS_BLOCKED,
+            PROBLEM(.code = REASON_NO_LEADER, .message = "the controllers have no leader"));
     }
 }
 

@@ -146,7 +146,10 @@ static void get_readiness(void *data, const struct core *core, struct readiness 
 {
     const struct api_parts *parts = data;
     if (parts->membership->is_stopping) {
-        *ret_readiness = (struct readiness){.reason = "this controller is shutting down; ask another one"};
+        *ret_readiness = (struct readiness){0};
+        readiness_set_obstacle(ret_readiness, READINESS_BLOCKED,
+                               PROBLEM(.code = "controller_stopping",
+                                       .message = "this controller is shutting down; ask another one"));
     } else {
         monitor_readiness(parts->monitor, core, ret_readiness);
     }

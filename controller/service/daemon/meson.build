@@ -4,6 +4,6 @@ daemon_needs = [agents_dep, api_dep, archive_dep, config_dep, executor_dep, fitn
   journal_dep, raftlog_dep, path_dep, reads_dep, restart_dep, slots_dep]
 daemon = static_library('daemon', 'api_source.c', 'clusters.c', 'daemon.c', 'everywhere.c', 'formats.c', 'gate.c',
   'machine.c', 'memos.c', 'migration.c', 'monitor.c', 'peers.c', 'preflight.c', 'proposals.c', 'reconcilers.c',
-  'requests.c', 'revocations.c', 'story.c', 'upgrade.c', readiness_sources,
+  'requests.c', 'revocations.c', 'story.c', 'upgrade.c',
   c_args: '-DPGREGENT_VERSION="' + meson.project_version() + '"', dependencies: daemon_needs)
 daemon_dep = declare_dependency(link_with: daemon, dependencies: daemon_needs)

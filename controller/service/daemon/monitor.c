@@ -9,6 +9,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/problem_json.h"
+#include "cluster/reasons.h"
 #include "controller/act/executor/executor.h"
 
 enum {
@@ -93,21 +95,28 @@ static const struct finding *find_own_problem(const struct watch *watch, bool *r
 static void tell_peers(const struct watch *watch)
 {
     const struct monitor_options *options = &watch->monitor->options;
-    char text[READINESS_TEXT_SIZE] = "";
+    struct kept_problem kept = {0};
     bool blocks;
     const struct finding *finding = find_own_problem(watch, &blocks);
     if (finding != NULL && blocks) {
-        (void)snprintf(text, sizeof text, HOOK_FAILURE_PREFIX "%s", finding->what);
+        readiness_explain_hook(finding, &kept);
     } else if (finding != NULL) {
-        (void)snprintf(text, sizeof text, "controller %s cannot manage %s: %s. Run \"pgregent check %s\".",
-                       options->config->name, finding->node, finding->what, watch->cluster);
+        problem_keep(&kept, PROBLEM(.code = "controller_cannot_manage", .subject = options->config->name,
+                                    .message = PHRASE("controller %s cannot manage %s: %s",
+                                                      options->config->name, finding->node, finding->what),
+                                    .hint = PHRASE("Run \"pgregent check %s\".", watch->cluster)));
     }
+    char text[READINESS_TEXT_SIZE]; /* For earlier releases. */
+    (void)text_format(text, sizeof text, "%s%s%s", kept.message, kept.hint[0] == '\0' ? "" : ". ", kept.hint);
     struct raftlog_status raft;
     raftlog_status(options->membership->raftlog, &raft);
     for (unsigned i = 0; i < raft.n_peers; i++) {
         (void)peers_send(options->peers, raft.peers[i].member.id,
-                         json_pack("{s:s, s:s, s:b, s:o}", "kind", "check-report", "cluster", watch->cluster,
-                                   "blocks", blocks, "text", fields_encode_text(text, sizeof text)));
+                         json_pack("{s:s, s:s, s:b, s:o, s:s, s:o}", "kind", "check-report", "cluster",
+                                   watch->cluster, "blocks", blocks, "text",
+                                   fields_encode_text(text, sizeof text), "node",
+                                   finding == NULL ? "" : finding->node, "problem",
+                                   problem_encode(problem_borrow(&kept))));
     }
 }
 
@@ -127,7 +136,14 @@ void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json)
     report->from_id = from_id;
     report->at_ms = clock_now_ms();
     report->problem.blocks = json_is_true(json_object_get(json, "blocks"));
-    (void)snprintf(report->problem.text, sizeof report->problem.text, "%s", text);
+    const char *node = json_string_value(json_object_get(json, "node"));
+    (void)snprintf(report->problem.node, sizeof report->problem.node, "%s", node == NULL ? "" : node);
+    struct problem problem = problem_decode(json_object_get(json, "problem"));
+    if (problem.code[0] == '\0') { /* From an earlier release. */
+        problem = PROBLEM(.code = "controller_cannot_manage", .message = text);
+        problem.code = report->problem.blocks ? REASON_HOOK_CHECK_FAILED : problem.code;
+    }
+    problem_keep(&report->problem.problem, problem);
 }
 
 /* --- Results */
@@ -153,15 +169,16 @@ static void log_changes(const struct watch *watch, const struct problems *before
     char text[READINESS_TEXT_SIZE];
     for (unsigned i = 0; i < now->n; i++) {
         if (is_serious(&now->list[i]) && !has_finding(before, &now->list[i])) {
-            log_warning("check.failed", "cluster=%s msg=\"%s\"", watch->cluster,
-                        finding_format(&now->list[i], watch->cluster, text, sizeof text));
+            log_warning("check.failed", "cluster=%s reason_code=%s msg=\"%s\"", watch->cluster,
+                        now->list[i].code, finding_format(&now->list[i], watch->cluster, text, sizeof text));
         }
     }
     for (unsigned i = 0; i < before->n; i++) {
         const struct finding *finding = &before->list[i];
         if (is_serious(finding) && !has_finding(now, finding)) {
-            log_info("check.cleared", "cluster=%s msg=\"no longer found: %s%s%s\"", watch->cluster,
-                     finding->node, finding->node[0] == '\0' ? "" : ": ", finding->what);
+            log_info("check.cleared", "cluster=%s reason_code=%s msg=\"no longer found: %s%s%s\"",
+                     watch->cluster, finding->code, finding->node, finding->node[0] == '\0' ? "" : ": ",
+                     finding->what);
         }
     }
 }
@@ -406,7 +423,7 @@ void monitor_readiness(const struct monitor *monitor, const struct core *core,
         input.hooks = watch->hooks.problems;
         for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {
             const struct report *report = &watch->reports[i];
-            if (report->problem.text[0] != '\0' && now_ms - report->at_ms < STALE_MS &&
+            if (report->problem.problem.message[0] != '\0' && now_ms - report->at_ms < STALE_MS &&
                 is_connected(&raft, report->from_id)) {
                 peer_problems[input.n_peer_problems++] = &report->problem;
             }
