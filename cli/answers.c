@@ -1,6 +1,7 @@
 /* The parts of the API's answers that several commands read or show. */
 #include <string.h>
 
+#include "base/problem_json.h"
 #include "cli/cli.h"
 
 bool controller_is_up(const json_t *controller)
@@ -21,6 +22,12 @@ bool primary_is_up(const json_t *cluster)
     return false;
 }
 
+struct problem problem_beside(const json_t *object, const char *name)
+{
+    const json_t *parts = json_object_get(object, "problem");
+    return json_is_object(parts) ? problem_decode(parts) : PROBLEM("", "", text_of(object, name), "", "");
+}
+
 void show_readiness(const json_t *answer)
 {
     const json_t *readiness = json_object_get(answer, "failover_ready");
@@ -35,13 +42,12 @@ void show_readiness(const json_t *answer)
     }
     /* The pause is listed as a problem of its own, where the operator's text cannot pass for a hint. */
     bool is_paused = json_is_object(json_object_get(answer, "pause")) && strstr(reason, "paused") != NULL;
-    say_lines(stdout, is_paused ? "the cluster is paused" : reason, true);
+    say_lines(stdout, is_paused ? "the cluster is paused" : reason);
 }
 
 void show_problem(FILE *out, const json_t *problem)
 {
-    say_problem(out, text_of(problem, "level"), text_of(problem, "message"), text_of(problem, "detail"),
-                text_of(problem, "hint"));
+    say_problem(out, text_of(problem, "level"), problem_decode(problem));
 }
 
 void show_impact(FILE *out, const json_t *dry_run)
@@ -56,17 +62,12 @@ void show_impact(FILE *out, const json_t *dry_run)
 
 void show_remark(const json_t *answer)
 {
-    static const char *const prefixes[] = {"version ", "recovery "};
-    const char *message = text_of(answer, "message"), *remark = "";
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        remark =
-            strncmp(message, prefixes[i], strlen(prefixes[i])) == 0 ? message + strlen(prefixes[i]) : remark;
-    }
-    remark += strspn(remark, "0123456789");
-    remark += strspn(remark, ":;. ");
-    remark += strncmp(remark, "warning: ", strlen("warning: ")) == 0 ? strlen("warning: ") : 0;
-    if (*remark != '\0') {
-        say_problem(stderr, "warning", remark, "", "");
+    const json_t *warning = json_object_get(answer, "warning");
+    if (json_is_object(warning)) {
+        say_problem(stderr, "warning", problem_decode(warning));
+    } else if (warning == NULL && json_object_get(answer, "recovery") != NULL) {
+        /* Release 0.2.0 has its warning, if any, inside the message. */
+        say_in(stderr, COLOR_NONE, "the leader answers: %s\n", text_of(answer, "message"));
     }
 }
 
@@ -108,12 +109,4 @@ void show_progress(FILE *out, const json_t *node)
                left_s < 120 ? "s" : "min");
     }
     say_in(out, COLOR_NONE, "\n");
-}
-
-void say_loss(FILE *out, const char *loss)
-{
-    /* Release 0.1.0 starts with the part that it can count, even if that is nothing. */
-    say_in(out, COLOR_NONE, "%s",
-           strncmp(loss, "0 bytes", strlen("0 bytes")) == 0 ? "an unknown amount: " : "");
-    say_lines(out, loss, true);
 }

@@ -150,9 +150,11 @@ static void warn_of_strays(const json_t *cluster)
         if (problem != NULL && strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0) {
             char message[256];
             (void)snprintf(message, sizeof message, "%s %s", text_of(node, "name"), problem);
-            say_problem(stderr, "warning", message,
-                        "pgregent can no longer tell whether it has diverged from the primary.",
-                        "Re-create it with pg_basebackup before you use it again.");
+            say_problem(
+                stderr, "warning",
+                PROBLEM(.message = message,
+                        .detail = "pgregent can no longer tell whether it has diverged from the primary.",
+                        .hint = "Re-create it with pg_basebackup before you use it again."));
         }
     }
 }
@@ -190,17 +192,19 @@ int run_pause(struct cli *cli)
                *duration = cli->options[OPTION_FOR];
     char target[1024];
     if (reason == NULL) {
-        return complain(
-            EXIT_USAGE,
-            "--reason TEXT is missing\nHINT: Say why; \"pgregent status\" shows it to other operators.");
+        return complain_of(EXIT_USAGE,
+                           PROBLEM(.message = "--reason TEXT is missing",
+                                   .hint = "Say why; \"pgregent status\" shows it to other operators."));
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/pause", cluster);
     target_add(target, sizeof target, "reason", reason);
     target_add_duration(target, sizeof target, "for", duration);
-    return change(
-        cli, target,
-        "%s is paused%s%s: nothing fails over or is repaired\n  HINT: Run \"pgregent resume %s\" to end the pause.",
-        cluster, duration == NULL ? "" : " for ", duration == NULL ? "" : duration, cluster);
+    int exit_code = change(cli, target, "%s is paused%s%s: nothing fails over or is repaired", cluster,
+                           duration == NULL ? "" : " for ", duration == NULL ? "" : duration);
+    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
+        say_hint(stdout, "Run \"pgregent resume %s\" to end the pause.", cluster);
+    }
+    return exit_code;
 }
 
 int run_resume(struct cli *cli)
@@ -259,9 +263,10 @@ int run_node(struct cli *cli)
         }
     }
     if (verb == NULL) {
-        return complain(EXIT_USAGE, "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE%s",
-                        cli->options[OPTION_UNDO] == NULL ? ""
-                                                          : "\nDETAIL: Only drain has the option --undo.");
+        return complain_of(
+            EXIT_USAGE,
+            PROBLEM(.message = "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE",
+                    .detail = cli->options[OPTION_UNDO] == NULL ? "" : "Only drain has the option --undo."));
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cluster, node, verb->verb);
     target_add(target, sizeof target, "undo", verb->is_undo ? "true" : NULL);
@@ -310,11 +315,16 @@ static void show_group(const json_t *answer)
     }
     table_print(table, "");
     if (json_array_size(controllers) == 0) {
-        say("this controller is in no group: it waits to be added\n"
-            "  HINT: Run \"pgregent controller add\" on the group, or \"pgregentd --bootstrap\" to form a new one.\n");
+        say("this controller is in no group: it waits to be added\n");
+        say_hint(
+            stdout,
+            "Run \"pgregent controller add\" on the group, or \"pgregentd --bootstrap\" to form a new one.");
     } else if (*text_of(answer, "leader") == '\0') {
-        say_problem(stdout, "error", "there is no leader, so nothing can fail over", "",
-                    "Start pgregentd on the controllers that are not up. A majority must be running.");
+        say_problem(
+            stdout, "error",
+            PROBLEM(.message = "there is no leader, so nothing can fail over",
+                    .hint =
+                        "Start pgregentd on the controllers that are not up. A majority must be running."));
     } else if (format != 0 && format < newest) {
         say("the group still uses format %lld; newer features work when every controller is upgraded\n",
             (long long)format);

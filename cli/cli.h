@@ -100,8 +100,14 @@ struct reply {
     bool may_be_done;   /* A change was sent, and no answer came. */
     json_t *json;       /* Owned; NULL unless the answer was JSON. */
     char message[1152]; /* What went wrong: "10.0.0.11:7432: connection refused" */
-    char hint[256];     /* What to do about it; may be empty. */
+    /* The other parts of that problem; each may be empty. */
+    char reason_code[40], subject[64], detail[PHRASE_SIZE], hint[PHRASE_SIZE];
 };
+
+/* Borrows from @reply. */
+struct problem reply_problem(const struct reply *reply);
+/* Is this an error of the API, from release 0.1.0 or 0.2.0? */
+bool lacks_reason_code(const json_t *refusal);
 
 /* Ask the controllers in turn until one answers. @body NULL: GET, else POST. What may have been done is not
  * asked for again elsewhere. */
@@ -142,15 +148,20 @@ enum color { COLOR_NONE, COLOR_BOLD, COLOR_GREEN, COLOR_YELLOW, COLOR_RED };
 
 void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void say_in(FILE *out, enum color color, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Ends the current line with @text, and indents further lines. @has_labels: DETAIL and HINT start a line. */
-void say_lines(FILE *out, const char *text, bool has_labels);
-/* "  HINT: text", unless @text is empty. */
-void say_labeled(FILE *out, const char *label, const char *text);
-void say_problem(FILE *out, const char *level, const char *message, const char *detail, const char *hint);
-/* "pgregent: " and the message on standard error. Returns @code. */
-int complain(enum exit_code code, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The same with all parts of a problem. */
+/* Ends the current line with @text, and indents further lines. */
+void say_lines(FILE *out, const char *text);
+/* An indented line with the label of a hint. */
+void say_hint(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Ends the current line with the message. The detail and the hint follow, each under its label. */
+void say_parts(FILE *out, struct problem problem);
+/* The same for a line that is itself indented to @column. */
+void say_parts_at(FILE *out, int column, struct problem problem);
+/* "warning: " and the parts. */
+void say_problem(FILE *out, const char *level, struct problem problem);
+/* "pgregent: " and the parts on standard error. Returns @code. */
 int complain_of(enum exit_code code, struct problem problem);
+/* The same with only a message. */
+int complain(enum exit_code code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 void put_escaped(FILE *out, const char *text, bool keeps_lines);
 void color_begin(FILE *out, enum color color);
@@ -161,6 +172,8 @@ void print_json(const json_t *json);
 void print_json_as(const json_t *json, size_t flags);
 /* With --output json the answer is the output; true: that has been done. */
 bool print_answer(const struct cli *cli, const json_t *answer);
+/* After a command has failed: its last complaint is the answer, unless it has printed another. Wrong usage is none. */
+void print_complaint(const struct cli *cli);
 
 /* --- table.c */
 
@@ -198,7 +211,9 @@ void suggest_wait(const struct cli *cli, const char *cluster);
 
 /* --- answers.c: pieces that several commands show */
 
-/* The leader accepts a change with "version 64" or "recovery 3". Prints what follows that, as a warning. */
+/* The member "problem" of @object. An earlier release has only the joined text in the member @name. */
+struct problem problem_beside(const json_t *object, const char *name);
+/* The warning with which the leader has accepted a change, if any. */
 void show_remark(const json_t *answer);
 void show_readiness(const json_t *answer);
 void show_problem(FILE *out, const json_t *problem);
@@ -206,7 +221,6 @@ void show_problem(FILE *out, const json_t *problem);
 void show_impact(FILE *out, const json_t *dry_run);
 /* "pg3: clone: copying, 1.2 GB of 4.0 GB (30%), 50.0 MB/s, 56 s left", if @node reports any. */
 void show_progress(FILE *out, const json_t *node);
-void say_loss(FILE *out, const char *loss);
 /* discarded.c. @omits_empty: say nothing of a node that had no commits beyond the fork. */
 void show_discarded_writes(const json_t *recovery, bool omits_empty);
 bool controller_is_up(const json_t *controller);

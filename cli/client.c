@@ -7,8 +7,10 @@
 
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/problem_json.h"
 #include "base/units.h"
 #include "cli/cli.h"
+#include "cluster/reasons.h"
 
 enum {
     CONNECT_TIMEOUT_MS = 2000, /* Then the next controller is asked. */
@@ -103,56 +105,94 @@ static int exit_code_of(long status)
     }
 }
 
+static void set_problem(struct reply *reply, struct problem problem)
+{
+    struct kept_problem kept;
+    problem_keep(&kept, problem);
+    (void)snprintf(reply->message, sizeof reply->message, "%s", problem.message); /* It has more room. */
+    (void)snprintf(reply->reason_code, sizeof reply->reason_code, "%s", kept.code);
+    (void)snprintf(reply->subject, sizeof reply->subject, "%s", kept.subject);
+    (void)snprintf(reply->detail, sizeof reply->detail, "%s", kept.detail);
+    (void)snprintf(reply->hint, sizeof reply->hint, "%s", kept.hint);
+}
+
+struct problem reply_problem(const struct reply *reply)
+{
+    return PROBLEM(reply->reason_code, reply->subject, reply->message, reply->detail, reply->hint);
+}
+
+static const char *choose_hint(const struct cli *cli, long status, const json_t *refusal)
+{
+    const struct problem problem = problem_decode(refusal);
+    /* The command line sends only arguments that its own release knows. */
+    if (strcmp(problem.code, REASON_UNKNOWN_ARGUMENT) == 0) {
+        return "A controller runs an older release that lacks this option. Upgrade the controllers first.";
+    }
+    if (*problem.hint != '\0') {
+        return problem.hint;
+    }
+    if (status == 400 && lacks_reason_code(refusal) && cli->options[OPTION_FILE] == NULL) {
+        return "A controller runs an older release. If that lacks an option, upgrade the controllers first.";
+    }
+    return status == 409 ? "Nothing was changed. Run \"pgregent status\" to see the current state." : "";
+}
+
+bool lacks_reason_code(const json_t *refusal)
+{
+    return json_object_get(refusal, "code") != NULL && json_object_get(refusal, "reason_code") == NULL;
+}
+
 static void take_answer(const struct cli *cli, long status, const struct buffer *buffer,
                         struct reply *ret_reply)
 {
+    const char *endpoint = cli->endpoints[cli->endpoint];
     ret_reply->exit_code = exit_code_of(status);
     ret_reply->status = (int)status;
     ret_reply->json = buffer->bytes == NULL ? NULL : json_loadb(buffer->bytes, buffer->length, 0, NULL);
     if (status == 200 && ret_reply->json == NULL) {
         ret_reply->exit_code = EXIT_UNKNOWN;
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: its answer is not JSON",
-                       cli->endpoints[cli->endpoint]);
-        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
-                       "Check that this is the API address of a controller, then run \"pgregent status\".");
+        set_problem(
+            ret_reply,
+            PROBLEM(.code = "answer_unreadable", .subject = endpoint,
+                    .message = PHRASE("%s: its answer is not JSON", endpoint),
+                    .hint =
+                        "Check that this is the API address of a controller, then run \"pgregent status\"."));
     }
     if (status == 200) {
         return;
     }
-    const char *message = text_of(ret_reply->json, "message"), *node = text_of(ret_reply->json, "node");
-    if (*message == '\0') {
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: HTTP status %ld",
-                       cli->endpoints[cli->endpoint], status);
-    } else {
-        /* A finding keeps the prefix that it has in `check`. */
-        node = cli->options[OPTION_FILE] == NULL && strstr(message, node) != NULL ? "" : node;
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s%s%s", node,
-                       *node == '\0' ? "" : ": ", message);
-    }
-    (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s", text_of(ret_reply->json, "hint"));
-    /* The command line sends only arguments that its own release knows. */
-    if (status == 400 && strncmp(message, "unknown argument", strlen("unknown argument")) == 0) {
-        (void)snprintf(
-            ret_reply->hint, sizeof ret_reply->hint,
-            "A controller runs an older release that lacks this option. Upgrade the controllers first.");
-    }
-    if (status == 409 && *ret_reply->hint == '\0' && strstr(message, "HINT: ") == NULL &&
-        strstr(message, "pgregent ") == NULL) {
-        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint,
-                       "Nothing was changed. Run \"pgregent status\" to see the current state.");
-    }
+    struct problem problem = problem_decode(ret_reply->json);
+    const char *node = text_of(ret_reply->json, "node");
+    /* A finding keeps the prefix that it has in `check`. */
+    node = cli->options[OPTION_FILE] == NULL && strstr(problem.message, node) != NULL ? "" : node;
+    problem =
+        *problem.message == '\0'
+            ? PROBLEM(.code = "answer_unreadable", .subject = endpoint,
+                      .message = PHRASE("%s: HTTP status %ld", endpoint, status))
+            : PROBLEM(problem.code, problem.subject,
+                      TEXT("%s%s%s", node, *node == '\0' ? "" : ": ", problem.message), problem.detail, NULL);
+    problem.hint = choose_hint(cli, status, ret_reply->json);
+    set_problem(ret_reply, problem);
 }
 
-static const char *suggest_remedy(CURLcode code, bool may_be_done)
+/* All but the subject and the message. */
+static struct problem classify_failure(CURLcode code, bool may_be_done)
 {
     if (may_be_done) {
-        return "The change may have been made. Run \"pgregent status\" before you try again.";
+        return PROBLEM(.code = "answer_lost",
+                       .hint =
+                           "The change may have been made. Run \"pgregent status\" before you try again.");
     }
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CERTPROBLEM ||
         code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CONNECT_ERROR || code == CURLE_RECV_ERROR) {
-        return "Check --ca, --cert and --key, or the same settings in ~/.config/pgregent.yaml.";
+        return PROBLEM(.code = "tls_failed",
+                       .hint =
+                           "Check --ca, --cert and --key, or the same settings in ~/.config/pgregent.yaml.");
     }
-    return "No controller answered. Check that pgregentd is running, and that --endpoints lists its API address.";
+    return PROBLEM(
+            .code = "no_controller_answers",
+            .hint =
+                "No controller answered. Check that pgregentd is running, and that --endpoints lists its API address.");
 }
 
 /* true: nothing was asked, or nothing was done: the next controller may know more. */
@@ -191,12 +231,13 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
     } else {
         ret_reply->exit_code = EXIT_UNKNOWN;
         ret_reply->may_be_done = body != NULL && connected_us > 0;
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "%s: %s", endpoint,
-                       code == CURLE_ABORTED_BY_CALLBACK ? "no answer"
-                       : *reason == '\0'                 ? curl_easy_strerror(code)
-                                                         : reason);
-        (void)snprintf(ret_reply->hint, sizeof ret_reply->hint, "%s",
-                       suggest_remedy(code, ret_reply->may_be_done));
+        struct problem problem = classify_failure(code, ret_reply->may_be_done);
+        problem.subject = endpoint;
+        problem.message = PHRASE("%s: %s", endpoint,
+                                 code == CURLE_ABORTED_BY_CALLBACK ? "no answer"
+                                 : *reason == '\0'                 ? curl_easy_strerror(code)
+                                                                   : reason);
+        set_problem(ret_reply, problem);
     }
     free(buffer.bytes);
     return !is_cancelled(cli) && (code == CURLE_OK ? status == 503 : !ret_reply->may_be_done);
@@ -215,10 +256,11 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
     struct reply old = {0}; /* Better than none. */
     *ret_reply = (struct reply){.exit_code = EXIT_USAGE};
     if (cli->n_endpoints == 0) {
-        (void)snprintf(ret_reply->message, sizeof ret_reply->message, "no controller address is configured");
-        (void)snprintf(
-            ret_reply->hint, sizeof ret_reply->hint,
-            "Pass --endpoints, set PGREGENT_ENDPOINTS, or add endpoints to ~/.config/pgregent.yaml.");
+        set_problem(
+            ret_reply,
+            PROBLEM(.code = "no_endpoints", .message = "no controller address is configured",
+                    .hint =
+                        "Pass --endpoints, set PGREGENT_ENDPOINTS, or add endpoints to ~/.config/pgregent.yaml."));
         return;
     }
     for (unsigned i = 0; i < cli->n_endpoints; i++) {
@@ -337,7 +379,5 @@ int tell_error(const struct cli *cli, const struct reply *reply)
         print_json(reply->json);
         return reply->exit_code;
     }
-    (void)complain(EXIT_FAILED, "%s%s%s", reply->message,
-                   *reply->hint == '\0' ? "" : "\nHINT: ", reply->hint);
-    return reply->exit_code;
+    return complain_of((enum exit_code)reply->exit_code, reply_problem(reply));
 }

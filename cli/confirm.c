@@ -26,8 +26,9 @@ int ask_to_continue(void)
     if (*line == '\0') {
         (void)fputc('\n', stderr);
     }
-    return complain(EXIT_REFUSED,
-                    "not confirmed; nothing was changed\nHINT: Pass --yes to skip the question.");
+    return complain_of(EXIT_REFUSED,
+                       PROBLEM(.code = "not_confirmed", .message = "not confirmed; nothing was changed",
+                               .hint = "Pass --yes to skip the question."));
 }
 
 int confirm(const struct cli *cli, const char *format, ...)

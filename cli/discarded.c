@@ -30,7 +30,7 @@ static void show_member(const json_t *report, const char *member, const char *la
 {
     if (*text_of(report, member) != '\0') {
         say("%-15s ", label);
-        say_lines(stdout, text_of(report, member), false);
+        say_lines(stdout, text_of(report, member));
     }
 }
 
@@ -50,7 +50,7 @@ void show_discarded_writes(const json_t *recovery, bool omits_empty)
             continue;
         }
         say("\nAfter %s %lld, ", text_of(recovery, "kind"), (long long)number_of(recovery, "id"));
-        say_lines(stdout, text_of(report, "summary"), false);
+        say_lines(stdout, text_of(report, "summary"));
         if (!has_details(report)) {
             continue;
         }

@@ -18,11 +18,12 @@ static void show_event(struct follower *follower, const json_t *event)
         print_json_as(event, JSON_COMPACT);
     } else if (is_missed) {
         say("%s  ", text_of(event, "time"));
-        say_problem(stdout, "warning", "some events were missed; the present state follows", "",
-                    "\"pgregent events\" lists those that the controllers still have.");
+        say_problem(stdout, "warning",
+                    PROBLEM(.message = "some events were missed; the present state follows",
+                            .hint = "\"pgregent events\" lists those that the controllers still have."));
     } else {
         say("%s  %s  ", text_of(event, "time"), text_of(event, "cluster"));
-        say_lines(stdout, text_of(event, "what"), false);
+        say_lines(stdout, text_of(event, "what"));
     }
 }
 
@@ -32,7 +33,8 @@ static void end_event(struct follower *follower)
     if (json_is_object(event) && !follower->is_too_long) {
         show_event(follower, event);
     } else if (*follower->data != '\0' || follower->is_too_long) {
-        say_problem(stderr, "warning", "an event was missed, because it could not be read", "", "");
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = "an event was missed, because it could not be read"));
     }
     json_decref(event);
     if (*follower->id != '\0') {
@@ -118,7 +120,9 @@ int follow_events(struct cli *cli)
         bool is_over = reply.exit_code != EXIT_DONE && (reply.exit_code != EXIT_UNKNOWN || !was_reached);
         int exit_code = is_over ? tell_error(cli, &reply) : EXIT_FAILED;
         if (!is_over && reply.exit_code == EXIT_UNKNOWN && !follower.is_lost) {
-            say_problem(stderr, "warning", "no controller sends events; still trying", reply.message, "");
+            say_problem(
+                stderr, "warning",
+                PROBLEM(.message = "no controller sends events; still trying", .detail = reply.message));
             follower.is_lost = true;
         }
         reply_release(&reply);

@@ -64,12 +64,12 @@ static void show_recovery(const json_t *recovery)
             bool is_rollback = strcmp(lines[i].member, "again") == 0 && is_set(recovery, "rolled_back");
             bool is_forced = strcmp(lines[i].member, "arithmetic") == 0 && *text_of(recovery, "loss") != '\0';
             say("%-15s ", is_rollback ? "rollback reason" : is_forced ? "standbys" : lines[i].label);
-            say_lines(stdout, text_of(recovery, lines[i].member), false);
+            say_lines(stdout, text_of(recovery, lines[i].member));
         }
     }
     if (*text_of(recovery, "loss") != '\0') {
         say("%-15s ", "accepted loss");
-        say_loss(stdout, text_of(recovery, "loss"));
+        say_lines(stdout, text_of(recovery, "loss"));
     }
     show_discarded_writes(recovery, false);
     struct table *evidence = table_new("CONTROLLER HEALTH MESSAGE");
@@ -169,7 +169,7 @@ int run_hooks(struct cli *cli)
     } else if (runs || retries) {
         say("hook %s has started\n", cli->arguments[2]);
         if (!waits) {
-            say("  HINT: Run \"pgregent hooks %s\" to see the result, or pass --wait.\n", cluster);
+            say_hint(stdout, "Run \"pgregent hooks %s\" to see the result, or pass --wait.", cluster);
         }
     } else if (json_array_size(answer) == 0) {
         say("no hook has run yet\n");
@@ -261,7 +261,7 @@ static void show_events(const struct cli *cli, const json_t *events)
             print_json_as(sorted[i], JSON_COMPACT); /* One a line, as a stream of events would be. */
         } else {
             say("%s  %s  ", text_of(sorted[i], "time"), text_of(sorted[i], "cluster"));
-            say_lines(stdout, text_of(sorted[i], "what"), false);
+            say_lines(stdout, text_of(sorted[i], "what"));
         }
     }
     free(sorted);

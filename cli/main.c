@@ -71,7 +71,7 @@ static bool read_options(int argc, char **argv, struct cli *cli)
     int option;
     while ((option = getopt_long(argc, argv, "f:hvy", long_options, NULL)) != -1) {
         if (option == '?') {
-            (void)fputs("  HINT: Run \"pgregent help\" or \"pgregent COMMAND --help\".\n", stderr);
+            say_hint(stderr, "Run \"pgregent help\" or \"pgregent COMMAND --help\".");
             return false;
         }
         option = option == 'f'   ? OPTION_FILE
@@ -146,8 +146,10 @@ static int check_usage(const struct command *command, const struct cli *cli)
 {
     for (enum option_id i = GLOBAL_OPTIONS; i < OPTION_NR; i++) {
         if (cli->options[i] != NULL && !has_option(command, i)) {
-            return complain(EXIT_USAGE, "\"%s\" has no option --%s\nHINT: Run \"pgregent %s --help\".",
-                            command->name, long_options[i].name, command->name);
+            return complain_of(
+                EXIT_USAGE,
+                PROBLEM(.message = PHRASE("\"%s\" has no option --%s", command->name, long_options[i].name),
+                        .hint = PHRASE("Run \"pgregent %s --help\".", command->name)));
         }
     }
     if (cli->n_arguments < command->least || cli->n_arguments > command->most) {
@@ -192,9 +194,8 @@ int main(int argc, char **argv)
         }
     }
     if (command == NULL) {
-        return complain(EXIT_USAGE,
-                        "there is no command \"%s\"\nHINT: Run \"pgregent help\" to list the commands.",
-                        argv[optind]);
+        return complain_of(EXIT_USAGE, PROBLEM(.message = PHRASE("there is no command \"%s\"", argv[optind]),
+                                               .hint = "Run \"pgregent help\" to list the commands."));
     }
     if (asks_help) {
         show_help(command);
@@ -212,6 +213,9 @@ int main(int argc, char **argv)
     }
     if (exit_code == EXIT_DONE) {
         exit_code = command->run(&cli);
+    }
+    if (exit_code != EXIT_DONE) {
+        print_complaint(&cli);
     }
     client_close(&cli);
     return exit_code;

@@ -81,7 +81,7 @@ static void report_reason(struct watch *watch)
     if (*reason != '\0' && strcmp(reason, watch->reason) != 0 && watch->cli->output == OUTPUT_TEXT) {
         (void)snprintf(watch->reason, sizeof watch->reason, "%s", reason);
         say("          waiting: ");
-        say_lines(stdout, reason, true);
+        say_parts(stdout, problem_beside(reply.json, "reason"));
         (void)fflush(stdout);
     }
     reply_release(&reply);
@@ -140,18 +140,22 @@ static void warn_of_hooks(const struct watch *watch)
                            cluster, name);
         }
         if (strcmp(text_of(hook, "state"), "done") != 0) {
-            say_problem(stderr, "warning", message, text_of(hook, "output"), hint);
+            say_problem(stderr, "warning",
+                        PROBLEM(.message = message, .detail = text_of(hook, "output"), .hint = hint));
         }
     }
     if (*unfinished != '\0') {
-        say_problem(stderr, "warning", "some clients may not reach the new primary yet", unfinished,
-                    "pgregent keeps retrying.");
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = "some clients may not reach the new primary yet", .detail = unfinished,
+                            .hint = "pgregent keeps retrying."));
     }
     if (*text_of(watch->recovery, "skip_hooks") != '\0') {
         char message[512];
         (void)snprintf(message, sizeof message, "skipped: %s", text_of(watch->recovery, "skip_hooks"));
-        say_problem(stderr, "warning", message, "What they manage may still point to the old primary.",
-                    "When it is back, run \"pgregent hooks CLUSTER run NAME switch\".");
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = message,
+                            .detail = "What they manage may still point to the old primary.",
+                            .hint = "When it is back, run \"pgregent hooks CLUSTER run NAME switch\"."));
     }
 }
 
@@ -196,33 +200,30 @@ static int conclude(const struct watch *watch)
         return is_as_asked ? EXIT_DONE : EXIT_FAILED;
     }
     if (!is_committed) {
-        return complain(
+        return complain_of(
             EXIT_FAILED,
-            "another failover or switchover took the place of this %s\nHINT: Run \"pgregent status %s\".",
-            kind, cluster);
+            PROBLEM(.message = PHRASE("another failover or switchover took the place of this %s", kind),
+                    .hint = PHRASE("Run \"pgregent status %s\".", cluster)));
     }
     if (is_overtaken) {
-        say("%s was the primary of %s until another failover or switchover began\n"
-            "  HINT: Run \"pgregent status %s\".\n",
-            primary, cluster, cluster);
+        say("%s was the primary of %s until another failover or switchover began\n", primary, cluster);
+        say_hint(stdout, "Run \"pgregent status %s\".", cluster);
         return is_as_asked ? EXIT_DONE : EXIT_FAILED;
     }
     if (is_as_asked) {
         say_in(stdout, COLOR_GREEN, "%s is %sthe primary of %s", primary, has_stayed ? "still " : "",
                cluster);
-        say("\n");
-        say_labeled(stdout, "DETAIL", why);
+        say_parts(stdout, PROBLEM(.message = "", .detail = why));
     } else {
-        if (is_rolled_back && has_stayed) {
-            (void)complain(EXIT_FAILED, "the %s was rolled back: %s is the primary, as before", kind,
-                           primary);
-        } else {
-            (void)complain(EXIT_FAILED, "the %s did not go as planned: %s is the primary, not %s", kind,
-                           primary, is_rolled_back ? old : wanted);
-        }
-        say_labeled(stderr, "DETAIL", why);
-        say_in(stderr, COLOR_NONE, "  HINT: Run \"pgregent history %s %lld\" for the steps and hooks.\n",
-               cluster, (long long)watch->id);
+        const char *message =
+            is_rolled_back && has_stayed
+                ? PHRASE("the %s was rolled back: %s is the primary, as before", kind, primary)
+                : PHRASE("the %s did not go as planned: %s is the primary, not %s", kind, primary,
+                         is_rolled_back ? old : wanted);
+        (void)complain_of(EXIT_FAILED,
+                          PROBLEM(.message = message, .detail = why,
+                                  .hint = PHRASE("Run \"pgregent history %s %lld\" for the steps and hooks.",
+                                                 cluster, (long long)watch->id)));
     }
     warn_of_hooks(watch);
     if (cli->options[OPTION_WAIT] == NULL) {
@@ -243,7 +244,7 @@ static int move(struct cli *cli, const char *target)
         .cli = cli, .id = number_of(answer, "recovery"), .answered_ms = now_ms, .progress_ms = now_ms};
     if (watch.id == 0) { /* A trial. */
         if (!print_answer(cli, answer)) {
-            say_lines(stdout, text_of(answer, "message"), true);
+            say_lines(stdout, text_of(answer, "message"));
             show_impact(stdout, answer);
         }
         json_decref(answer);
@@ -278,8 +279,9 @@ static int warn_of_slots(struct cli *cli)
             strcmp(text_of(slot, "state"), "not_ready") == 0) {
             (void)snprintf(text, sizeof text, "logical replication slot \"%s\" will be left behind",
                            text_of(slot, "name"));
-            say_problem(stderr, "warning", text, "Its consumer cannot continue on the new primary.",
-                        "See docs/slots.md.");
+            say_problem(stderr, "warning",
+                        PROBLEM(.message = text, .detail = "Its consumer cannot continue on the new primary.",
+                                .hint = "See docs/slots.md."));
         }
     }
     json_decref(cluster);
@@ -340,7 +342,7 @@ static int state_price(struct cli *cli, char *target, size_t size)
     const char *loses = price != NULL ? text_of(price, "loses") : text_of(answer, "forced_failover_loses");
     const char *keeps = price != NULL ? text_of(price, "keeps") : text_of(answer, "forced_failover_keeps");
     say_in(stderr, COLOR_RED, "This may lose commits: ");
-    say_loss(stderr, loses);
+    say_lines(stderr, loses);
     target_add(target, size, "accept_data_loss", "true");
     target_add(target, size, "keeps", *keeps == '\0' ? NULL : keeps);
     json_decref(answer);

@@ -6,7 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/problem_json.h"
 #include "cli/cli.h"
+
+enum { INDENT = 2 };
+
+static json_t *complaint; /* The last one. */
+static bool has_printed_json;
 
 /* The length of the UTF-8 sequence at @text, or 0 if it is invalid. */
 static size_t decode(const unsigned char *text, uint32_t *ret_code)
@@ -115,30 +121,49 @@ void say_in(FILE *out, enum color color, const char *format, ...)
     va_end(args);
 }
 
-static const char *find_label(const char *text)
-{
-    const char *detail = strstr(text, " DETAIL: "), *hint = strstr(text, " HINT: ");
-    return detail == NULL || (hint != NULL && hint < detail) ? hint : detail;
-}
-
-void say_lines(FILE *out, const char *text, bool has_labels)
+static void say_indented(FILE *out, int indent, const char *text)
 {
     do {
-        const char *label = has_labels ? find_label(text) : NULL;
         size_t length = strcspn(text, "\n");
-        length = label != NULL && (size_t)(label - text) < length ? (size_t)(label - text) : length;
         const char *next = text + length + (text[length] != '\0');
-        say_in(out, COLOR_NONE, "%.*s\n%s", (int)length, text, *next == '\0' ? "" : "  ");
+        say_in(out, COLOR_NONE, "%.*s\n%*s", (int)length, text, *next == '\0' ? 0 : indent, "");
         text = next;
     } while (*text != '\0');
 }
 
-void say_labeled(FILE *out, const char *label, const char *text)
+void say_lines(FILE *out, const char *text)
+{
+    say_indented(out, INDENT, text);
+}
+
+static void say_labeled(FILE *out, int indent, const char *label, const char *text)
 {
     if (text != NULL && *text != '\0') {
-        say_in(out, COLOR_NONE, "  %s: ", label);
-        say_lines(out, text, false);
+        say_in(out, COLOR_NONE, "%*s%s: ", indent, "", label);
+        say_indented(out, indent, text);
     }
+}
+
+void say_hint(FILE *out, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    char *text = format_text(format, args);
+    va_end(args);
+    say_labeled(out, INDENT, "HINT", text);
+    free(text);
+}
+
+void say_parts_at(FILE *out, int column, struct problem problem)
+{
+    say_indented(out, column + INDENT, problem.message);
+    say_labeled(out, column + INDENT, "DETAIL", problem.detail);
+    say_labeled(out, column + INDENT, "HINT", problem.hint);
+}
+
+void say_parts(FILE *out, struct problem problem)
+{
+    say_parts_at(out, 0, problem);
 }
 
 enum color level_color(const char *level)
@@ -149,14 +174,22 @@ enum color level_color(const char *level)
                                            : COLOR_BOLD;
 }
 
-void say_problem(FILE *out, const char *level, const char *message, const char *detail, const char *hint)
+void say_problem(FILE *out, const char *level, struct problem problem)
 {
     say_in(out, level_color(level), "%s:", level);
     say_in(out, COLOR_NONE, " ");
-    /* A message that comes with a hint is already split; a label in it is then the user's own text. */
-    say_lines(out, message, *hint == '\0');
-    say_labeled(out, "DETAIL", detail);
-    say_labeled(out, "HINT", hint);
+    say_parts(out, problem);
+}
+
+int complain_of(enum exit_code code, struct problem problem)
+{
+    say_in(stderr, COLOR_RED, "pgregent:");
+    say_in(stderr, COLOR_NONE, " ");
+    say_parts(stderr, problem);
+    json_decref(complaint);
+    bool has_code = problem.code != NULL && *problem.code != '\0';
+    complaint = has_code || code != EXIT_USAGE ? problem_encode(problem) : NULL;
+    return (int)code;
 }
 
 int complain(enum exit_code code, const char *format, ...)
@@ -165,18 +198,8 @@ int complain(enum exit_code code, const char *format, ...)
     va_start(args, format);
     char *text = format_text(format, args);
     va_end(args);
-    say_in(stderr, COLOR_RED, "pgregent:");
-    say_in(stderr, COLOR_NONE, " ");
-    say_lines(stderr, text, true);
+    (void)complain_of(code, PROBLEM(.message = text));
     free(text);
-    return (int)code;
-}
-
-int complain_of(enum exit_code code, struct problem problem)
-{
-    (void)complain(code, "%s", problem.message);
-    say_labeled(stderr, "DETAIL", problem.detail);
-    say_labeled(stderr, "HINT", problem.hint);
     return (int)code;
 }
 
@@ -186,6 +209,7 @@ void print_json_as(const json_t *json, size_t flags)
     /* The library escapes C0 controls. The others come out as \uXXXX, which is the same JSON. */
     put_escaped(stdout, text == NULL ? "null" : text, true);
     (void)putchar('\n');
+    has_printed_json = true;
     free(text);
 }
 
@@ -200,4 +224,11 @@ bool print_answer(const struct cli *cli, const json_t *answer)
         print_json(answer);
     }
     return cli->output == OUTPUT_JSON;
+}
+
+void print_complaint(const struct cli *cli)
+{
+    if (complaint != NULL && !has_printed_json) {
+        (void)print_answer(cli, complaint);
+    }
 }

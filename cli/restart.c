@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "cli/cli.h"
+#include "cluster/reasons.h"
 
 enum {
     POLL_MS = 200,
@@ -46,7 +47,7 @@ static void show_plan(FILE *out, const char *cluster, const json_t *plan)
     }
     json_array_foreach(json_object_get(plan, "warnings"), i, item)
     {
-        say_problem(out, "warning", json_is_string(item) ? json_string_value(item) : "", "", "");
+        say_problem(out, "warning", PROBLEM(.message = json_is_string(item) ? json_string_value(item) : ""));
     }
     (void)fflush(out);
 }
@@ -67,7 +68,7 @@ static const char *find_reason(const json_t *cluster)
     size_t i;
     json_array_foreach(json_object_get(cluster, "problems"), i, problem)
     {
-        if (strncmp(text_of(problem, "message"), "restarting ", strlen("restarting ")) == 0) {
+        if (strcmp(text_of(problem, "reason_code"), REASON_RESTART_RUNNING) == 0) {
             return text_of(problem, "detail");
         }
     }
@@ -115,12 +116,14 @@ static int conclude(const struct cli *cli, const json_t *restart)
         say("\n");
         return EXIT_DONE;
     }
-    (void)complain(EXIT_FAILED, "the rolling restart %s after %lld of %zu steps",
-                   strcmp(state, "cancelled") == 0 ? "was cancelled" : "stopped", n_done, n_steps);
-    say_labeled(stderr, "DETAIL", text_of(restart, "failure"));
-    say_in(stderr, COLOR_NONE,
-           "  HINT: Check \"pgregent status %s\", fix the cause, and run the command again.\n", cluster);
-    return EXIT_FAILED;
+    return complain_of(
+        EXIT_FAILED,
+        PROBLEM(.message =
+                    PHRASE("the rolling restart %s after %lld of %zu steps",
+                           strcmp(state, "cancelled") == 0 ? "was cancelled" : "stopped", n_done, n_steps),
+                .detail = text_of(restart, "failure"),
+                .hint = PHRASE("Check \"pgregent status %s\", fix the cause, and run the command again.",
+                               cluster)));
 }
 
 /* Until the restart @id is over. @n_done: its steps that need no report. */
@@ -140,16 +143,18 @@ static int follow(struct cli *cli, int64_t id, int64_t n_done)
             exit_code = tell_error(cli, &reply);
         } else if (*text_of(reply.json, "leader") == '\0' || number_of(restart, "id") < id) {
             if (now_ms - answered_ms > SILENCE_MAX_MS) {
-                exit_code = complain(EXIT_UNKNOWN,
-                                     "no leader answers; the next one continues the restart\n"
-                                     "HINT: A server may be down meanwhile. Run \"pgregent status %s\".",
-                                     cli->arguments[0]);
+                exit_code = complain_of(
+                    EXIT_UNKNOWN,
+                    PROBLEM(.code = REASON_NO_LEADER,
+                            .message = "no leader answers; the next one continues the restart",
+                            .hint = PHRASE("A server may be down meanwhile. Run \"pgregent status %s\".",
+                                           cli->arguments[0])));
             }
         } else if (number_of(restart, "id") > id) {
-            exit_code =
-                complain(EXIT_UNKNOWN,
-                         "this restart is over, and another has begun\nHINT: Run \"pgregent events %s\".",
-                         cli->arguments[0]);
+            exit_code = complain_of(
+                EXIT_UNKNOWN, PROBLEM(.code = "restart_superseded",
+                                      .message = "this restart is over, and another has begun",
+                                      .hint = PHRASE("Run \"pgregent events %s\".", cli->arguments[0])));
         } else {
             answered_ms = now_ms;
             if (cli->output == OUTPUT_TEXT) {

@@ -36,10 +36,11 @@ static int read_time(const char *text, int64_t now_ms, int64_t *ret_ms)
             text);
     }
     if (result != TIMESTAMP_OK) {
-        return complain(
+        return complain_of(
             EXIT_USAGE,
-            "--at: the local clock %s \"%s\", because it is changed that day\nHINT: Add the offset from UTC, such as +01:00.",
-            result == TIMESTAMP_SKIPPED ? "never shows" : "twice shows", text);
+            PROBLEM(.message = PHRASE("--at: the local clock %s \"%s\", because it is changed that day",
+                                      result == TIMESTAMP_SKIPPED ? "never shows" : "twice shows", text),
+                    .hint = "Add the offset from UTC, such as +01:00."));
     }
     return *ret_ms > now_ms ? EXIT_DONE : complain(EXIT_USAGE, "--at: \"%s\" is in the past", text);
 }
@@ -71,7 +72,8 @@ static void warn_if_refused_now(struct cli *cli, const char *target)
     if (reply.exit_code == EXIT_REFUSED) {
         say_in(stderr, COLOR_YELLOW, "warning:");
         say_in(stderr, COLOR_NONE, " it would be refused now: ");
-        say_lines(stderr, reply.message, true);
+        say_parts(stderr, PROBLEM(.message = reply.message, .detail = reply.detail,
+                                  .hint = text_of(reply.json, "hint")));
     }
     show_impact(stderr, reply.json);
     reply_release(&reply);
@@ -101,8 +103,8 @@ int schedule_switchover(struct cli *cli, const char *target)
         return exit_code;
     }
     if (!print_answer(cli, answer)) {
-        say("the switchover is scheduled for %s\n  HINT: To cancel it, run \"pgregent switchover %s --cancel\".\n",
-            when, cluster);
+        say("the switchover is scheduled for %s\n", when);
+        say_hint(stdout, "To cancel it, run \"pgregent switchover %s --cancel\".", cluster);
     }
     json_decref(answer);
     /* The leader takes one request at a time, so a dry run could be in the way of the switchover itself. */

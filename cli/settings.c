@@ -40,7 +40,7 @@ static int load_file(struct cli *cli)
         rv = keys_read(keys, text == NULL ? "{}" : text, text == NULL ? 2 : length, path, cli, &err);
     }
     free(text);
-    return rv == ERR_OK ? EXIT_DONE : complain(EXIT_USAGE, "%s", err.message);
+    return rv == ERR_OK ? EXIT_DONE : complain_of(EXIT_USAGE, error_problem(&err));
 }
 
 /* What stands above the file: NULL where neither says anything. */

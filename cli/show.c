@@ -47,7 +47,7 @@ static void show_finding(const json_t *finding)
                *mend = text_of(finding, "mend");
     say_in(stdout, level_color(level), "%-8s", level);
     say(" %s%s", node, *node == '\0' ? "" : ": ");
-    say_lines(stdout, text_of(finding, "what"), false);
+    say_lines(stdout, text_of(finding, "what"));
     for (; *mend != '\0'; mend += strspn(mend, "\n")) { /* No label, so that SQL can be pasted. */
         size_t length = strcspn(mend, "\n");
         say("           %.*s\n", (int)length, mend);

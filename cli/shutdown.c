@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "cli/cli.h"
+#include "cluster/reasons.h"
 
 enum {
     POLL_MS = 200,
@@ -46,23 +47,23 @@ static int follow(struct cli *cli, const char *state, json_t **ret_cluster)
         }
         (void)usleep(POLL_MS * 1000);
     }
-    return complain(
+    return complain_of(
         EXIT_UNKNOWN,
-        "no leader answers; the next one goes on %s the cluster\nHINT: Run \"pgregent status %s\".", state,
-        cli->arguments[0]);
+        PROBLEM(.code = REASON_NO_LEADER,
+                .message = PHRASE("no leader answers; the next one goes on %s the cluster", state),
+                .hint = PHRASE("Run \"pgregent status %s\".", cli->arguments[0])));
 }
 
 /* @command did not reach its goal. */
 static int tell_failure(const struct cli *cli, const json_t *shutdown, const char *command)
 {
-    const char *cluster = cli->arguments[0];
-    (void)complain(EXIT_FAILED, "could not %s %s", command, cluster);
-    say_labeled(stderr, "DETAIL",
-                *text_of(shutdown, "failure") != '\0' ? text_of(shutdown, "failure")
-                                                      : "Another command has called it off.");
-    say_in(stderr, COLOR_NONE,
-           "  HINT: Check \"pgregent status %s\", fix the cause, and run the command again.\n", cluster);
-    return EXIT_FAILED;
+    const char *cluster = cli->arguments[0], *failure = text_of(shutdown, "failure");
+    return complain_of(
+        EXIT_FAILED,
+        PROBLEM(.message = PHRASE("could not %s %s", command, cluster),
+                .detail = *failure != '\0' ? failure : "Another command has called it off.",
+                .hint = PHRASE("Check \"pgregent status %s\", fix the cause, and run the command again.",
+                               cluster)));
 }
 
 static int conclude_stop(const struct cli *cli, const json_t *cluster)
@@ -99,10 +100,12 @@ static int conclude_start(const struct cli *cli, const json_t *cluster)
         bool is_in_service = !is_set(node, "drained") && strcmp(text_of(node, "role"), "fenced") != 0 &&
                              strcmp(text_of(node, "duty"), "none") == 0;
         if (is_in_service && strcmp(text_of(node, "health"), "up") != 0) {
-            exit_code = complain(EXIT_FAILED,
-                                 "%s is missing\nHINT: Check its host and its PostgreSQL log, then run "
-                                 "\"pgregent start %s\" again.",
-                                 text_of(node, "name"), name);
+            exit_code = complain_of(
+                EXIT_FAILED,
+                PROBLEM(.message = PHRASE("%s is missing", text_of(node, "name")),
+                        .hint = PHRASE(
+                            "Check its host and its PostgreSQL log, then run \"pgregent start %s\" again.",
+                            name)));
         }
     }
     return exit_code;

@@ -148,7 +148,7 @@ static size_t show_problems(const json_t *cluster)
             show_problem(stdout, item);
             n_notices += strcmp(text_of(item, "level"), "notice") == 0;
         } else if (json_is_string(item)) {
-            say_problem(stdout, "warning", json_string_value(item), "", "");
+            say_problem(stdout, "warning", PROBLEM(.message = json_string_value(item)));
         }
     }
     return json_array_size(list) - n_notices;
@@ -277,7 +277,8 @@ static int show_status(struct cli *cli)
         }
     }
     if (json_array_size(clusters) == 0 && !is_told) {
-        say("pgregent manages no clusters yet\n  HINT: Run \"pgregent apply -f FILE\" to add one.\n");
+        say("pgregent manages no clusters yet\n");
+        say_hint(stdout, "Run \"pgregent apply -f FILE\" to add one.");
     }
     json_decref(clusters);
     json_decref(answer);
@@ -322,14 +323,14 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
         say("only monitoring, because the cluster is paused\n");
     } else if (*reason != '\0' && !json_is_false(json_object_get(explanation, "waiting"))) {
         say("waiting: ");
-        say_lines(stdout, reason, true);
+        say_lines(stdout, reason);
     } else if (strcmp(text_of(json_object_get(cluster, "restart"), "state"), "running") == 0) {
         say("restarting the servers one at a time\n");
     } else if (is_repairing) {
         say("repairing a node, which rejoins as a standby afterwards\n");
     } else if (*reason != '\0') {
         say("monitoring: ");
-        say_lines(stdout, reason, true);
+        say_lines(stdout, reason);
     } else if (is_set(cluster, "busy")) {
         say("applying a change to the servers\n");
     } else if (n_problems > 0 || !is_set(json_object_get(cluster, "failover_ready"), "ready")) {
@@ -353,7 +354,7 @@ int run_explain(struct cli *cli)
         show_headlines(cli, cluster);
         show_activity(cluster, answer, show_problems(cluster));
         say("a forced failover would lose: ");
-        say_loss(stdout, text_of(answer, "forced_failover_loses"));
+        say_lines(stdout, text_of(answer, "forced_failover_loses"));
         say("epoch %lld, Raft term %lld\n", (long long)number_of(cluster, "epoch"),
             (long long)number_of(cluster, "term"));
         struct table *table = table_new("CONTROLLER NODE HEALTH SEEN MESSAGE");

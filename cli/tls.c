@@ -17,15 +17,15 @@ int run_tls(struct cli *cli)
     if (((group != NULL || controllers == NULL) && certificates_make_ca(directory, group, &err) != ERR_OK) ||
         (controllers != NULL && certificates_init(directory, controllers, &err) != ERR_OK) ||
         (agents != NULL && certificates_issue_agents(directory, agents, &err) != ERR_OK)) {
-        return complain(err.code == ERR_INVALID   ? EXIT_USAGE
-                        : err.code == ERR_REFUSED ? EXIT_REFUSED
-                                                  : EXIT_FAILED,
-                        "%s", err.message);
+        return complain_of(err.code == ERR_INVALID   ? EXIT_USAGE
+                           : err.code == ERR_REFUSED ? EXIT_REFUSED
+                                                     : EXIT_FAILED,
+                           error_problem(&err));
     }
     json_t *answer = json_pack("{s:s}", "directory", directory);
     if (!print_answer(cli, answer)) {
-        say("the certificates are in %s\n  HINT: Keep ca.key secret: it can sign more certificates.\n",
-            directory);
+        say("the certificates are in %s\n", directory);
+        say_hint(stdout, "Keep ca.key secret: it can sign more certificates.");
     }
     json_decref(answer);
     return EXIT_DONE;

@@ -107,12 +107,11 @@ static int try_port(int port)
     if (fd >= 0) {
         (void)close(fd);
     }
-    return is_free
-               ? EXIT_DONE
-               : complain(
-                     EXIT_FAILED,
-                     "could not listen on 127.0.0.1:%d: %s\nHINT: Choose another --port, or omit it to get a free one.",
-                     port, why);
+    return is_free ? EXIT_DONE
+                   : complain_of(EXIT_FAILED,
+                                 PROBLEM(.code = "port_in_use",
+                                         .message = PHRASE("could not listen on 127.0.0.1:%d: %s", port, why),
+                                         .hint = "Choose another --port, or omit it to get a free one."));
 }
 
 /* The page is of use in an outage too, so only missing settings are an error. */
@@ -122,7 +121,7 @@ static int try_controllers(struct cli *cli)
     client_call(cli, "/v1/controllers", NULL, &reply);
     int exit_code = reply.exit_code == EXIT_USAGE ? tell_error(cli, &reply) : EXIT_DONE;
     if (reply.exit_code != EXIT_DONE && exit_code == EXIT_DONE) {
-        say_problem(stderr, "warning", reply.message, "", reply.hint);
+        say_problem(stderr, "warning", reply_problem(&reply));
     }
     reply_release(&reply);
     client_close(cli);
@@ -136,8 +135,8 @@ static void announce(const struct cli *cli, const char *url)
         print_json_as(answer, JSON_COMPACT);
         json_decref(answer);
     } else {
-        say("the page is at %s\n  HINT: Keep this address secret: it acts with your certificate. Press Ctrl-C to stop.\n",
-            url);
+        say("the page is at %s\n", url);
+        say_hint(stdout, "Keep this address secret: it acts with your certificate. Press Ctrl-C to stop.");
     }
     (void)fflush(stdout);
 }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/fields.h"
+#include "base/problem_json.h"
 #include "base/memory.h"
 
 enum {
@@ -39,10 +39,10 @@ static char *copy(const char *text)
     return text == NULL ? NULL : memcpy(allocate(strlen(text) + 1), text, strlen(text) + 1);
 }
 
-char *proxy_format_error(const char *code, const char *message, const char *hint)
+char *proxy_format_error(const char *code, struct problem problem)
 {
-    json_t *json = json_pack("{s:s, s:o, s:n, s:s}", "code", code, "message",
-                             fields_encode_text(message, strlen(message) + 1), "node", "hint", hint);
+    json_t *json = problem_encode(problem);
+    (void)json_object_update_new(json, json_pack("{s:s, s:n}", "code", code, "node"));
     char *text = json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return text != NULL ? text : copy("{}");
@@ -78,8 +78,7 @@ static void deliver_reply(struct proxy_call *call, const struct reply *reply)
     char *text = reply->json == NULL ? NULL : json_dumps(reply->json, JSON_COMPACT);
     int status = text != NULL ? reply->status : reply->may_be_done ? 504 : 502;
     if (text == NULL) {
-        text =
-            proxy_format_error(reply->may_be_done ? "UNKNOWN" : "UNREACHABLE", reply->message, reply->hint);
+        text = proxy_format_error(reply->may_be_done ? "UNKNOWN" : "UNREACHABLE", reply_problem(reply));
     }
     (void)deliver(call, status, text, strlen(text), true);
     free(text);

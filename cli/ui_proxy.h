@@ -30,6 +30,6 @@ void proxy_take(struct proxy_call *call, struct proxy_news *ret_news);
 void proxy_drop(struct proxy_call *call);
 
 /* An error in the API's format, for the caller to free. */
-char *proxy_format_error(const char *code, const char *message, const char *hint);
+char *proxy_format_error(const char *code, struct problem problem);
 
 #endif

@@ -193,8 +193,9 @@ static bool send_answer(struct lws *wsi, struct visit *visit)
         return !visit->has_left && send_news(wsi, visit);
     }
     if (visit->refusal.status != 0) {
-        char *text = proxy_format_error("REFUSED", visit->refusal.message,
-                                        "Open the address that \"pgregent ui\" printed.");
+        char *text = proxy_format_error(
+            "REFUSED", PROBLEM(.code = "page_access_refused", .message = visit->refusal.message,
+                               .hint = "Open the address that \"pgregent ui\" printed."));
         send_whole(wsi, visit->refusal.status, "application/json", text, strlen(text));
         free(text);
     } else {

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "cli/cli.h"
+#include "cluster/reasons.h"
 
 enum {
     POLL_MS = 250,
@@ -88,6 +89,13 @@ static bool is_new(const struct wait *wait, const char *message)
     return !was_told;
 }
 
+/* Release 0.2.0 has no codes. */
+static bool may_be_work(const char *code)
+{
+    return *code == '\0' || strcmp(code, REASON_RECOVERY_RUNNING) == 0 ||
+           strcmp(code, REASON_REPAIR_RUNNING) == 0 || strcmp(code, REASON_RESTART_RUNNING) == 0;
+}
+
 /* Prints each error of the subject once, and each piece of work that can be waited for. Returns whether one of them is an error. */
 static bool tell_problems(const struct wait *wait, const json_t *cluster)
 {
@@ -104,7 +112,7 @@ static bool tell_problems(const struct wait *wait, const json_t *cluster)
         has_error |= is_error;
         if (is_error && is_new(wait, message)) {
             show_problem(stderr, item);
-        } else if (strcmp(level, "notice") == 0 && strstr(text_of(item, "hint"), "--wait") != NULL &&
+        } else if (strcmp(level, "notice") == 0 && may_be_work(text_of(item, "reason_code")) &&
                    is_new(wait, message)) {
             say_in(stderr, COLOR_NONE, "%s\n", message);
         }
@@ -154,14 +162,16 @@ static enum progress judge_cluster(const struct wait *wait, const json_t *cluste
         (void)is_new(wait, "restart"); /* Only the failure of one that was seen running ends the wait. */
         progress = *text_of(cluster, "leader") == '\0' ? progress : worse(progress, PROGRESS_RUNNING);
     } else if (json_object_get(wait->told, "restart") != NULL && *text_of(restart, "failure") != '\0') {
-        say_problem(stderr, "error", "the rolling restart stopped", text_of(restart, "failure"), "");
+        say_problem(stderr, "error",
+                    PROBLEM(.message = "the rolling restart stopped", .detail = text_of(restart, "failure")));
         return PROGRESS_FAILED;
     }
     bool is_paused = strcmp(text_of(cluster, "phase"), "paused") == 0;
     if (is_paused && progress != PROGRESS_RUNNING &&
         (progress != PROGRESS_DONE || wait->goal == GOAL_FENCED)) {
-        say_problem(stderr, "error", "the cluster is paused, so the operation cannot proceed", "",
-                    "It continues after \"pgregent resume\".");
+        say_problem(stderr, "error",
+                    PROBLEM(.message = "the cluster is paused, so the operation cannot proceed",
+                            .hint = "It continues after \"pgregent resume\"."));
         return PROGRESS_FAILED;
     }
     return progress;
@@ -214,14 +224,16 @@ static int follow(struct wait *wait, const char *suffix,
         } else if (progress == PROGRESS_DONE) {
             exit_code = EXIT_DONE;
         } else if (progress == PROGRESS_FAILED) {
-            exit_code = complain(EXIT_FAILED, "the operation did not complete\nHINT: Run \"pgregent %s %s\".",
-                                 *suffix == '\0' ? "explain" : "hooks", wait->cluster);
+            exit_code = complain_of(
+                EXIT_FAILED, PROBLEM(.message = "the operation did not complete",
+                                     .hint = PHRASE("Run \"pgregent %s %s\".",
+                                                    *suffix == '\0' ? "explain" : "hooks", wait->cluster)));
         } else if (now_ms - running_ms > STALL_MAX_MS || now_ms - sound_ms > ERROR_MAX_MS) {
-            exit_code =
-                complain(EXIT_FAILED,
-                         "stopped waiting: the operation makes no progress, but pgregent keeps trying\n"
-                         "HINT: Run \"pgregent explain %s\".",
-                         wait->cluster);
+            exit_code = complain_of(
+                EXIT_FAILED,
+                PROBLEM(.message =
+                            "stopped waiting: the operation makes no progress, but pgregent keeps trying",
+                        .hint = PHRASE("Run \"pgregent explain %s\".", wait->cluster)));
         }
         reply_release(&reply);
         if (exit_code < 0) {
@@ -247,7 +259,7 @@ int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const 
 void suggest_wait(const struct cli *cli, const char *cluster)
 {
     if (cli->options[OPTION_WAIT] == NULL && cli->output == OUTPUT_TEXT) {
-        say("  HINT: Follow it with \"pgregent status %s --wait\".\n", cluster);
+        say_hint(stdout, "Follow it with \"pgregent status %s --wait\".", cluster);
     }
     (void)fflush(stdout);
 }

@@ -12,6 +12,12 @@
 #define REASON_CHECK_FAILED          "check_failed"
 #define REASON_UNKNOWN_ARGUMENT      "unknown_argument"
 
+/* --- Notices of work that ends by itself, which `--wait` prints. */
+
+#define REASON_RECOVERY_RUNNING "recovery_running"
+#define REASON_REPAIR_RUNNING   "repair_running"
+#define REASON_RESTART_RUNNING  "restart_running"
+
 /* --- Why the core waits. */
 
 /* The subject is the primary. */

@@ -5,9 +5,10 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "cli/setup/internal.h"
+#include "cluster/reasons.h"
 #include "setup/spec_edit.h"
 
-enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, FRONTENDS_MOST = 4 };
+enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, DOUBT_MS = 5000, FRONTENDS_MOST = 4 };
 
 int setup_complain(const struct error *err)
 {
@@ -29,7 +30,9 @@ int setup_complain_midway(const struct error *err, const char *command)
 int require_root(void)
 {
     return geteuid() == 0 ? EXIT_DONE
-                          : complain(EXIT_REFUSED, "this command needs root\nHINT: Run it with sudo.");
+                          : complain_of(EXIT_REFUSED,
+                                        PROBLEM(.code = "root_needed", .message = "this command needs root",
+                                                .hint = "Run it with sudo."));
 }
 
 void api_use(struct cli *cli, const char *endpoints, const char *ca, const char *cert, const char *key)
@@ -62,9 +65,7 @@ int api_ask(struct cli *cli, const char *target, const char *body, json_t **ret_
                : reply.exit_code == EXIT_USAGE                             ? ERR_INVALID
                : strcasecmp(text_of(reply.json, "code"), "not_found") == 0 ? ERR_NOT_FOUND
                                                                            : ERR_REFUSED;
-    return reply.exit_code == EXIT_DONE ? ERR_OK
-                                        : error_set(err, code, "%s%s%s", reply.message,
-                                                    *reply.hint == '\0' ? "" : "\nHINT: ", reply.hint);
+    return reply.exit_code == EXIT_DONE ? ERR_OK : error_report(err, code, reply_problem(&reply));
 }
 
 bool pause_within(uint64_t start_ms, uint64_t limit_ms)
@@ -80,8 +81,9 @@ int api_read(struct cli *cli, const char *target, json_t **ret_json, struct erro
     do {
         rv = api_ask(cli, target, NULL, ret_json, err);
         if (rv == ERR_OK && json_is_null(json_object_get(*ret_json, "leader"))) {
-            rv = error_set(err, ERR_UNKNOWN,
-                           "the controllers have no leader\nHINT: Start a majority of them.");
+            rv = error_report(err, ERR_UNKNOWN,
+                              PROBLEM(.code = REASON_NO_LEADER, .message = "the controllers have no leader",
+                                      .hint = "Start a majority of them."));
         }
     } while (rv == ERR_UNKNOWN && pause_within(start_ms, PATIENCE_MS));
     return rv;
@@ -156,9 +158,12 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
     } else if (rv != ERR_OK) {
         return rv;
     } else if (*revision == '\0') {
-        return error_set(err, ERR_REFUSED,
-                         "the controllers run an older release, which cannot detect a concurrent change\n"
-                         "HINT: Upgrade them, or edit the specification and run \"pgregent apply\".");
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "controller_too_old",
+                    .message =
+                        "the controllers run an older release, which cannot detect a concurrent change",
+                    .hint = "Upgrade them, or edit the specification and run \"pgregent apply\"."));
     } else {
         *ret_spec = edit(text_of(current, "specification"), change);
     }
@@ -172,25 +177,37 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
     return api_ask(cli, target, *ret_spec, ret_answer, err);
 }
 
+/* For how long the change is tried after this error. Release 0.2.0 does not say whether a refusal will pass. */
+static uint64_t find_patience(const struct spec_change *change, const struct error *err, const json_t *answer)
+{
+    if (err->code == ERR_UNKNOWN || strcmp(err->reason_code, REASON_SPECIFICATION_CHANGED) == 0 ||
+        strcmp(err->reason_code, REASON_REQUEST_RUNNING) == 0) {
+        return CHANGE_PATIENCE_MS;
+    }
+    if (strcmp(err->reason_code, REASON_CHECK_FAILED) == 0) {
+        return change->is_patient ? CHANGE_PATIENCE_MS : 0;
+    }
+    if (err->code == ERR_REFUSED && lacks_reason_code(answer)) {
+        return change->is_patient ? CHANGE_PATIENCE_MS : DOUBT_MS;
+    }
+    return 0;
+}
+
 int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **ret_answer, struct error *err)
 {
     uint64_t start_ms = clock_now_ms();
     const char *spec = NULL;
-    bool has_failed_check, is_passing;
+    json_t *checked;
     int rv;
     do {
         rv = try_change(cli, change, &spec, ret_answer, err);
-        has_failed_check =
-            rv == ERR_REFUSED && strstr(err->message, "\nHINT: Run \"pgregent check -f") != NULL;
-        is_passing = rv == ERR_UNKNOWN || (has_failed_check && change->is_patient) ||
-                     (rv == ERR_REFUSED && (strstr(err->message, "has changed since it was read") != NULL ||
-                                            strstr(err->message, "is being applied") != NULL ||
-                                            strstr(err->message, "is still running") != NULL));
-    } while (is_passing && pause_within(start_ms, CHANGE_PATIENCE_MS));
-    if (has_failed_check) { /* Its hint names a file, which the operator does not have. */
-        json_t *checked;
-        *strstr(err->message, "\nHINT: ") = '\0';
-        if (cli->output == OUTPUT_TEXT && api_ask(cli, "/v1/check", spec, &checked, NULL) == ERR_OK) {
+    } while (rv != ERR_OK && pause_within(start_ms, find_patience(change, err, *ret_answer)));
+    if (rv == ERR_REFUSED &&
+        (strcmp(err->reason_code, REASON_CHECK_FAILED) == 0 || lacks_reason_code(*ret_answer)) &&
+        api_ask(cli, "/v1/check", spec, &checked, NULL) == ERR_OK &&
+        has_errors(json_object_get(checked, "findings"))) {
+        *err->hint = '\0'; /* It names a file, which the operator does not have. */
+        if (cli->output == OUTPUT_TEXT) {
             show_findings(cli, checked);
         }
     }

@@ -114,11 +114,11 @@ static int run_node_step(struct setup *setup, struct error *err)
             break;
         }
         if (rv == ERR_OK && !pause_within(start_ms, PATIENCE_MS)) {
-            rv = error_set(
+            rv = error_report(
                 err, ERR_TIMEOUT,
-                "%s is in the specification, but not yet in service\nDETAIL: \"pgregent explain %s\" "
-                "says why.",
-                change.node, change.cluster);
+                PROBLEM(.code = "node_not_in_service", .subject = change.node,
+                        .message = PHRASE("%s is in the specification, but not yet in service", change.node),
+                        .detail = PHRASE("\"pgregent explain %s\" says why.", change.cluster)));
         }
     }
     return rv;

@@ -34,11 +34,11 @@ static int read_name(const struct cli *cli, const char **ret_name, struct error 
     *ret_name = cli->options[OPTION_NAME] != NULL ? cli->options[OPTION_NAME] : name;
     return text_is_name(*ret_name) && strcmp(*ret_name, "ca") != 0
                ? ERR_OK
-               : error_set(
+               : error_report(
                      err, ERR_INVALID,
-                     "\"%.64s\" cannot name a node\nHINT: Pass --name with up to 40 of a-z, 0-9, _ and -. "
-                     "It must not be \"ca\" or begin with \"pgregent\".",
-                     *ret_name);
+                     PROBLEM(.message = PHRASE("\"%.64s\" cannot name a node", *ret_name),
+                             .hint =
+                                 "Pass --name with up to 40 of a-z, 0-9, _ and -. It must not be \"ca\" or begin with \"pgregent\"."));
 }
 
 static int check_address(const char *text, const char **ret_address, struct error *err)
@@ -119,12 +119,13 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     if (!differs && is_init == (host->is_founder != 0)) {
         return ERR_OK;
     }
-    return error_set(
+    return error_report(
         err, ERR_REFUSED,
-        "\"pgregent %s\" has already made this host node %s of cluster %s%s\nHINT: Run it without "
-        "arguments to continue. To start over, run \"pgregent leave\".",
-        host->is_founder ? "init" : "join", bundle->name, bundle->cluster,
-        differs ? ", with other options" : "");
+        PROBLEM(.code = "host_already_set_up", .subject = bundle->name,
+                .message = PHRASE("\"pgregent %s\" has already made this host node %s of cluster %s%s",
+                                  host->is_founder ? "init" : "join", bundle->name, bundle->cluster,
+                                  differs ? ", with other options" : ""),
+                .hint = "Run it without arguments to continue. To start over, run \"pgregent leave\"."));
 }
 
 /* --- The first run */
@@ -151,9 +152,12 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
     }
     if (cli->options[OPTION_NETWORK] == NULL &&
         strcmp(strchr(bundle->networks, '/'), strchr(bundle->address, ':') == NULL ? "/32" : "/128") == 0) {
-        return error_set(err, ERR_REFUSED,
-                         "the subnet of this host, %s, has no room for the others\nHINT: Pass --network.",
-                         bundle->networks);
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "subnet_too_small",
+                    .message =
+                        PHRASE("the subnet of this host, %s, has no room for the others", bundle->networks),
+                    .hint = "Pass --network."));
     }
     setup->host.is_founder = setup->host.is_controller = true;
     return survey_founder(setup, err);
@@ -174,12 +178,15 @@ static int fetch_bundle(const struct cli *cli, const struct token *token, const 
     if (exchange_ask(token, name, address, ret_text, &why) == ERR_OK) {
         return ERR_OK;
     }
-    return error_set(
-        err, ERR_REFUSED, "%s\nHINT: %s \"pgregent invite\" on %s%s.",
-        time(NULL) >= token->expires_s ? "the token has expired" : why.message,
+    bool has_expired = time(NULL) >= token->expires_s;
+    struct problem problem =
+        has_expired ? PROBLEM(.code = "invitation_expired", .message = "the token has expired")
+                    : PROBLEM(.code = "invitation_failed", .message = why.message, .detail = why.detail);
+    problem.hint = text_printf(
+        "%s \"pgregent invite\" on %s%s.",
         why.code == ERR_CLOSED ? "See \"journalctl -u pgregent-invite\", or run" : "Get a new token from",
-        token->address,
-        why.code == ERR_UNREACHABLE && time(NULL) < token->expires_s ? ", or open its port" : "");
+        token->address, why.code == ERR_UNREACHABLE && !has_expired ? ", or open its port" : "");
+    return error_report(err, ERR_REFUSED, problem);
 }
 
 /* The text of an argument is never shown: it may be a token with a typing error. */
@@ -202,10 +209,9 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
         rv = file_read(given, &content, &length, err);
         text = rv == ERR_OK ? keep_memory(content) : NULL;
     } else {
-        rv = error_set(
-            err, ERR_INVALID,
-            "that is neither a whole token nor the path of a bundle\nHINT: \"pgregent invite\" on the "
-            "first host prints a token.");
+        rv = error_report(err, ERR_INVALID,
+                          PROBLEM(.message = "that is neither a whole token nor the path of a bundle",
+                                  .hint = "\"pgregent invite\" on the first host prints a token."));
     }
     if (rv != ERR_OK) {
         return rv;
@@ -214,8 +220,9 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
         return error_wrap(err, "%s", is_token ? "the answer to the token" : given);
     }
     if (!is_token && time(NULL) >= bundle->expires_s) {
-        return error_set(err, ERR_REFUSED,
-                         "%s has expired\nHINT: Write another with \"pgregent invite --bundle\".", given);
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "invitation_expired", .message = PHRASE("%s has expired", given),
+                                    .hint = "Write another with \"pgregent invite --bundle\"."));
     }
     const char *name = cli->options[OPTION_NAME], *address = cli->options[OPTION_ADDRESS];
     if (network_of(bundle->address) == NULL || (name != NULL && strcmp(name, bundle->name) != 0) ||
@@ -277,11 +284,13 @@ static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *er
     }
     if (find_named(cluster, "nodes", bundle->name) != NULL ||
         find_named(group, "controllers", bundle->name) != NULL) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "there is already a node or controller called %s\nHINT: Choose another --name. If this "
-            "host replaces it, first run \"pgregent node remove %s %s\".",
-            bundle->name, bundle->cluster, bundle->name);
+            PROBLEM(.code = "name_taken", .subject = bundle->name,
+                    .message = PHRASE("there is already a node or controller called %s", bundle->name),
+                    .hint = PHRASE(
+                        "Choose another --name. If this host replaces it, first run \"pgregent node remove %s %s\".",
+                        bundle->cluster, bundle->name)));
     }
     setup->host.is_controller = cli->options[OPTION_WITH_CONTROLLER] != NULL ||
                                 (cli->options[OPTION_NO_CONTROLLER] == NULL &&
@@ -297,8 +306,10 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
         return rv;
     }
     if (path_is_there(LEAVE_FILE)) {
-        return error_set(err, ERR_REFUSED,
-                         "this host has not finished leaving\nHINT: Run \"pgregent leave\" again.");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "leave_unfinished",
+                                    .message = "this host has not finished leaving",
+                                    .hint = "Run \"pgregent leave\" again."));
     }
     rv = setup_load(setup, err);
     if (rv == ERR_NOT_FOUND) {
@@ -344,8 +355,9 @@ static void show_outcome(const struct setup *setup, const json_t *cluster)
     size_t n_nodes = json_array_size(json_object_get(cluster, "nodes"));
     say("%s is set up\n", setup->bundle.name);
     if (n_nodes > 1 && (n_nodes < GROUP_SIZE || n_controllers < GROUP_SIZE)) {
-        say("cluster %s has %zu nodes and %zu controller%s\n  HINT: To survive the loss of any host, it needs three of each.\n",
-            setup->bundle.cluster, n_nodes, n_controllers, n_controllers == 1 ? "" : "s");
+        say("cluster %s has %zu nodes and %zu controller%s\n", setup->bundle.cluster, n_nodes, n_controllers,
+            n_controllers == 1 ? "" : "s");
+        say_hint(stdout, "To survive the loss of any host, it needs three of each.");
     } else if (n_nodes > 1) {
         say("cluster %s ", setup->bundle.cluster);
         show_readiness(cluster);

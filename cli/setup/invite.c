@@ -81,7 +81,8 @@ static const char *on_request(void *data, const char *name, const char *address)
     struct error err;
     const struct service *service = data;
     const char *text = issue_bundle(service->cli, service->bundle, name, address, &err);
-    (void)fprintf(stderr, "%s at %s: %s\n", name, address, text == NULL ? err.message : "sending a bundle");
+    say_in(stderr, COLOR_NONE, "%s at %s: ", name, address);
+    say_parts(stderr, text == NULL ? error_problem(&err) : PROBLEM(.message = "sending a bundle"));
     return text;
 }
 
@@ -109,7 +110,8 @@ static int serve(struct cli *cli, struct error *err)
     json_t *invitation = keep_json(json_loads(text, 0, NULL));
     rv = rv == ERR_OK ? bundle_decode(json_object_get(invitation, "bundle"), &service.bundle, err) : rv;
     if (rv != ERR_OK || !token_parse(text_of(invitation, "token"), &token)) {
-        return error_set(err, ERR_REFUSED, "there is no token\nHINT: Run \"pgregent invite\".");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.message = "there is no token", .hint = "Run \"pgregent invite\"."));
     }
     int listener = network_listen(token.address, token.port);
     if (listener < 0) {
@@ -152,7 +154,9 @@ static int start_service(const struct token *token, struct error *err)
             break;
         }
         if (!pause_within(start_ms, START_MS)) {
-            rv = error_set(err, ERR_IO, UNIT " did not start\nDETAIL: See \"journalctl -u " UNIT "\".");
+            rv = error_report(
+                err, ERR_IO,
+                PROBLEM(.message = UNIT " did not start", .detail = "See \"journalctl -u " UNIT "\"."));
         }
     }
     return rv;
@@ -198,14 +202,16 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
     struct account owner;
     if (account_owning(path_parent(path), &owner) && owner.uid != 0 &&
         (caller == NULL || strcmp(caller, owner.name) != 0)) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "the directory of %s belongs to %s, who would get the bundle's keys\nHINT: Write it to a "
-            "directory of your own.",
-            path, owner.name);
+            PROBLEM(.message = PHRASE("the directory of %s belongs to %s, who would get the bundle's keys",
+                                      path, owner.name),
+                    .hint = "Write it to a directory of your own."));
     }
     if (path_is_there(path)) {
-        return error_set(err, ERR_REFUSED, "%s exists\nHINT: Remove it, or name another file.", path);
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.message = PHRASE("%s exists", path), .hint = "Remove it, or name another file."));
     }
     int rv = draft_bundle(cli, setup, lifetime_ms, &bundle, err);
     if (rv != ERR_OK) {
@@ -216,9 +222,10 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
     json_t *answer =
         keep_json(json_pack("{s:s, s:s}", "bundle", path, "expires", format_time(bundle.expires_s)));
     if (rv == ERR_OK && !print_answer(cli, answer)) {
-        say("wrote %s for %s; it expires at %s\n  HINT: Copy it there, run \"pgregent join FILE\", and delete both "
-            "copies: it holds keys and passwords.\n",
-            path, name, format_time(bundle.expires_s));
+        say("wrote %s for %s; it expires at %s\n", path, name, format_time(bundle.expires_s));
+        say_hint(
+            stdout,
+            "Copy it there, run \"pgregent join FILE\", and delete both copies: it holds keys and passwords.");
     }
     return rv;
 }
@@ -228,10 +235,11 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
     struct setup setup;
     json_t *answer = keep_json(json_pack("{s:b}", "revoked", 1));
     if (!path_is_there(CA_DIR "/ca.key")) {
-        return error_set(
-            err, ERR_REFUSED,
-            "this host does not have the CA\nHINT: Run the command where you ran \"pgregent init\", or "
-            "restore " CA_DIR " here from your backup.");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
+                                    .hint =
+                                        "Run the command where you ran \"pgregent init\", or restore " CA_DIR
+                                        " here from your backup."));
     }
     if (cli->options[OPTION_SERVE] != NULL) {
         return serve(cli, err);
@@ -247,8 +255,10 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
     int rv = setup_lock(err);
     rv = rv == ERR_OK ? setup_load(&setup, err) : rv;
     if (rv == ERR_OK && !setup_has_done(&setup, node_step.name)) {
-        rv = error_set(err, ERR_REFUSED, "this host is not fully set up\nHINT: Run \"pgregent %s\" again.",
-                       setup.host.is_founder ? "init" : "join");
+        rv = error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "setup_unfinished", .message = "this host is not fully set up",
+                    .hint = PHRASE("Run \"pgregent %s\" again.", setup.host.is_founder ? "init" : "join")));
     }
     if (rv != ERR_OK) {
         return rv;

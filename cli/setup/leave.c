@@ -124,16 +124,19 @@ static int check_group(const struct leave *leave, const struct survey *survey, s
     }
     size_t n_ending = is_last_node(survey) ? 1 : 0;
     if (survey->ends_group && json_array_size(survey->clusters) > n_ending) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "this host runs the only controller, which other nodes still need\nHINT: Let those leave "
-            "first, or add a controller on another host.");
+            PROBLEM(.code = "controller_needed", .subject = leave->setup.bundle.name,
+                    .message = "this host runs the only controller, which other nodes still need",
+                    .hint = "Let those leave first, or add a controller on another host."));
     }
     if (survey->is_controller && !survey->ends_group && 2 * n_up <= n_others) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "the controllers that stay would have no majority\nHINT: \"pgregent controller list\" shows "
-            "which are down. Start them, or remove their hosts with \"pgregent node remove\".");
+            PROBLEM(.code = "controller_needed", .subject = leave->setup.bundle.name,
+                    .message = "the controllers that stay would have no majority",
+                    .hint =
+                        "\"pgregent controller list\" shows which are down. Start them, or remove their hosts with \"pgregent node remove\"."));
     }
     return ERR_OK;
 }
@@ -161,25 +164,31 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
             is_other && is_set(node, "streaming") && !is_set(node, "delayed") && !is_set(node, "drained");
     }
     if (!primary_is_up(cluster) || !json_is_null(json_object_get(cluster, "pause"))) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "cluster %s is paused or has no working primary, and may need this node's data\nHINT: Run "
-            "\"pgregent explain %s\".",
-            name, name);
+            PROBLEM(.code = "node_needed", .subject = setup->bundle.name,
+                    .message = PHRASE(
+                        "cluster %s is paused or has no working primary, and may need this node's data",
+                        name),
+                    .hint = PHRASE("Run \"pgregent explain %s\".", name)));
     }
     if (n_able >= number_of(json_object_get(cluster, "rule"), "acks")) {
         return ERR_OK;
     }
     if (blocks_on_shortage(cli, name)) {
-        return error_set(err, ERR_REFUSED,
-                         "commits would wait forever without this standby\nHINT: First add another, lower "
-                         "durability.acks, or set durability.on_shortage to degrade.");
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "node_needed", .subject = setup->bundle.name,
+                    .message = "commits would wait forever without this standby",
+                    .hint =
+                        "First add another, lower durability.acks, or set durability.on_shortage to degrade."));
     }
     if (n_able < n_others && !is_forced(cli)) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "commits rely on this standby, since another is out of service\nHINT: Repair or remove that "
-            "one first, or pass --force.");
+            PROBLEM(.code = "node_needed", .subject = setup->bundle.name,
+                    .message = "commits rely on this standby, since another is out of service",
+                    .hint = "Repair or remove that one first, or pass --force."));
     }
     plan_warn(setup, PROBLEM(.code = "commits_will_stall",
                              .message = text_printf("Commits will wait for %s.",
@@ -197,11 +206,14 @@ static int decide_for_node(struct cli *cli, struct leave *leave, const json_t *c
     }
     return strcmp(text_of(cluster, "primary"), bundle->name) != 0
                ? check_standby(cli, &leave->setup, cluster, err)
-               : error_set(
+               : error_report(
                      err, ERR_REFUSED,
-                     "%s is the primary, and cluster %s has other nodes\nHINT: Run \"pgregent switchover %s\" "
-                     "first. To end the cluster, let the other hosts leave first.",
-                     bundle->name, bundle->cluster, bundle->cluster);
+                     PROBLEM(.code = "node_is_primary", .subject = bundle->name,
+                             .message = PHRASE("%s is the primary, and cluster %s has other nodes",
+                                               bundle->name, bundle->cluster),
+                             .hint = PHRASE(
+                                 "Run \"pgregent switchover %s\" first. To end the cluster, let the other hosts leave first.",
+                                 bundle->cluster)));
 }
 
 /* No controller vouches for anything, so the server's own state has to show that it is safe. */
@@ -212,11 +224,12 @@ static int decide_without_cluster(const struct cli *cli, struct leave *leave, co
     bool is_primary = leave->outcome == OUTCOME_DEMOTED;
     const char *followers = is_primary ? leave_find_followers(leave) : "";
     if (*followers != '\0') {
-        return error_set(err, ERR_REFUSED,
-                         "standbys still stream from this primary as " REPLICATION_ROLE
-                         ": %s\nHINT: Run \"pgregent "
-                         "leave\" on their hosts first.",
-                         followers);
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "node_needed", .subject = setup->bundle.name,
+                    .message = PHRASE("standbys still stream from this primary as " REPLICATION_ROLE ": %s",
+                                      followers),
+                    .hint = "Run \"pgregent leave\" on their hosts first."));
     }
     if (is_primary && !leave_knows_other_nodes(leave)) {
         leave->outcome = OUTCOME_ALONE;
@@ -229,17 +242,24 @@ static int decide_without_cluster(const struct cli *cli, struct leave *leave, co
         return ERR_OK;
     }
     if (survey->standing == STANDING_UNKNOWN) {
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "the cluster may still rely on this host, and the controllers cannot be asked: %.200s\nHINT: "
-            "Start them. If the host was removed, or they are gone for good, pass --force.",
-            *text_split(survey->trouble.message, '\n'));
+            PROBLEM(.code = "node_may_be_needed", .subject = setup->bundle.name,
+                    .message = PHRASE(
+                        "the cluster may still rely on this host, and the controllers cannot be asked: %.200s",
+                        survey->trouble.message),
+                    .hint = "Start them. If the host was removed, or they are gone for good, pass --force."));
     }
-    return error_set(
-        err, ERR_REFUSED, "the controllers do not manage cluster %s, and %s", setup->bundle.cluster,
-        is_primary ? "another node may be its primary\nHINT: Adopt it again, or pass --force."
-                   : "commits may wait for this standby\nHINT: Give primary_conninfo a role of your own. "
-                     "Or take it out of the primary's synchronous_standby_names, and pass --force.");
+    return error_report(
+        err, ERR_REFUSED,
+        PROBLEM(.code = "node_may_be_needed", .subject = setup->bundle.name,
+                .message = PHRASE("the controllers do not manage cluster %s, and %s", setup->bundle.cluster,
+                                  is_primary ? "another node may be its primary"
+                                             : "commits may wait for this standby"),
+                .hint =
+                    is_primary
+                        ? "Adopt it again, or pass --force."
+                        : "Give primary_conninfo a role of your own. Or take it out of the primary's synchronous_standby_names, and pass --force."));
 }
 
 /* A primary stays one only if it is known to be the last node. */
@@ -297,9 +317,11 @@ static int remove_node(struct cli *cli, const struct bundle *bundle, struct erro
             break;
         }
         if (rv == ERR_OK && !pause_within(start_ms, REMOVAL_MS)) {
-            rv = error_set(err, ERR_TIMEOUT,
-                           "commits still need %s\nDETAIL: \"pgregent explain %s\" says why.", bundle->name,
-                           bundle->cluster);
+            rv =
+                error_report(err, ERR_TIMEOUT,
+                             PROBLEM(.code = "node_needed", .subject = bundle->name,
+                                     .message = PHRASE("commits still need %s", bundle->name),
+                                     .detail = PHRASE("\"pgregent explain %s\" says why.", bundle->cluster)));
         }
     }
     return rv;
@@ -353,8 +375,8 @@ static int run_removal(struct cli *cli, struct leave *leave, const struct survey
         plan_warn(
             setup,
             PROBLEM(.code = "leftovers_remain",
-                    .message = text_printf("The certificates of %s are still valid: %s.", bundle->name,
-                                           *text_split(why.message, '\n')),
+                    .message =
+                        text_printf("The certificates of %s are still valid: %s.", bundle->name, why.message),
                     .hint = text_printf(
                         "When that is fixed, run \"pgregent node remove %s %s --force\" on another host.",
                         bundle->cluster, bundle->name)));
@@ -404,8 +426,8 @@ static void show_outcome(const struct leave *leave, size_t n_warned)
     plan_show_warnings(setup, n_warned);
     say("%s has left cluster %s\n", setup->bundle.name, setup->bundle.cluster);
     if (leave->outcome == OUTCOME_STANDBY || leave->outcome == OUTCOME_DEMOTED) {
-        say_labeled(
-            stdout, "HINT",
+        say_hint(
+            stdout,
             "PostgreSQL is read-only. Run SELECT pg_promote() only if no client will take it for the cluster. "
             "This host still has the data and, in " LEFT_DIR "*, the passwords of pgregent's roles.");
     }
@@ -414,8 +436,9 @@ static void show_outcome(const struct leave *leave, size_t n_warned)
 static int report_nothing(const struct cli *cli, const struct error *why)
 {
     if (path_is_there(AGENT_FILE) || path_is_there(CONTROLLER_FILE)) {
-        return complain(EXIT_REFUSED, "%s\nHINT: To undo a set-up by hand, see docs/without-pgregent.md.",
-                        why->message);
+        return complain_of(EXIT_REFUSED,
+                           PROBLEM(why->reason_code, why->subject, why->message, why->detail,
+                                   .hint = "To undo a set-up by hand, see docs/without-pgregent.md."));
     }
     if (!print_answer(cli, keep_json(json_pack("{s:n, s:n, s:[], s:[], s:[], s:b}", "cluster", "node", "plan",
                                                "warnings", "problems", "applied", 0)))) {

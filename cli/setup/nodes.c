@@ -7,12 +7,13 @@
 
 enum { POSTGRES_PORT = 5432, PORT_MOST = 65535 };
 
-static int report(struct cli *cli, const struct spec_change *change, bool is_changed, const char *text)
+static int report(struct cli *cli, const struct spec_change *change, bool is_changed, const char *text,
+                  const char *hint)
 {
     json_t *answer = keep_json(json_pack("{s:s, s:s, s:b}", "cluster", change->cluster, "node", change->node,
                                          "changed", is_changed && !change->is_trial));
     if (!print_answer(cli, answer)) {
-        say("%s\n", text);
+        say_parts(stdout, PROBLEM(.message = text, .hint = hint));
     }
     json_t *refusal; /* A host that has removed itself can no longer ask. */
     if (cli->options[OPTION_WAIT] == NULL ||
@@ -72,9 +73,12 @@ int run_node_add(struct cli *cli)
     }
     const json_t *node = find_named(cluster, "nodes", change.node);
     if (answer == NULL && (strcmp(text_of(node, "host"), address) != 0 || number_of(node, "port") != port)) {
-        return complain(EXIT_REFUSED, "%s already has a node %s, at %s\nHINT: Choose another name.",
-                        change.cluster, change.node,
-                        host_and_port(text_of(node, "host"), (int)number_of(node, "port")));
+        return complain_of(
+            EXIT_REFUSED,
+            PROBLEM(.code = "name_taken", .subject = change.node,
+                    .message = PHRASE("%s already has a node %s, at %s", change.cluster, change.node,
+                                      host_and_port(text_of(node, "host"), (int)number_of(node, "port"))),
+                    .hint = "Choose another name."));
     }
     if (answer != NULL && cli->output == OUTPUT_TEXT) {
         show_findings(cli, answer);
@@ -87,27 +91,32 @@ int run_node_add(struct cli *cli)
                               answer == NULL    ? "is already a node of"
                               : change.is_trial ? "would be added to"
                                                 : "was added to",
-                              change.cluster));
+                              change.cluster),
+                  NULL);
 }
 
 static int revoke_only(struct cli *cli, const struct spec_change *change)
 {
     struct error err = {0};
     if (!change->is_forced || change->keeps_frontend) {
-        return complain(EXIT_REFUSED,
-                        "%s has no node %s\nHINT: \"pgregent status %s\" lists the nodes. To revoke the "
-                        "certificates of a host that is gone, pass --force.",
-                        change->cluster, change->node, change->cluster);
+        return complain_of(
+            EXIT_REFUSED,
+            PROBLEM(.code = "unknown_node", .subject = change->node,
+                    .message = PHRASE("%s has no node %s", change->cluster, change->node),
+                    .hint = PHRASE(
+                        "\"pgregent status %s\" lists the nodes. To revoke the certificates of a host that is gone, pass --force.",
+                        change->cluster)));
     }
     if (change->is_trial) {
-        return report(cli, change, true, text_printf("would revoke the certificates of %s", change->node));
+        return report(cli, change, true, text_printf("would revoke the certificates of %s", change->node),
+                      NULL);
     }
     int exit_code = confirm(cli, "This revokes the certificates of %s.", change->node);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     return api_revoke(cli, change->node, &err) == ERR_OK
-               ? report(cli, change, true, text_printf("revoked the certificates of %s", change->node))
+               ? report(cli, change, true, text_printf("revoked the certificates of %s", change->node), NULL)
                : setup_complain(&err);
 }
 
@@ -121,9 +130,9 @@ static const char *revoke_removed(struct cli *cli, const struct spec_change *cha
     bool is_revoked = api_revoke(cli, change->node, &err) == ERR_OK;
     if (!is_revoked) {
         say_problem(stderr, "warning",
-                    text_printf("the certificates of %s are still valid: %s", change->node,
-                                *text_split(err.message, '\n')),
-                    "", "When that is fixed, run this command again with --force.");
+                    PROBLEM(.message = text_printf("the certificates of %s are still valid: %s", change->node,
+                                                   err.message),
+                            .hint = "When that is fixed, run this command again with --force."));
     }
     return text_printf(
         "If its host is up, run \"pgregent leave\" there, or stop PostgreSQL, PgBouncer and pgregent's "
@@ -150,12 +159,16 @@ int run_node_remove(struct cli *cli)
         return revoke_only(cli, &change);
     }
     if (strcmp(text_of(cluster, "primary"), change.node) == 0) {
-        return complain(EXIT_REFUSED, "%s is the primary\nHINT: Run \"pgregent switchover %s\" first.",
-                        change.node, change.cluster);
+        return complain_of(EXIT_REFUSED,
+                           PROBLEM(.code = "node_is_primary", .subject = change.node,
+                                   .message = PHRASE("%s is the primary", change.node),
+                                   .hint = PHRASE("Run \"pgregent switchover %s\" first.", change.cluster)));
     }
     if (!has_node && !change.is_trial && !is_interactive(cli) && cli->options[OPTION_YES] == NULL) {
-        return complain(EXIT_REFUSED, "%s is a controller, but no node of %s\nHINT: Pass --yes to remove it.",
-                        change.node, change.cluster);
+        return complain_of(EXIT_REFUSED, PROBLEM(.code = "not_confirmed",
+                                                 .message = PHRASE("%s is a controller, but no node of %s",
+                                                                   change.node, change.cluster),
+                                                 .hint = "Pass --yes to remove it."));
     }
     const char *what = text_printf("%s %s",
                                    !has_controller ? "node"
@@ -172,11 +185,11 @@ int run_node_remove(struct cli *cli)
     if (has_controller && !change.is_trial) {
         api_relieve(cli, change.node);
         if (api_ask(cli, text_printf("/v1/controllers/%s/remove", change.node), "", NULL, &err) != ERR_OK) {
-            return complain(EXIT_FAILED, "the node is removed, but its controller is not: %s", err.message);
+            (void)error_wrap(&err, "the node is removed, but its controller is not");
+            return complain_of(EXIT_FAILED, error_problem(&err));
         }
     }
-    return report(cli, &change, true,
-                  change.is_trial
-                      ? text_printf("would remove the %s", what)
-                      : text_printf("removed the %s\n  HINT: %s", what, revoke_removed(cli, &change)));
+    return change.is_trial ? report(cli, &change, true, text_printf("would remove the %s", what), NULL)
+                           : report(cli, &change, true, text_printf("removed the %s", what),
+                                    revoke_removed(cli, &change));
 }

@@ -7,8 +7,7 @@
 void plan_show_warnings(const struct setup *setup, size_t first)
 {
     for (size_t i = first; i < json_array_size(setup->problems); i++) {
-        struct problem warning = problem_decode(json_array_get(setup->problems, i));
-        say_problem(stdout, "warning", warning.message, warning.detail, warning.hint);
+        say_problem(stdout, "warning", problem_decode(json_array_get(setup->problems, i)));
     }
 }
 

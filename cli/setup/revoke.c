@@ -25,7 +25,10 @@ int api_revoke(struct cli *cli, const char *name, struct error *err)
         tries++;
     } while (rv == ERR_UNKNOWN && pause_within(start_ms, PATIENCE_MS));
     if (rv == ERR_NOT_FOUND) {
-        return error_set(err, ERR_REFUSED, "the controllers run a release that cannot revoke certificates");
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "controller_too_old",
+                    .message = "the controllers run a release that cannot revoke certificates"));
     }
     /* An attempt whose answer was lost may have revoked the caller's own. */
     return tries > 1 && api_rejects(answer) ? ERR_OK : rv;
