@@ -16,6 +16,11 @@ export function isUnsettled(cluster) {
   return cluster.recovery !== null && !["committed", "closed"].includes(cluster.recovery.step);
 }
 
+/** @param {Problem[]} list */
+function gravestLevel(list) {
+  return ["error", "warning"].find((level) => list.some((it) => it.level === level)) || "notice";
+}
+
 /**
  * Each cause with its consequences, which the API lists after it.
  * @param {Cluster} cluster
@@ -38,7 +43,7 @@ function groups(cluster) {
  * @returns {{tone: Tone, text: string}}
  */
 export function condition(cluster) {
-  const levels = groups(cluster).map(({ cause }) => cause.level);
+  const levels = groups(cluster).map(({ cause, consequences }) => gravestLevel([cause, ...consequences]));
   if (cluster.leader === null) {
     return { tone: "error", text: "No leader" };
   }
@@ -165,8 +170,9 @@ function consequenceItem(problem, risk) {
  * @param {Problem[]} consequences
  */
 export function problemItem(problem, risk, consequences = []) {
-  return h(`li.${problem.level}`,
-    h("p", h("span.label.level", problem.level), " ", h("strong", problem.message)), advice(problem, risk),
+  const level = gravestLevel([problem, ...consequences]);
+  return h(`li.${level}`,
+    h("p", h("span.label.level", level), " ", h("strong", problem.message)), advice(problem, risk),
     consequences.length > 0 && h("div.consequences", h("span.label", "effects"),
       h("ul", consequences.map((it) => consequenceItem(it, risk)))));
 }
