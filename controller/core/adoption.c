@@ -61,14 +61,16 @@ bool adoption_decide(struct core *core, struct commands *out)
     struct command *command;
     const struct task *task = task_run(core, out, COMMAND_SURVEY, NO_NODE, core->record.version, &command);
     if (task->state != TASK_DONE) {
-        (void)wait_because(core, "adoption has started and is inspecting the nodes%s%.190s",
-                           colon_before(task->text), task->text);
+        (void)reason_wait_for(
+            core, task,
+            PROBLEM(.code = "not_adopted", .message = "adoption has started and is inspecting the nodes"));
         return true;
     }
     const struct seen *primary = view_latest(core, core->survey.node);
     if (primary == NULL || primary->observation.in_recovery) {
-        (void)wait_because(core, "adoption is waiting for the first health check of %s",
-                           view_name(core, core->survey.node));
+        (void)wait_because(core, .code = "not_adopted",
+                           .message = PHRASE("adoption is waiting for the first health check of %s",
+                                             view_name(core, core->survey.node)));
         return true;
     }
     struct entry *entry;

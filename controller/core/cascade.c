@@ -98,8 +98,11 @@ bool cascade_attach(struct core *core, struct commands *out)
             continue;
         }
         if (last->failures > 0) {
-            (void)wait_because(core, "%s streams from the primary because it cannot stream from %s: %.130s",
-                               view_name(core, i), view_name(core, upstream), last->text);
+            (void)reason_wait_for(
+                core, last,
+                PROBLEM(.code = "cascade_failed", .subject = view_name(core, i),
+                        .message = PHRASE("%s streams from the primary because it cannot stream from %s",
+                                          view_name(core, i), view_name(core, upstream))));
         }
         if (!is_due(core, i)) {
             continue;

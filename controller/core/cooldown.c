@@ -1,5 +1,4 @@
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "controller/core/internal.h"
@@ -147,7 +146,7 @@ static uint64_t find_closed_since_ms(const struct core *core, uint32_t node)
     return since_ms;
 }
 
-bool cooldown_delays_failover(const struct core *core, char *ret_why, size_t size)
+bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_why)
 {
     const uint32_t primary = core->record.primary;
     if (view_verdict(core, primary) != VERDICT_DOWN || (core->stopping & NODE_BIT(primary)) != 0) {
@@ -166,11 +165,10 @@ bool cooldown_delays_failover(const struct core *core, char *ret_why, size_t siz
     if (core->now_ms >= end_ms) {
         return false;
     }
-    (void)snprintf(
-        ret_why, size,
-        "%s %s; failover waits another %" PRIu64 " s because %s within failover.cooldown. HINT: To "
-        "fail over now, run \"pgregent failover %s\".",
-        view_name(core, primary), state, (end_ms - core->now_ms + 999) / 1000,
-        cooldown_left_s(core, primary) > 0 ? "it already failed" : "two failovers happened", core->cluster);
-    return true;
+    return because(ret_why, .code = "failover_delayed", .subject = view_name(core, primary),
+                   .message = PHRASE(
+                       "%s %s; failover waits another %" PRIu64 " s because %s within failover.cooldown",
+                       view_name(core, primary), state, (end_ms - core->now_ms + 999) / 1000,
+                       cooldown_left_s(core, primary) > 0 ? "it already failed" : "two failovers happened"),
+                   .hint = PHRASE("To fail over now, run \"pgregent failover %s\".", core->cluster));
 }

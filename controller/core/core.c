@@ -323,10 +323,12 @@ static bool respect_another(struct core *core)
     uint32_t node = view_usurper(core);
     if (node != NO_NODE) {
         (void)wait_because(
-            core,
-            "%s was promoted outside pgregent, which no longer changes this cluster. HINT: Remove "
-            "%s from the specification, run \"pgregent forget %s\", then apply it again.",
-            view_name(core, node), view_name(core, core->record.primary), core->cluster);
+            core, .code = "promoted_outside", .subject = view_name(core, node),
+            .message = PHRASE("%s was promoted outside pgregent, which no longer changes this cluster",
+                              view_name(core, node)),
+            .hint = PHRASE("Remove %s from the specification, run \"pgregent forget %s\", then apply it "
+                           "again.",
+                           view_name(core, core->record.primary), core->cluster));
     }
     return node != NO_NODE;
 }
@@ -343,19 +345,19 @@ static uint64_t pause_left_ms(const struct core *core)
     return passed_ms < record->pause_for_ms ? record->pause_for_ms - passed_ms : 0;
 }
 
-char *pause_describe(const struct core *core, char *ret_text, size_t size)
+bool pause_describe(const struct core *core, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
     char end[48] = "until it is resumed";
-    if (record->pause_for_ms != 0) {
+    if (record->pause_for_ms != 0 && ret_why != NULL) {
         (void)snprintf(end, sizeof end, "for another %llu s",
                        (unsigned long long)(pause_left_ms(core) + 999) / 1000);
     }
-    (void)snprintf(ret_text, size,
-                   "the cluster is paused%s%.40s (%.80s) %s. HINT: Run \"pgregent resume %s\".",
-                   record->pause_operator[0] == '\0' ? "" : " by ", record->pause_operator,
-                   record->pause_reason, end, core->cluster);
-    return ret_text;
+    return because(ret_why, .code = REASON_CLUSTER_PAUSED,
+                   .message = PHRASE("the cluster is paused%s%.40s (%.80s) %s",
+                                     record->pause_operator[0] == '\0' ? "" : " by ", record->pause_operator,
+                                     record->pause_reason, end),
+                   .hint = PHRASE("Run \"pgregent resume %s\".", core->cluster));
 }
 
 bool core_is_acting(const struct core *core)
@@ -372,16 +374,17 @@ static bool keep_still(struct core *core, struct commands *out)
         return respect_another(core);
     }
     if (record->pause_for_ms == 0 || pause_left_ms(core) > 0) {
-        char pause[TEXT_SIZE];
-        (void)pause_describe(core, pause, sizeof pause);
+        struct kept_problem pause;
+        (void)pause_describe(core, &pause);
         if (record_is_unsettled(record)) {
-            (void)wait_because(core, "%s is blocked halfway, with no primary: %s",
-                               recovery_kind_names[record->recovery.kind], pause);
+            const enum recovery_kind kind = record->recovery.kind;
+            (void)reason_block(core, kind,
+                               PHRASE("%s is blocked halfway, with no primary: ", recovery_kind_names[kind]),
+                               problem_borrow(&pause));
         } else if (view_is_dead(core, record->primary)) {
-            (void)wait_because(core, "%s has failed and failover is blocked: %s",
-                               view_name(core, record->primary), pause);
+            (void)suspicion_block(core, problem_borrow(&pause));
         }
-        (void)wait_because(core, "%s", pause);
+        (void)reason_wait(core, problem_borrow(&pause));
         return true; /* Observe, do not act. */
     }
     struct entry *entry;
@@ -431,9 +434,9 @@ static void decide(struct core *core, struct commands *out)
     if (!core->leads || core->proposal_id != 0 || core->record.forgotten) {
         return;
     }
-    core->next_reason[0] = '\0';
+    reason_begin(core);
     go_through_rows(core, out);
-    (void)memccpy(core->reason, core->next_reason, '\0', sizeof core->reason);
+    reason_end(core);
     news_of_waiting(core);
 }
 
@@ -456,12 +459,7 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
         break;
     case EVENT_ROLE:
         if (core->waiting.id != 0) {
-            task_reply(
-                ret_commands, core->waiting.id, ERR_UNKNOWN,
-                "the leading controller changed, so the outcome is unknown. HINT: Run \"pgregent status "
-                "%s\".",
-                core->cluster);
-            core->waiting.id = 0;
+            request_abandon(core, ret_commands, ERR_UNKNOWN);
         }
         note_role(core, event);
         break;
@@ -485,7 +483,8 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
         if (core->leads) {
             request_take(core, event->request, ret_commands);
         } else {
-            task_reply(ret_commands, event->request->id, ERR_NOT_LEADER, "this controller is not the leader");
+            task_reply(ret_commands, event->request->id, ERR_NOT_LEADER,
+                       PROBLEM(.code = "not_leader", .message = "this controller is not the leader"));
         }
         break;
     case EVENT_NONE:

@@ -8,10 +8,13 @@
 #ifndef CORE_CORE_H
 #define CORE_CORE_H
 
+#include "base/problem.h"
 #include "controller/core/record.h"
 
 enum {
     COMMANDS_MAX = 64,
+    REPLIES_MAX = 2,       /* In one step: to the request that has come, and to the one that was waiting. */
+    FAILURES_KEPT_MAX = 8, /* Of more failing tasks than these, only the texts are kept. */
 };
 
 #define COMMAND_KIND_MAP(X)                                                                                  \
@@ -61,7 +64,12 @@ struct commands {
     unsigned n;
     struct command list[COMMANDS_MAX];
     struct entry entry; /* Of the COMMAND_PROPOSE in the list, if there is one. */
+    struct kept_problem replies[REPLIES_MAX]; /* Of the COMMAND_REPLYs in the list, in their order. */
 };
+
+/* The parts of the text of @reply, which is in the list of @commands. After ERR_OK the message is all of that text, and
+ * there is a code only if it ends in a warning, which is then the detail. */
+struct problem commands_answer(const struct commands *commands, const struct command *reply);
 
 #define REQUEST_KIND_MAP(X)                                                                                  \
     X(NONE, "none")                                                                                          \
@@ -164,6 +172,7 @@ struct result {
     struct hook_result hooks[HOOKS_MAX + FRONTENDS_MAX]; /* HOOKS, REJOIN, FENCE, HALT, LIFT */
     struct survey survey;                                /* SURVEY */
     char text[TEXT_SIZE];                                /* Why it failed. */
+    struct kept_problem problem;                         /* The parts of that text, if it has a code. */
 };
 
 enum { FREEZE_QUICK_MS = 3000 };
@@ -218,7 +227,21 @@ struct task {
     struct position position;
     uint32_t parent;
     bool diverged, needs_clone;
+    uint8_t failure_slot; /* In core->failures, from 1; 0: none. */
     char text[TEXT_SIZE]; /* Last: task_reset() only ends it. */
+};
+
+/* The parts of a task's text. Few tasks fail at a time, so they share these. */
+struct task_failure {
+    uint64_t task; /* Its number: see task.c. */
+    struct kept_problem problem;
+};
+
+/* Why nothing is done, or what is waited for. */
+struct reason {
+    size_t lead_length; /* Of the "failover is blocked: " with which the message begins; 0: it does not. */
+    bool blocks_switchover;
+    struct kept_problem problem; /* With the code and the subject of the cause. */
 };
 
 /* What a controller said last of a node. */
@@ -301,16 +324,19 @@ struct core {
     struct request waiting;            /* Being worked on; id 0: none. */
     uint64_t waiting_entry_id;         /* Its entry, once proposed. */
     uint64_t release_entry_id;         /* The entry that goes before a release, once proposed. */
-    char reason[TEXT_SIZE];            /* Why nothing is done, or what is waited for: `explain`. */
-    char next_reason[TEXT_SIZE];       /* The same, while the rows are gone through. */
+    char reason[TEXT_SIZE];            /* last_reason as one text, for people only. */
+    struct reason last_reason;         /* See core_reason(). */
+    struct reason next_reason;         /* The same, while the rows are gone through. */
     uint32_t reason_row;
     uint32_t waiting_row; /* Of a reason that has stood since then; 0: none. */
     uint64_t waiting_since_ms;
     bool waiting_is_told;
+    unsigned next_failure; /* The slot in failures[] to use next. */
     /* Last, for they are large, and most of it is never cleared: what is no observation yet, or a task's text. */
     struct record record;
     struct task tasks[COMMAND_KIND_NR][NODES_MAX + 1]; /* Per node; the last column: about no node. */
     struct task hooks[HOOK_EVENT_NR];
+    struct task_failure failures[FAILURES_KEPT_MAX];
     struct opinion opinions[CONTROLLERS_MAX][NODES_MAX]; /* Indexed like controllers[]. */
     struct seen seen[NODES_MAX];
     struct fitness fitness[NODES_MAX];
@@ -358,9 +384,22 @@ struct node_status {
 };
 void core_node_status(const struct core *core, uint32_t node, struct node_status *ret_status);
 
-/* Could the primary fail now without loss? @ret_why says why
- * not, or which failures beside its own would prevent it. */
+/* Could the primary fail now without loss, if the standbys in @unusable took no part? @ret_why says why not. Otherwise it
+ * has no code, and its message says which failures beside the primary's would prevent it. */
+bool core_failover_readiness(const struct core *core, nodeset unusable, struct kept_problem *ret_why);
+/* The same with all standbys, and as one text. */
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size);
+
+/* Why the leader does nothing, or what it waits for; all parts are "" if there is no such reason. The problems that this
+ * and the next two return borrow from @core. */
+struct problem core_reason(const struct core *core);
+
+/* The same, except for REASON_FAILOVER_BLOCKED and REASON_SWITCHOVER_BLOCKED: there it is what blocks, with its own code
+ * and subject. */
+struct problem core_obstacle(const struct core *core);
+
+/* Why @task, one of core->tasks or core->hooks, failed last. All parts are "" if it has not. */
+struct problem core_task_failure(const struct core *core, const struct task *task);
 
 /* core->reason without a leading "... is blocked: ", for a caller that says so in its own words. */
 const char *core_reason_cause(const struct core *core);

@@ -1,6 +1,5 @@
 /* What follows from a standby that is impaired or lacks data: for the synchronous set (R2), the choice of a candidate
  * (R5), and what people are told. Questions only. */
-#include <stdio.h>
 #include <string.h>
 
 #include "controller/core/internal.h"
@@ -89,22 +88,21 @@ nodeset fitness_drop_impaired(const struct core *core, nodeset eligible)
 
 uint32_t core_slowest_needed(const struct core *core)
 {
-    char ignored[TEXT_SIZE];
     for (nodeset left = view_standbys(core) & ~NODE_BIT(core->record.primary); left != 0;) {
         const uint32_t slowest = find_slowest(core, left);
         if (fitness_freeze_ms(core, slowest) == 0) {
             break;
         }
         left &= ~NODE_BIT(slowest);
-        if (move_is_barred(core, left, ignored, sizeof ignored)) {
+        if (move_is_barred(core, left, NULL)) {
             return slowest;
         }
     }
     return NO_NODE;
 }
 
-bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t asked_ms, char *ret_why,
-                             size_t size)
+bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t asked_ms,
+                             struct kept_problem *ret_why)
 {
     /* The other half is for stopping the primary, and for a rollback. */
     const uint64_t limit_ms = (asked_ms != 0 ? asked_ms : core->record.settings.switchover_deadline_ms) / 2;
@@ -112,7 +110,8 @@ bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t 
     if (slowest == NO_NODE || core->fitness[slowest].replay_ms <= limit_ms) {
         return false;
     }
-    (void)snprintf(ret_why, size, "the switchover needs %s, but %.130s. HINT: Wait, or raise --deadline.",
-                   view_name(core, slowest), core->fitness[slowest].obstacle);
-    return true;
+    return because(ret_why, .code = REASON_STANDBY_IMPAIRED, .subject = view_name(core, slowest),
+                   .message = PHRASE("the switchover needs %s, but %.130s", view_name(core, slowest),
+                                     core->fitness[slowest].obstacle),
+                   .hint = "Wait, or raise --deadline.");
 }

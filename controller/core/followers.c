@@ -128,8 +128,10 @@ static bool follow(struct core *core, struct commands *out)
             command->upstream = primary;
         }
         if (last->failures > 0 && record_find_hold(record, i) == NULL) {
-            (void)wait_because(core, "%s does not follow %s: %.230s", view_name(core, i),
-                               view_name(core, primary), last->text);
+            (void)reason_wait_for(core, last,
+                                  PROBLEM(.code = "follow_failed", .subject = view_name(core, i),
+                                          .message = PHRASE("%s does not follow %s", view_name(core, i),
+                                                            view_name(core, primary))));
         }
     }
     return false;
@@ -270,18 +272,19 @@ static bool rejoin(struct core *core, struct commands *out)
             return true;
         }
         if (record_find_hold(record, i) != NULL) {
-            (void)wait_because(core,
-                               "%s is held, because its repair would discard commits. HINT: Copy what you "
-                               "need, then run \"pgregent node %s %s %s\".",
-                               view_name(core, i), duty_names[node->duty], core->cluster, view_name(core, i));
+            (void)wait_because(
+                core, .code = "commits_at_risk", .subject = view_name(core, i),
+                .message = PHRASE("%s is held, because its repair would discard commits", view_name(core, i)),
+                .hint = PHRASE("Copy what you need, then run \"pgregent node %s %s %s\".",
+                               duty_names[node->duty], core->cluster, view_name(core, i)));
             continue;
         }
         if (is_final) {
             (void)wait_because(
-                core,
-                "%s could not be re-cloned: %.130s. HINT: Fix the cause, then run \"pgregent node "
-                "reclone %s %s\".",
-                view_name(core, i), outcome->output, core->cluster, view_name(core, i));
+                core, .code = "repair_failed", .subject = view_name(core, i),
+                .message = PHRASE("%s could not be re-cloned: %.130s", view_name(core, i), outcome->output),
+                .hint = PHRASE("Fix the cause, then run \"pgregent node reclone %s %s\".", core->cluster,
+                               view_name(core, i)));
             continue;
         }
         const struct task *tried = &core->tasks[COMMAND_FOLLOW][i];
@@ -292,9 +295,12 @@ static bool rejoin(struct core *core, struct commands *out)
             continue;
         }
         if (source != NULL && source->observation.missing_data[0] != '\0') {
-            (void)wait_because(core, "%s is not %s while the primary %s lacks data: %.160s", view_name(core, i),
-                               node->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
-                               view_name(core, record_acting_primary(record)), source->observation.missing_data);
+            (void)wait_because(core, .code = "primary_lacks_data", .subject = view_name(core, i),
+                               .message = PHRASE("%s is not %s while the primary %s lacks data: %.160s",
+                                                 view_name(core, i),
+                                                 node->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
+                                                 view_name(core, record_acting_primary(record)),
+                                                 source->observation.missing_data));
             continue;
         }
         struct command *command;
@@ -312,9 +318,11 @@ static bool rejoin(struct core *core, struct commands *out)
             command->deadline_ms = REJOIN_DEADLINE_MS + core->hook_time_ms[command->hook];
         }
         if (last->failures > 0) { /* Also while it is being tried again. */
-            (void)wait_because(core, "%s has to be %s, and the last attempt failed: %.200s",
-                               view_name(core, i), node->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
-                               last->text);
+            (void)reason_wait_for(
+                core, last,
+                PROBLEM(.code = "repair_failed", .subject = view_name(core, i),
+                        .message = PHRASE("%s has to be %s, and the last attempt failed", view_name(core, i),
+                                          node->duty == DUTY_RECLONE ? "re-cloned" : "rewound")));
         }
     }
     return false;
@@ -397,10 +405,13 @@ static bool adopt_timeline(struct core *core, struct commands *out)
     if (missing != 0) {
         char names[TEXT_SIZE / 2];
         return wait_because(
-            core,
-            "%s moved to a new timeline outside pgregent, and not all standbys have followed (%s). "
-            "HINT: Start them, or discard their data with \"pgregent node reclone %s NODE\".",
-            view_name(core, record->primary), view_names(core, missing, names, sizeof names), core->cluster);
+            core, .code = "timeline_not_adopted", .subject = view_name(core, record->primary),
+            .message =
+                PHRASE("%s moved to a new timeline outside pgregent, and not all standbys have "
+                       "followed (%s)",
+                       view_name(core, record->primary), view_names(core, missing, names, sizeof names)),
+            .hint = PHRASE("Start them, or discard their data with \"pgregent node reclone %s NODE\".",
+                           core->cluster));
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_TIMELINE, &entry);

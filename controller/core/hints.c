@@ -51,26 +51,28 @@ char *hint_before_loss(const struct core *core, uint32_t primary, nodeset standb
     } else {
         (void)snprintf(lost, sizeof lost, "that is impossible");
     }
-    (void)snprintf(ret_text, size, "HINT: %s. If %s, run \"pgregent failover %s --accept-data-loss\".",
-                   remedy, lost, core->cluster);
+    (void)snprintf(ret_text, size, "%s. If %s, run \"pgregent failover %s --accept-data-loss\".", remedy,
+                   lost, core->cluster);
     return ret_text;
 }
 
-char *hint_without_candidate(const struct core *core, char *ret_text, size_t size)
+bool hint_without_candidate(const struct core *core, struct kept_problem *ret_why)
 {
+    static const char message[] = "no reachable standby may be promoted";
     const uint32_t primary = record_newest_rule(&core->record)->primary;
     const bool is_down = find_returnable(core, primary) != 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         if (view_is_standby(core, i) && core_lacks_data(core, i)) {
-            (void)snprintf(ret_text, size, "DETAIL: On %s, %.100s. HINT: Restore that data%s%s.",
-                           view_name(core, i), view_latest(core, i)->observation.missing_data,
-                           is_down ? ", or start " : "", is_down ? view_name(core, primary) : "");
-            return ret_text;
+            return because(ret_why, .code = "no_candidate", .message = message,
+                           .detail = PHRASE("On %s, %.100s.", view_name(core, i),
+                                            view_latest(core, i)->observation.missing_data),
+                           .hint = PHRASE("Restore that data%s%s.", is_down ? ", or start " : "",
+                                          is_down ? view_name(core, primary) : ""));
         }
     }
-    (void)snprintf(ret_text, size,
-                   "HINT: Start%s%s%s undrain or unfence a standby; \"pgregent status %s\" lists them.",
-                   is_down ? " " : "", is_down ? view_name(core, primary) : "", is_down ? ". Or start," : ",",
-                   core->cluster);
-    return ret_text;
+    return because(ret_why, .code = "no_candidate", .message = message,
+                   .hint =
+                       PHRASE("Start%s%s%s undrain or unfence a standby; \"pgregent status %s\" lists them.",
+                              is_down ? " " : "", is_down ? view_name(core, primary) : "",
+                              is_down ? ". Or start," : ",", core->cluster));
 }

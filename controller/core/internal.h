@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/mutant.h"
 #include "controller/core/core.h"
+#include "controller/core/reason.h"
 
 /* When a row is looked at, by the state of the recovery. */
 enum {
@@ -147,8 +148,8 @@ nodeset fitness_unfit(const struct core *core);
 nodeset fitness_drop_impaired(const struct core *core, nodeset eligible);
 
 /* Would a switchover to @target miss its deadline waiting for replay? @asked_ms: the operator's deadline, or 0. */
-bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t asked_ms, char *ret_why,
-                             size_t size);
+bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t asked_ms,
+                             struct kept_problem *ret_why);
 
 /* --- adoption.c */
 
@@ -177,7 +178,7 @@ bool cascade_attach(struct core *core, struct commands *out);
 /* --- maintenance.c */
 
 /* Does a rolling restart or a scheduled switchover stand against @request? */
-bool maintenance_bars(const struct core *core, const struct request *request, char *ret_why, size_t size);
+bool maintenance_bars(const struct core *core, const struct request *request, struct kept_problem *ret_why);
 
 /* --- task.c: commands under way. */
 
@@ -196,14 +197,17 @@ void task_reset_all(struct core *core);
 /* Propose the entry that @ret_entry points at. Always true, for `return`. */
 bool task_propose(struct core *core, struct commands *out, enum entry_kind kind, struct entry **ret_entry);
 void task_transfer(struct core *core, struct commands *out, uint32_t controller);
-void task_reply(struct commands *out, uint64_t request_id, int code, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
+/* @answer: as from commands_answer(). */
+void task_reply(struct commands *out, uint64_t request_id, int code, struct problem answer);
 
 /* --- suspicion.c */
 
 /* A standby that held more before than the primary does now; NO_NODE: as it should be. A primary sends what it
  * has on disk, so it has lost some of that: its files were put back from a backup, or the disk lied. */
 uint32_t suspicion_better_standby(const struct core *core);
+
+/* The primary has failed, and @cause keeps a failover from beginning. Like wait_because(). */
+bool suspicion_block(struct core *core, struct problem cause);
 
 /* Would the settled primary stay in place for now if it crashed? */
 bool suspicion_keeps_primary(const struct core *core);
@@ -266,20 +270,20 @@ nodeset cooldown_nodes(const struct core *core);
 uint64_t cooldown_extra_ms(const struct core *core);
 
 /* Is the primary down, and still given time to come back for that reason? */
-bool cooldown_delays_failover(const struct core *core, char *ret_why, size_t size);
+bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_why);
 
 /* For how many more seconds a @primary that is only hung is spared, and why; 0: it is not. */
 uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const char **ret_why);
 
 /* --- hints.c */
 
-/* "HINT: Start pg1, or else pg2. If that is impossible, run ... --accept-data-loss". It names @primary and those of @standbys
+/* "Start pg1, or else pg2. If that is impossible, run ... --accept-data-loss". It names @primary and those of @standbys
  * that are down. If none is, @otherwise is the remedy. */
 char *hint_before_loss(const struct core *core, uint32_t primary, nodeset standbys, const char *otherwise,
                        char *ret_text, size_t size);
 
-/* No reachable standby may be promoted. */
-char *hint_without_candidate(const struct core *core, char *ret_text, size_t size);
+/* No reachable standby may be promoted. Like because(). */
+bool hint_without_candidate(const struct core *core, struct kept_problem *ret_why);
 
 /* --- notices.c */
 
@@ -308,17 +312,14 @@ bool news_notify(struct core *core, struct commands *out);
 /* Does this controller lead, and change the cluster when that is needed? */
 bool core_is_acting(const struct core *core);
 
-/* Why nothing goes on, for `explain`. Always false, for `return`. */
-bool wait_because(struct core *core, const char *format, ...) __attribute__((format(printf, 2, 3)));
-
-/* What goes before the optional @text of a task in such a reason. */
+/* What goes before an optional @text in a message. */
 static inline const char *colon_before(const char *text)
 {
     return text[0] == '\0' ? "" : ": ";
 }
 
-/* "paused by ann (new disks) for another 90 s", with the command that ends it. */
-char *pause_describe(const struct core *core, char *ret_text, size_t size);
+/* "paused by ann (new disks) for another 90 s", with the command that ends it. Like because(). */
+bool pause_describe(const struct core *core, struct kept_problem *ret_why);
 
 /* A rule for @primary that lists @names by priority, as the policy wants it. */
 void rule_compose(const struct core *core, uint32_t primary, uint32_t epoch, nodeset names, uint32_t acks,
@@ -335,14 +336,17 @@ bool request_continue(struct core *core, struct commands *out);
 /* Finish a release that is on record, whoever began it. True: there is one, and nothing else is done any more. */
 bool request_end_release(struct core *core, struct commands *out);
 
+/* Answers the waiting request, whose outcome is not known because this controller no longer leads. */
+void request_abandon(struct core *core, struct commands *out, int code);
+
 /* The entry of the waiting request is committed, passed over, or lost: answer, or propose it again. */
 void request_entry_ended(struct core *core, struct commands *out, int code);
 
 /* Why nobody may take the primary's place without loss when of the standbys only @reachable are; false:
  * somebody may. */
-bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size);
+bool move_is_barred(const struct core *core, nodeset reachable, struct kept_problem *ret_why);
 
 /* Why an automatic failover would not begin then; false: it would. */
-bool failover_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size);
+bool failover_is_barred(const struct core *core, nodeset reachable, struct kept_problem *ret_why);
 
 #endif

@@ -1,7 +1,7 @@
 # Optimised more than the rest, as one unit: the simulator goes through this object code millions of times a second.
 # Pure: links base-pure and cluster alone (tests/unit/test_core_pure.sh sees to that).
 core = static_library('core', 'adoption.c', 'cascade.c', 'choice.c', 'convert.c', 'cooldown.c', 'core.c', 'fitness.c', 'followers.c', 'format.c',
-  'hints.c', 'hold.c', 'maintenance.c', 'names.c', 'news.c', 'readable.c',
+  'hints.c', 'hold.c', 'maintenance.c', 'names.c', 'news.c', 'readable.c', 'reason.c',
   'notices.c', 'promotion.c', 'record.c', 'record_history.c', 'record_nodes.c', 'record_recovery.c', 'record_rules.c', 'recovery.c',
   'request.c', 'revocation.c', 'rule.c', 'selection.c', 'shortfall.c', 'starting.c', 'status.c', 'suspicion.c', 'switchover.c', 'synchronous.c',
   'task.c', 'timelines.c', 'view.c',

@@ -1,6 +1,5 @@
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "controller/core/internal.h"
 
@@ -18,19 +17,6 @@ void news_tell(struct core *core, const char *format, ...)
     (void)vsnprintf(core->news_text, sizeof core->news_text, format, args);
     va_end(args);
     core->news++;
-}
-
-const char *core_reason_cause(const struct core *core)
-{
-    static const char blocked[] = " is blocked: ";
-    /* Only before the first colon: what follows may quote a hook or an operator. */
-    const char *words = strstr(core->reason, blocked), *colon = strchr(core->reason, ':');
-    return words != NULL && colon > words ? words + strlen(blocked) : core->reason;
-}
-
-bool core_is_waiting(const struct core *core)
-{
-    return core->reason[0] != '\0' && core->reason_row != ROW_SHORTFALL;
 }
 
 void news_of_waiting(struct core *core)

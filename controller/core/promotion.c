@@ -44,7 +44,7 @@ static bool replace_candidate(struct core *core, struct commands *out)
     if (recovery->step != STEP_PROMOTED &&
         core->now_ms - core->step_since_ms > core->record.settings.promote_deadline_ms) {
         (void)snprintf(why, sizeof why, "%s missed failover.promote_deadline at step \"%s\": %.140s", name,
-                       step_names[recovery->step], core->reason);
+                       step_names[recovery->step], core_reason(core).message);
         return recovery_again(core, out, false, why);
     }
     return false;
@@ -60,8 +60,10 @@ static bool install_candidate(struct core *core, struct commands *out)
         rule_tell(&core->record, command);
     }
     if (task->state != TASK_DONE && !MUTANT("r13-list-comes-later")) {
-        return wait_because(core, "setting synchronous_standby_names on %s%s%.160s",
-                            view_name(core, candidate), colon_before(task->text), task->text);
+        return reason_wait_for(core, task,
+                               PROBLEM(.code = "recovery_running", .subject = view_name(core, candidate),
+                                       .message = PHRASE("setting synchronous_standby_names on %s",
+                                                         view_name(core, candidate))));
     }
     struct entry *entry;
     return task_propose(core, out, ENTRY_PROMOTING, &entry);
@@ -87,8 +89,10 @@ static bool promote(struct core *core, struct commands *out)
         command->deadline_ms = core->record.settings.promote_deadline_ms;
     }
     if (task->state != TASK_DONE) {
-        return wait_because(core, "promoting %s%s%.180s", view_name(core, recovery->candidate),
-                            colon_before(task->text), task->text);
+        return reason_wait_for(
+            core, task,
+            PROBLEM(.code = "recovery_running", .subject = view_name(core, recovery->candidate),
+                    .message = PHRASE("promoting %s", view_name(core, recovery->candidate))));
     }
     bool is_as_frozen = began_where_frozen(core, task);
     if (!is_as_frozen && !recovery->accept_loss) {
@@ -131,14 +135,19 @@ static bool close_recovery(struct core *core, struct commands *out)
         const struct task *lift = task_run(core, out, COMMAND_LIFT, recovery->candidate,
                                            core->record.committed_epoch | 1ULL << 32, &command);
         if (lift->state != TASK_DONE) {
-            return wait_because(core, "%s is the primary but is still fenced%s%.160s", primary,
-                                colon_before(lift->text), lift->text);
+            return reason_wait_for(
+                core, lift,
+                PROBLEM(.code = "recovery_running", .subject = primary,
+                        .message = PHRASE("%s is the primary but is still fenced", primary)));
         }
     }
     const struct task *hooks = lead_clients(core, out);
     if (hooks->state != TASK_DONE || core->n_results > 0) {
-        return wait_because(core, "%s is the primary; waiting for the hooks that redirect clients%s%.150s",
-                            primary, colon_before(hooks->text), hooks->text);
+        return reason_wait_for(
+            core, hooks,
+            PROBLEM(.code = "awaiting_hooks", .subject = primary,
+                    .message =
+                        PHRASE("%s is the primary; waiting for the hooks that redirect clients", primary)));
     }
     struct entry *entry;
     return task_propose(core, out, ENTRY_CLOSED, &entry);

@@ -1,4 +1,3 @@
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,21 +10,17 @@
 
 enum { REQUEST_DEADLINE_MS = 60000 /* A checkpoint of a busy server. */ };
 
-__attribute__((format(printf, 3, 4))) static bool refuse(struct commands *out, const struct request *request,
-                                                         const char *format, ...)
+static bool refuse_for(struct commands *out, const struct request *request, struct problem why)
 {
-    char why[TEXT_SIZE];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(why, sizeof why, format, args);
-    va_end(args);
-    task_reply(out, request->id, ERR_REFUSED, "%s", why);
+    task_reply(out, request->id, ERR_REFUSED, why);
     return false;
 }
 
+#define refuse(out, request, ...) refuse_for((out), (request), PROBLEM(__VA_ARGS__))
+
 /* Why a specification would take away what commits rest on; false: it may take effect, also in the middle of a
  * recovery, which may be waiting for just that: a new standby, or fewer acknowledgements. */
-static bool spec_is_barred(const struct record *record, const struct spec *spec, char *ret_why, size_t size)
+static bool spec_is_barred(const struct record *record, const struct spec *spec, struct kept_problem *ret_why)
 {
     uint32_t primary = record_acting_primary(record);
     bool is_moving = record_is_unsettled(record);
@@ -43,37 +38,32 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
             continue;
         }
         if (next == NULL && slot == primary) {
-            (void)snprintf(
-                ret_why, size,
-                "%s is the primary and cannot be removed. HINT: Run \"pgregent switchover %s\" first.",
-                now->name, record->settings.cluster);
-            return true;
+            return because(ret_why, .code = "node_is_primary", .subject = now->name,
+                           .message = PHRASE("%s is the primary and cannot be removed", now->name),
+                           .hint = PHRASE("Run \"pgregent switchover %s\" first.", record->settings.cluster));
         }
         if (next == NULL && is_moving && (named & NODE_BIT(slot)) != 0) {
-            (void)snprintf(
-                ret_why, size,
-                "%s cannot be removed: it may have commits that the running %s needs. HINT: Try again "
-                "afterwards.",
-                now->name, recovery_kind_names[record->recovery.kind]);
-            return true;
+            return because(ret_why, .code = "recovery_running", .subject = now->name,
+                           .message =
+                               PHRASE("%s cannot be removed: it may have commits that the running %s needs",
+                                      now->name, recovery_kind_names[record->recovery.kind]),
+                           .hint = "Try again afterwards.");
         }
         if (next != NULL && (is_moving || (named & NODE_BIT(slot)) != 0) &&
             (strcmp(next->host, now->host) != 0 || next->port != now->port)) {
-            (void)snprintf(
-                ret_why, size,
-                "the address of %s cannot change while commits depend on it. HINT: Run \"pgregent node "
-                "drain %s %s\" first.",
-                now->name, record->settings.cluster, now->name);
-            return true;
+            return because(
+                ret_why, .code = "node_needed", .subject = now->name,
+                .message = PHRASE("the address of %s cannot change while commits depend on it", now->name),
+                .hint =
+                    PHRASE("Run \"pgregent node drain %s %s\" first.", record->settings.cluster, now->name));
         }
         n_slots += next == NULL;
     }
     if (n_slots > NODES_MAX) {
-        (void)snprintf(ret_why, size,
-                       "the old and new nodes add up to %u, and the limit is %d. HINT: Remove the old nodes "
-                       "first.",
-                       n_slots, NODES_MAX);
-        return true;
+        return because(
+            ret_why, .code = "limit_reached",
+            .message = PHRASE("the old and new nodes add up to %u, and the limit is %d", n_slots, NODES_MAX),
+            .hint = "Remove the old nodes first.");
     }
     return false;
 }
@@ -81,9 +71,9 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
 static bool refuse_unknown_node(const struct core *core, struct commands *out, const struct request *request,
                                 const char *name)
 {
-    return refuse(out, request,
-                  "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.", name,
-                  core->cluster);
+    return refuse(out, request, .code = "unknown_node", .subject = name,
+                  .message = PHRASE("%s is not a node of this cluster", name),
+                  .hint = PHRASE("\"pgregent status %s\" lists the nodes.", core->cluster));
 }
 
 static bool refuse_candidate(const struct core *core, struct commands *out, const struct request *request,
@@ -91,31 +81,35 @@ static bool refuse_candidate(const struct core *core, struct commands *out, cons
 {
     const char *name = node->spec.name;
     if (node->drained) {
-        return refuse(
-            out, request,
-            "%s may not be promoted: it is drained. HINT: Run \"pgregent node drain %s %s --undo\".", name,
-            core->cluster, name);
+        return refuse(out, request, .code = "node_drained", .subject = name,
+                      .message = PHRASE("%s may not be promoted: it is drained", name),
+                      .hint = PHRASE("Run \"pgregent node drain %s %s --undo\".", core->cluster, name));
     }
     if (node->fenced) {
-        return refuse(out, request,
-                      "%s may not be promoted: it is fenced. HINT: Run \"pgregent node unfence %s %s\".",
-                      name, core->cluster, name);
+        return refuse(out, request, .code = "node_fenced", .subject = name,
+                      .message = PHRASE("%s may not be promoted: it is fenced", name),
+                      .hint = PHRASE("Run \"pgregent node unfence %s %s\".", core->cluster, name));
     }
     const uint32_t slot = record_find(&core->record, name);
     if (core_lacks_data(core, slot)) {
-        return refuse(out, request, "%s may not be promoted: %.150s. HINT: Name another node with --to.", name,
-                      view_latest(core, slot)->observation.missing_data);
+        return refuse(out, request, .code = REASON_DATA_MISSING, .subject = name,
+                      .message = PHRASE("%s may not be promoted: %.150s", name,
+                                        view_latest(core, slot)->observation.missing_data),
+                      .hint = "Name another node with --to.");
     }
-    return refuse(out, request, "%s may not be promoted: %s. HINT: Name another node with --to.", name,
-                  node->leaving                ? "it was removed from the specification"
-                  : node->duty == DUTY_RECLONE ? "it has to be re-cloned"
-                                               : "it is specified with promote: never");
+    const char *why = node->leaving                ? "it was removed from the specification"
+                      : node->duty == DUTY_RECLONE ? "it has to be re-cloned"
+                                                   : "it is specified with promote: never";
+    return refuse(out, request, .code = "not_promotable", .subject = name,
+                  .message = PHRASE("%s may not be promoted: %s", name, why),
+                  .hint = "Name another node with --to.");
 }
 
 static bool check_spec(struct core *core, struct commands *out, const struct request *request)
 {
-    char why[TEXT_SIZE];
-    return !spec_is_barred(&core->record, &request->spec, why, sizeof why) || refuse(out, request, "%s", why);
+    struct kept_problem why;
+    return !spec_is_barred(&core->record, &request->spec, &why) ||
+           refuse_for(out, request, problem_borrow(&why));
 }
 
 /* R14: somebody has to be left, and at the price that was agreed to. */
@@ -130,29 +124,35 @@ static bool check_forced(struct core *core, struct commands *out, const struct r
     }
     if (!is_possible) {
         const bool is_down = !view_is_up(core, core->record.primary);
-        return refuse(out, request,
-                      "no standby is up. HINT: Start %s%sa standby, or name a running node with \"pgregent "
-                      "failover %s --accept-data-loss --to NODE\".",
-                      is_down ? view_name(core, core->record.primary) : "", is_down ? " or " : "",
-                      core->cluster);
+        return refuse(out, request, .code = "no_candidate", .message = "no standby is up",
+                      .hint =
+                          PHRASE("Start %s%sa standby, or name a running node with \"pgregent failover %s "
+                                 "--accept-data-loss --to NODE\".",
+                                 is_down ? view_name(core, core->record.primary) : "", is_down ? " or " : "",
+                                 core->cluster));
     }
     if (core_loss_bound(core, wanted, loss, sizeof loss) < request->kept_lsn) {
-        return refuse(out, request,
-                      "more would be lost than you accepted. DETAIL: %.170s HINT: Run the command again.",
-                      loss);
+        return refuse(out, request, .code = "loss_not_accepted",
+                      .message = "more would be lost than you accepted", .detail = PHRASE("%.170s", loss),
+                      .hint = "Run the command again.");
     }
     return true;
 }
 
-/* Why a node that is up could not be stopped, frozen or promoted; NULL: nothing is known against it. */
-static const char *find_handicap(const struct core *core, uint32_t node)
+/* Why a node could not be stopped, frozen or promoted. The message goes after its name; none: nothing is known against it. */
+static struct problem find_handicap(const struct core *core, uint32_t node)
 {
-    if (!view_is_heard(core, node)) {
-        return "refuses the controllers' connections";
+    if (!view_is_up(core, node)) {
+        return PROBLEM(.code = "node_down", .message = "does not answer");
     }
-    return view_latest(core, node)->observation.settings_damaged
-               ? "has an error in its configuration files (see pg_file_settings)"
-               : NULL;
+    if (!view_is_heard(core, node)) {
+        return PROBLEM(.code = "login_refused", .message = "refuses the controllers' connections");
+    }
+    if (view_latest(core, node)->observation.settings_damaged) {
+        return PROBLEM(.code = "configuration_error",
+                       .message = "has an error in its configuration files (see pg_file_settings)");
+    }
+    return PROBLEM(.message = NULL);
 }
 
 /* Refuses what would otherwise be rolled back after the primary was stopped. */
@@ -161,38 +161,41 @@ static bool check_switchover(struct core *core, struct commands *out, const stru
 {
     const uint32_t primary = core->record.primary;
     if (!view_is_up(core, primary)) {
-        return refuse(out, request,
-                      "the primary %s does not answer. HINT: To replace it, run \"pgregent failover %s\".",
-                      view_name(core, primary), core->cluster);
+        return refuse(out, request, .code = "node_down", .subject = view_name(core, primary),
+                      .message = PHRASE("the primary %s does not answer", view_name(core, primary)),
+                      .hint = PHRASE("To replace it, run \"pgregent failover %s\".", core->cluster));
     }
     if (wanted != NO_NODE && !view_is_streaming(core, wanted)) {
-        return refuse(out, request, "%s does not stream from the primary. HINT: Run \"pgregent explain %s\".",
-                      request->node, core->cluster);
+        return refuse(out, request, .code = "standby_not_streaming", .subject = request->node,
+                      .message = PHRASE("%s does not stream from the primary", request->node),
+                      .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster));
     }
     uint32_t likely = core_switchover_candidate(core, 0), target = wanted != NO_NODE ? wanted : likely;
     if (likely == NO_NODE) {
-        return refuse(out, request,
-                      "every candidate is being stopped by its host. HINT: Try again when one is back.");
+        return refuse(out, request, .code = "node_stopping",
+                      .message = "every candidate is being stopped by its host",
+                      .hint = "Try again when one is back.");
     }
     if ((core->stopping & NODE_BIT(target)) != 0) {
-        return refuse(out, request, "%s is being stopped by its host. HINT: Name another node with --to.",
-                      request->node);
+        return refuse(out, request, .code = "node_stopping", .subject = request->node,
+                      .message = PHRASE("%s is being stopped by its host", request->node),
+                      .hint = "Name another node with --to.");
     }
     nodeset usable = view_standbys(core);
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        const char *handicap = view_is_up(core, i) ? find_handicap(core, i) : NULL;
-        char ignored[TEXT_SIZE];
-        usable &= handicap != NULL ? ~NODE_BIT(i) : usable;
-        if (handicap != NULL &&
-            (i == primary || i == target || move_is_barred(core, usable, ignored, sizeof ignored))) {
-            return refuse(out, request,
-                          "%s %s, and the switchover needs it. HINT: Run \"pgregent check %s\".",
-                          view_name(core, i), handicap, core->cluster);
+        const struct problem handicap = find_handicap(core, i);
+        const bool is_handicapped = view_is_up(core, i) && handicap.message != NULL;
+        usable &= is_handicapped ? ~NODE_BIT(i) : usable;
+        if (is_handicapped && (i == primary || i == target || move_is_barred(core, usable, NULL))) {
+            return refuse(
+                out, request, .code = handicap.code, .subject = view_name(core, i),
+                .message = PHRASE("%s %s, and the switchover needs it", view_name(core, i), handicap.message),
+                .hint = PHRASE("Run \"pgregent check %s\".", core->cluster));
         }
     }
-    char why[TEXT_SIZE];
-    return !fitness_bars_switchover(core, target, request->duration_ms, why, sizeof why) ||
-           refuse(out, request, "%s", why);
+    struct kept_problem why;
+    return !fitness_bars_switchover(core, target, request->duration_ms, &why) ||
+           refuse_for(out, request, problem_borrow(&why));
 }
 
 /* Do clients get held while the primary is stopped? */
@@ -209,9 +212,11 @@ static bool begins_recovery(const struct request *request)
 static bool check_restart(struct core *core, struct commands *out, const struct request *request)
 {
     const uint32_t primary = core->record.primary;
-    const char *handicap = view_is_up(core, primary) ? find_handicap(core, primary) : "does not answer";
-    return handicap == NULL || refuse(out, request, "the primary %s %s. HINT: Run \"pgregent check %s\".",
-                                      view_name(core, primary), handicap, core->cluster);
+    const struct problem handicap = find_handicap(core, primary);
+    return handicap.message == NULL ||
+           refuse(out, request, .code = handicap.code, .subject = view_name(core, primary),
+                  .message = PHRASE("the primary %s %s", view_name(core, primary), handicap.message),
+                  .hint = PHRASE("Run \"pgregent check %s\".", core->cluster));
 }
 
 /* A scheduled switchover is checked in full when it is due. Until then only the choice of its target can be wrong. */
@@ -226,7 +231,8 @@ static bool check_schedule(struct core *core, struct commands *out, const struct
         return refuse_unknown_node(core, out, request, name);
     }
     if (wanted == core->record.primary) {
-        return refuse(out, request, "%s is already the primary", name);
+        return refuse(out, request, .code = "node_is_primary", .subject = name,
+                      .message = PHRASE("%s is already the primary", name));
     }
     return view_may_lead(core, wanted) || refuse_candidate(core, out, request, &core->record.nodes[wanted]);
 }
@@ -235,18 +241,21 @@ static bool check_move(struct core *core, struct commands *out, const struct req
 {
     const struct record *record = &core->record;
     bool forced = request->kind == REQUEST_FAILOVER && request->flag;
-    char why[TEXT_SIZE];
+    struct kept_problem why;
     uint32_t wanted = record_find(record, request->node);
     if (request->committed_epoch != 0 && request->committed_epoch != record->committed_epoch) {
-        return refuse(
-            out, request,
-            "%s has become the primary since the command started. HINT: Run \"pgregent status %s\".",
-            view_name(core, record->primary), core->cluster);
+        return refuse(out, request, .code = "state_changed", .subject = view_name(core, record->primary),
+                      .message = PHRASE("%s has become the primary since the command started",
+                                        view_name(core, record->primary)),
+                      .hint = PHRASE("Run \"pgregent status %s\".", core->cluster));
     }
     if (record_is_unsettled(record) && !forced) {
-        return refuse(out, request, "%s %llu is in progress: %.200s",
-                      recovery_kind_names[record->recovery.kind], (unsigned long long)record->recovery.id,
-                      core->reason);
+        const struct problem reason = core_reason(core);
+        return refuse(out, request, .code = "recovery_running",
+                      .message =
+                          PHRASE("%s %llu is in progress: %.200s", recovery_kind_names[record->recovery.kind],
+                                 (unsigned long long)record->recovery.id, reason.message),
+                      .detail = reason.detail, .hint = reason.hint);
     }
     if (request->node[0] != '\0' && wanted == NO_NODE) {
         return refuse_unknown_node(core, out, request, request->node);
@@ -255,21 +264,23 @@ static bool check_move(struct core *core, struct commands *out, const struct req
         return refuse_candidate(core, out, request, &record->nodes[wanted]);
     }
     if (wanted != NO_NODE && wanted == record->primary && !record_is_unsettled(record)) {
-        return refuse(out, request, "%s is already the primary", request->node);
+        return refuse(out, request, .code = "node_is_primary", .subject = request->node,
+                      .message = PHRASE("%s is already the primary", request->node));
     }
     if (forced && wanted != NO_NODE && !view_is_up(core, wanted)) {
-        return refuse(out, request, "%s does not answer. HINT: Start it, or name another node with --to.",
-                      request->node);
+        return refuse(out, request, .code = "node_down", .subject = request->node,
+                      .message = PHRASE("%s does not answer", request->node),
+                      .hint = "Start it, or name another node with --to.");
     }
     /* PostgreSQL itself pauses one whose settings are too low for its primary's, and it ends when that is resumed. */
     for (uint32_t i = 0; is_planned(request) && i < NODES_MAX; i++) {
         const struct seen *seen = view_exists(core, i) && view_is_up(core, i) ? view_latest(core, i) : NULL;
         if (seen != NULL && seen->observation.replay_paused && !core_keeps_delay(core, i)) {
-            return refuse(
-                out, request,
-                "WAL replay is paused on %s. HINT: Read its PostgreSQL log. Restart it if a setting "
-                "such as max_connections is too low; otherwise run SELECT pg_wal_replay_resume() there.",
-                view_name(core, i));
+            return refuse(out, request, .code = "replay_paused", .subject = view_name(core, i),
+                          .message = PHRASE("WAL replay is paused on %s", view_name(core, i)),
+                          .hint =
+                              "Read its PostgreSQL log. Restart it if a setting such as max_connections is "
+                              "too low; otherwise run SELECT pg_wal_replay_resume() there.");
         }
     }
     if (forced) {
@@ -278,8 +289,8 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     if (request->kind == REQUEST_RESTART_PRIMARY) {
         return check_restart(core, out, request); /* It needs no candidate. */
     }
-    if (move_is_barred(core, view_standbys(core), why, sizeof why)) {
-        return refuse(out, request, "%s", why);
+    if (move_is_barred(core, view_standbys(core), &why)) {
+        return refuse_for(out, request, problem_borrow(&why));
     }
     return request->kind != REQUEST_SWITCHOVER || check_switchover(core, out, request, wanted);
 }
@@ -292,16 +303,17 @@ static bool check_node(struct core *core, struct commands *out, const struct req
     }
     bool takes_back = request->kind == REQUEST_UNFENCE || (request->kind == REQUEST_DRAIN && !request->flag);
     if (node == record_acting_primary(&core->record) && !takes_back) {
-        return refuse(out, request, "%s is the primary. HINT: Run \"pgregent switchover %s\" first.",
-                      request->node, core->cluster);
+        return refuse(out, request, .code = "node_is_primary", .subject = request->node,
+                      .message = PHRASE("%s is the primary", request->node),
+                      .hint = PHRASE("Run \"pgregent switchover %s\" first.", core->cluster));
     }
     bool rebuilds = request->kind == REQUEST_REJOIN || request->kind == REQUEST_RECLONE;
     /* The new primary may need a held node as its standby before it can settle. */
     if (rebuilds && record_is_unsettled(&core->record) && record_find_hold(&core->record, node) == NULL) {
-        return refuse(out, request,
-                      "a failover or switchover is in progress and may need the WAL on %s. HINT: Try again "
-                      "afterwards.",
-                      request->node);
+        return refuse(out, request, .code = "recovery_running", .subject = request->node,
+                      .message = PHRASE("a failover or switchover is in progress and may need the WAL on %s",
+                                        request->node),
+                      .hint = "Try again afterwards.");
     }
     return true;
 }
@@ -317,62 +329,63 @@ static bool is_undisputed(const struct core *core)
     return have_reported;
 }
 
+#define OR_NO_RELEASE "remove it from the specification, or run \"pgregent forget %s\" without --release."
+
 static bool check_release(struct core *core, struct commands *out, const struct request *request)
 {
     if (request->flag && record_is_recovering(&core->record)) {
-        return refuse(out, request,
-                      "a failover or switchover is in progress, and a release would leave nodes fenced or "
-                      "clients paused. HINT: Try again afterwards.");
+        return refuse(out, request, .code = "recovery_running",
+                      .message = "a failover or switchover is in progress, and a release would leave nodes "
+                                 "fenced or clients paused",
+                      .hint = "Try again afterwards.");
     }
     for (uint32_t i = 0; request->flag && i < NODES_MAX; i++) {
-        const char *problem =
-            !view_exists(core, i)  ? NULL
-            : !view_is_up(core, i) ? "does not answer. HINT: Start it"
-            : i != core->record.primary && !view_is_streaming(core, i)
-                ? "does not stream from the primary and would stay that way. HINT: Repair it"
-                : NULL;
-        if (problem != NULL) {
-            return refuse(out, request,
-                          "%s %s, remove it from the specification, or run \"pgregent forget %s\" without "
-                          "--release.",
-                          view_name(core, i), problem, core->cluster);
+        const char *name = view_name(core, i);
+        if (view_exists(core, i) && !view_is_up(core, i)) {
+            return refuse(out, request, .code = "node_down", .subject = name,
+                          .message = PHRASE("%s does not answer", name),
+                          .hint = PHRASE("Start it, " OR_NO_RELEASE, core->cluster));
+        }
+        if (view_exists(core, i) && i != core->record.primary && !view_is_streaming(core, i)) {
+            return refuse(out, request, .code = "standby_not_streaming", .subject = name,
+                          .message =
+                              PHRASE("%s does not stream from the primary and would stay that way", name),
+                          .hint = PHRASE("Repair it, " OR_NO_RELEASE, core->cluster));
         }
     }
     if (request->flag && !is_undisputed(core) &&
         core->now_ms - core->role_since_ms > view_stale_after_ms(core)) {
-        return refuse(
-            out, request,
-            "a controller has not reported since the last election and might still change the "
-            "nodes. HINT: Find it with \"pgregent controller list\" and start or remove it, or omit "
-            "--release.");
+        return refuse(out, request, .code = "controller_down",
+                      .message = "a controller has not reported since the last election and might still "
+                                 "change the nodes",
+                      .hint = "Find it with \"pgregent controller list\" and start or remove it, or omit "
+                              "--release.");
     }
     return true;
 }
 
 static bool is_acceptable(struct core *core, struct commands *out, const struct request *request)
 {
-    char why[TEXT_SIZE];
+    struct kept_problem why;
     if (core->record.released) {
-        return refuse(
-            out, request,
-            "the cluster is being released. HINT: Run \"pgregent apply\" once it has left \"pgregent "
-            "status\".");
+        return refuse(out, request, .code = "release_running", .message = "the cluster is being released",
+                      .hint = "Run \"pgregent apply\" once it has left \"pgregent status\".");
     }
     if (!core->record.adopted && request->kind != REQUEST_APPLY && request->kind != REQUEST_FORGET) {
-        return refuse(out, request, "the cluster is not adopted yet. HINT: Run \"pgregent explain %s\".",
-                      core->cluster);
+        return refuse(out, request, .code = "not_adopted", .message = "the cluster is not adopted yet",
+                      .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster));
     }
     if (request->skip_hooks[0] != '\0' && core->format < 2) {
-        return refuse(out, request,
-                      "--skip-hook is not supported by every controller. HINT: Upgrade the older ones; "
-                      "\"pgregent controller list\" shows their versions.");
+        return refuse(out, request, .code = "upgrade_incomplete",
+                      .message = "--skip-hook is not supported by every controller",
+                      .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");
     }
     if (core->record.paused && begins_recovery(request)) {
-        return refuse(out, request, "the cluster is paused. HINT: Run \"pgregent resume %s\" first.",
-                      core->cluster);
+        return refuse(out, request, .code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused",
+                      .hint = PHRASE("Run \"pgregent resume %s\" first.", core->cluster));
     }
-    if (maintenance_bars(core, request, why, sizeof why)) {
-        return refuse(out, request, "%s", why);
+    if (maintenance_bars(core, request, &why)) {
+        return refuse_for(out, request, problem_borrow(&why));
     }
     switch (request->kind) {
     case REQUEST_APPLY: return check_spec(core, out, request);
@@ -397,7 +410,7 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
     case REQUEST_NONE:
     case REQUEST_KIND_NR: break;
     }
-    return refuse(out, request, "unknown request");
+    return refuse(out, request, .code = "request_invalid", .message = "unknown request");
 }
 
 static void begin_work(struct core *core)
@@ -410,9 +423,10 @@ static void begin_work(struct core *core)
 void request_take(struct core *core, const struct request *request, struct commands *out)
 {
     if (core->waiting.id != 0) {
-        (void)refuse(out, request,
-                     "another request (%s by %s) is still running. HINT: Try again when it has finished.",
-                     request_names[core->waiting.kind], core->waiting.operator_name);
+        (void)refuse(out, request, .code = REASON_REQUEST_RUNNING,
+                     .message = PHRASE("another request (%s by %s) is still running",
+                                       request_names[core->waiting.kind], core->waiting.operator_name),
+                     .hint = "Try again when it has finished.");
     } else if (is_acceptable(core, out, request)) {
         core->waiting = *request;
         begin_work(core);
@@ -430,13 +444,44 @@ static bool is_still_acceptable(struct core *core, struct commands *out)
     return true;
 }
 
-static bool give_up(struct core *core, struct commands *out, const char *what, const char *why)
+static bool give_up(struct core *core, struct commands *out, struct problem why)
 {
     /* What was released before is being taken back. */
     int code = core->waiting.kind == REQUEST_FORGET ? ERR_UNKNOWN : ERR_REFUSED;
-    task_reply(out, core->waiting.id, code, "%s: %.200s", what, why);
+    task_reply(out, core->waiting.id, code, why);
     core->waiting.id = 0;
     return false;
+}
+
+/* @what has a code and a message, after which goes why @task failed. */
+static bool give_up_after(struct core *core, struct commands *out, const struct task *task,
+                          struct problem what)
+{
+    struct problem why = core_task_failure(core, task);
+    why.code = what.code;
+    why.message = PHRASE("%s: %s", what.message, why.message);
+    return give_up(core, out, why);
+}
+
+void request_abandon(struct core *core, struct commands *out, int code)
+{
+    task_reply(out, core->waiting.id, code,
+               PROBLEM(.code = "leader_changed",
+                       .message = "the leading controller changed, so the outcome is unknown",
+                       .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
+    core->waiting.id = 0;
+}
+
+/* The message of @warning is "" if there is none. Earlier releases print what follows the semicolon. */
+static void accept_request(struct core *core, struct commands *out, const char *answer, const char *label,
+                           struct problem warning)
+{
+    struct problem accepted =
+        PROBLEM(.code = warning.code, .subject = warning.subject,
+                .message = PHRASE("%s; %s%s", answer, label, warning.message), .detail = warning.message);
+    task_reply(out, core->waiting.id, ERR_OK,
+               warning.message[0] == '\0' ? PROBLEM(.message = answer) : accepted);
+    core->waiting.id = 0;
 }
 
 /* Whoever goes on with a recovery that is stuck does not begin one. */
@@ -448,7 +493,7 @@ static bool veto_is_answered(struct core *core, struct commands *out)
     /* Automatic failovers ask by the epoch. */
     const struct task *veto = task_hooks(core, out, HOOK_VETO, core->waiting.id | 1ULL << 32);
     if (veto->state == TASK_FAILED) {
-        return give_up(core, out, "a veto hook refused", veto->text);
+        return give_up_after(core, out, veto, PROBLEM(.code = "vetoed", .message = "a veto hook refused"));
     }
     return veto->state == TASK_DONE;
 }
@@ -460,7 +505,9 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
     const struct task *check = task_hooks(core, out, HOOK_CHECK, core->waiting.id);
     struct command *command;
     if (check->state == TASK_FAILED) {
-        return give_up(core, out, "a check hook failed (--skip-hook NAME leaves one out)", check->text);
+        return give_up_after(core, out, check,
+                             PROBLEM(.code = REASON_HOOK_CHECK_FAILED,
+                                     .message = "a check hook failed (--skip-hook NAME leaves one out)"));
     }
     if (core->waiting.flag) {
         return check->state == TASK_DONE;
@@ -471,35 +518,34 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
         command->deadline_ms = REQUEST_DEADLINE_MS;
     }
     if (checkpoint->state == TASK_FAILED) {
-        return give_up(core, out, "CHECKPOINT on the primary failed, so the switchover did not start",
-                       checkpoint->text);
+        return give_up_after(
+            core, out, checkpoint,
+            PROBLEM(.code = "checkpoint_failed",
+                    .message = "CHECKPOINT on the primary failed, so the switchover did not start"));
     }
     return check->state == TASK_DONE && checkpoint->state == TASK_DONE;
 }
 
-/* For the end of a reply about a move to @target. */
-static char *cooldown_warning(const struct core *core, uint32_t target, char *ret_text, size_t size)
+static void accept_move(struct core *core, struct commands *out, const char *answer, uint32_t target)
 {
-    uint64_t left_s = cooldown_left_s(core, target);
-    ret_text[0] = '\0';
-    if (left_s > 0) {
-        (void)snprintf(
-            ret_text, size,
-            "; warning: %s failed within failover.cooldown, so for another %llu s it is given more "
-            "time to recover before a failover",
-            view_name(core, target), (unsigned long long)left_s);
-    }
-    return ret_text;
+    const uint64_t left_s = cooldown_left_s(core, target);
+    accept_request(
+        core, out, answer, "warning: ",
+        left_s == 0
+            ? PROBLEM(.message = "")
+            : PROBLEM(.code = "failed_recently", .subject = view_name(core, target),
+                      .message =
+                          PHRASE("%s failed within failover.cooldown, so for another %llu s it is given more "
+                                 "time to recover before a failover",
+                                 view_name(core, target), (unsigned long long)left_s)));
 }
 
 static bool end_dry_run(struct core *core, struct commands *out)
 {
-    char warning[TEXT_SIZE];
     uint32_t wanted = record_find(&core->record, core->waiting.node);
     uint32_t target = wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0);
-    task_reply(out, core->waiting.id, ERR_OK, "%s would become the primary; nothing was changed%s",
-               view_name(core, target), cooldown_warning(core, target, warning, sizeof warning));
-    core->waiting.id = 0;
+    accept_move(core, out,
+                PHRASE("%s would become the primary; nothing was changed", view_name(core, target)), target);
     return false;
 }
 
@@ -549,7 +595,8 @@ static bool release(struct core *core, struct commands *out)
     }
     bool have_ended = release_nodes(core, out, &failed);
     if (failed != NULL) {
-        return give_up(core, out, "a node could not be released", failed->text);
+        return give_up_after(core, out, failed,
+                             PROBLEM(.code = "release_failed", .message = "a node could not be released"));
     }
     return !have_ended || task_propose(core, out, ENTRY_RELEASED, &entry);
 }
@@ -563,11 +610,10 @@ static void note_stamps_left(struct core *core)
         left |= view_exists(core, i) && core->tasks[COMMAND_RELEASE][i].state != TASK_DONE ? NODE_BIT(i) : 0;
     }
     if (left != 0) {
-        (void)snprintf(
-            core->waiting.text, sizeof core->waiting.text,
-            "; pgregent.stamp may still be set on %s: run ALTER SYSTEM RESET pgregent.stamp there, "
-            "and reload, unless it was restored from a backup",
-            view_names(core, left, names, sizeof names));
+        (void)snprintf(core->waiting.text, sizeof core->waiting.text,
+                       "pgregent.stamp may still be set on %s: run ALTER SYSTEM RESET pgregent.stamp there, "
+                       "and reload, unless it was restored from a backup",
+                       view_names(core, left, names, sizeof names));
     }
 }
 
@@ -618,12 +664,18 @@ static bool propose_hook_again(struct core *core, struct commands *out, const st
         last = strcmp(result->name, request->text) == 0 && is_asked_for ? result : last;
     }
     if (last == NULL && request->event == HOOK_NONE) {
-        return give_up(core, out, "nothing to run again", "no hook of this name has a failed run on record");
+        return give_up(
+            core, out,
+            PROBLEM(.code = "nothing_to_do", .subject = request->text,
+                    .message = "nothing to run again: no hook of this name has a failed run on record"));
     }
     enum hook_event event = last != NULL ? last->event : request->event;
     if (event == HOOK_PAUSE) {
-        return give_up(core, out, "not run again",
-                       "a pause hook would hold the clients, and only a switchover releases them");
+        return give_up(
+            core, out,
+            PROBLEM(.code = "request_invalid", .subject = request->text,
+                    .message = "not run again: a pause hook would hold the clients, and only a switchover "
+                               "releases them"));
     }
     if (event == HOOK_NOTIFY) {
         news_tell(core, "%s is testing the notify hooks", request->operator_name);
@@ -716,30 +768,35 @@ bool request_continue(struct core *core, struct commands *out)
     return true;
 }
 
+static void answer_committed(struct core *core, struct commands *out)
+{
+    const struct record *record = &core->record;
+    const char *version = PHRASE("version %llu", (unsigned long long)record->version);
+    if (begins_recovery(&core->waiting)) {
+        accept_move(core, out, PHRASE("recovery %llu", (unsigned long long)record->recovery.id),
+                    record->recovery.wanted);
+    } else if (core->waiting.kind == REQUEST_PAUSE && record_is_unsettled(record)) {
+        accept_request(
+            core, out, version, "warning: ",
+            PROBLEM(.code = "recovery_running",
+                    .message = "a failover or switchover is unfinished, and there is no primary until you "
+                               "run \"pgregent resume\""));
+    } else if (core->waiting.kind == REQUEST_FORGET) {
+        accept_request(core, out, version, "", PROBLEM(.code = "stamp_left", .message = core->waiting.text));
+    } else {
+        accept_request(core, out, version, "", PROBLEM(.message = ""));
+    }
+}
+
 void request_entry_ended(struct core *core, struct commands *out, int code)
 {
     if (core->waiting.id == 0 || core->waiting_entry_id == 0) {
         return;
     }
     if (core->accepted_id == core->waiting_entry_id) {
-        bool is_move = begins_recovery(&core->waiting);
-        bool is_left = core->waiting.kind == REQUEST_PAUSE && record_is_unsettled(&core->record);
-        char warning[TEXT_SIZE];
-        task_reply(
-            out, core->waiting.id, ERR_OK, "%s%llu%s", is_move ? "recovery " : "version ",
-            (unsigned long long)(is_move ? core->record.recovery.id : core->record.version),
-            is_left ? "; warning: a failover or switchover is unfinished, and there is no primary until you "
-                      "run \"pgregent resume\""
-            : core->waiting.kind == REQUEST_FORGET ? core->waiting.text
-            : is_move ? cooldown_warning(core, core->record.recovery.wanted, warning, sizeof warning)
-                      : "");
-        core->waiting.id = 0;
+        answer_committed(core, out);
     } else if (code != ERR_OK) {
-        task_reply(out, core->waiting.id, code,
-                   "the leading controller changed, so the outcome is unknown. HINT: Run \"pgregent status "
-                   "%s\".",
-                   core->cluster);
-        core->waiting.id = 0;
+        request_abandon(core, out, code);
     } else { /* Overtaken by another entry, after which it may have to be refused. */
         (void)is_still_acceptable(core, out);
     }

@@ -124,15 +124,17 @@ static bool is_fenced(const struct core *core)
            (fence->state == TASK_DONE && fence->key == core->record.recovery.epoch);
 }
 
-/* Why @node is not frozen yet; "": nothing is known. A timeout says less than what is observed meanwhile. */
-static const char *find_obstacle(const struct core *core, uint32_t node)
+/* Why @node is not frozen yet; no message: nothing is known. A timeout says less than what is observed meanwhile. */
+static struct problem find_obstacle(const struct core *core, uint32_t node)
 {
     const struct task *task = &core->tasks[COMMAND_FREEZE][node];
     const char *observed = core->fitness[node].obstacle;
     if (task->state == TASK_IDLE || task->state == TASK_DONE) {
-        return "";
+        return PROBLEM(.message = "");
     }
-    return task->code == ERR_OK || (task->code == ERR_TIMEOUT && observed[0] != '\0') ? observed : task->text;
+    return task->code == ERR_OK || (task->code == ERR_TIMEOUT && observed[0] != '\0')
+               ? PROBLEM(.message = observed)
+               : core_task_failure(core, task);
 }
 
 /* A standby with an obstacle, and if possible one that commits depend on; NO_NODE: none. */
@@ -141,7 +143,7 @@ static uint32_t find_freeze_failure(const struct core *core)
     const nodeset listed = rule_members(record_newest_rule(&core->record));
     uint32_t found = NO_NODE;
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        if (find_obstacle(core, i)[0] != '\0' &&
+        if (find_obstacle(core, i).message[0] != '\0' &&
             (found == NO_NODE || (listed & (NODE_BIT(found) | NODE_BIT(i))) == NODE_BIT(i))) {
             found = i;
         }
@@ -154,22 +156,31 @@ static bool wait_for_freeze(struct core *core, nodeset missing)
     char names[TEXT_SIZE / 2];
     uint32_t failed = find_freeze_failure(core);
     if (failed != NO_NODE) {
-        return wait_because(core, "%s could not be detached from the old primary yet: %.170s",
-                            view_name(core, failed), find_obstacle(core, failed));
+        const struct problem obstacle = find_obstacle(core, failed);
+        return wait_because(core, .code = "freeze_failed", .subject = view_name(core, failed),
+                            .message = PHRASE("%s could not be detached from the old primary yet: %.170s",
+                                              view_name(core, failed), obstacle.message),
+                            .detail = obstacle.detail, .hint = obstacle.hint);
     }
-    return wait_because(core, "detaching %s from the old primary",
-                        view_names(core, missing, names, sizeof names));
+    return wait_because(core, .code = "recovery_running", .subject = reason_subject(core, missing),
+                        .message = PHRASE("detaching %s from the old primary",
+                                          view_names(core, missing, names, sizeof names)));
 }
 
 /* Too few standbys are frozen. Those in @missing still may be. */
 static bool wait_for_revocation(struct core *core, nodeset missing)
 {
     const struct record *record = &core->record;
-    const char *kind = recovery_is_planned(core) ? "switchover" : "failover";
+    const enum recovery_kind kind = recovery_is_planned(core) ? RECOVERY_SWITCHOVER : RECOVERY_FAILOVER;
+    const char *lead = kind == RECOVERY_SWITCHOVER ? "switchover is blocked: " : "failover is blocked: ";
     uint32_t failed = find_freeze_failure(core);
     if (failed != NO_NODE) {
-        return wait_because(core, "%s is blocked: %s could not be detached from the old primary: %.160s",
-                            kind, view_name(core, failed), find_obstacle(core, failed));
+        const struct problem obstacle = find_obstacle(core, failed);
+        return reason_block(core, kind, lead,
+                            PROBLEM(.code = "freeze_failed", .subject = view_name(core, failed),
+                                    .message = PHRASE("%s could not be detached from the old primary: %.160s",
+                                                      view_name(core, failed), obstacle.message),
+                                    .detail = obstacle.detail, .hint = obstacle.hint));
     }
     if (missing != 0) {
         return wait_for_freeze(core, missing);
@@ -183,10 +194,13 @@ static bool wait_for_revocation(struct core *core, nodeset missing)
         primary = rule_is_blocked(rule, frozen) ? primary : rule->primary;
     }
     char names[TEXT_SIZE / 2], hint[TEXT_SIZE];
-    return wait_because(
-        core, "%s is blocked: acknowledged commits may be only on %s, which cannot take part. %s", kind,
-        view_names(core, needed != 0 ? needed : NODE_BIT(record->primary), names, sizeof names),
-        recovery_hint(core, primary, needed, hint, sizeof hint));
+    const nodeset named = needed != 0 ? needed : NODE_BIT(record->primary);
+    return reason_block(
+        core, kind, lead,
+        PROBLEM(.code = "commits_unreachable", .subject = reason_subject(core, named),
+                .message = PHRASE("acknowledged commits may be only on %s, which cannot take part",
+                                  view_names(core, named, names, sizeof names)),
+                .hint = recovery_hint(core, primary, needed, hint, sizeof hint)));
 }
 
 /* May a primary hold commits that waited for no standby? A planned move has sent them all before its freezes. */
@@ -217,8 +231,9 @@ static bool revoke(struct core *core, struct commands *out)
         return wait_for_revocation(core, missing);
     }
     if (recovery_is_going_back(core)) {
-        return wait_because(core, "rolling back to the old primary %s",
-                            view_name(core, recovery->old_primary));
+        return wait_because(
+            core, .code = "recovery_running", .subject = view_name(core, recovery->old_primary),
+            .message = PHRASE("rolling back to the old primary %s", view_name(core, recovery->old_primary)));
     }
     bool awaits_fit = !has_fit_candidate(core, frozen) && has_fit_candidate(core, missing);
     if (missing != 0 &&
@@ -229,9 +244,11 @@ static bool revoke(struct core *core, struct commands *out)
         return wait_for_revocation(core, missing);
     }
     if (!is_fenced(core)) {
-        return wait_because(core, "waiting for the required fence hook to cut off %s%s%.150s",
-                            view_name(core, recovery->old_primary),
-                            colon_before(core->hooks[HOOK_FENCE].text), core->hooks[HOOK_FENCE].text);
+        return reason_wait_for(core, &core->hooks[HOOK_FENCE],
+                               PROBLEM(.code = "awaiting_hooks",
+                                       .subject = view_name(core, recovery->old_primary),
+                                       .message = PHRASE("waiting for the required fence hook to cut off %s",
+                                                         view_name(core, recovery->old_primary))));
     }
     if (unblocked > 0 && missing != 0) {
         return wait_for_freeze(core, missing);

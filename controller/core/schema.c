@@ -402,6 +402,13 @@ static const struct field survey_fields[] = {
 };
 static const struct schema survey_schema = SCHEMA("survey", struct survey, survey_fields);
 
+static const struct field problem_fields[] = {
+    FIELD_TEXT(struct kept_problem, code),    FIELD_TEXT(struct kept_problem, subject),
+    FIELD_TEXT(struct kept_problem, message), FIELD_TEXT(struct kept_problem, detail),
+    FIELD_TEXT(struct kept_problem, hint),    FIELD_END,
+};
+static const struct schema problem_schema = SCHEMA("problem", struct kept_problem, problem_fields);
+
 static const struct field result_fields[] = {
     FIELD_STRUCT(struct result, position, position_schema),
     FIELD_U32(struct result, parent),
@@ -411,6 +418,7 @@ static const struct field result_fields[] = {
     FIELD_STRUCTS(struct result, hooks, n_hooks, hook_result_schema),
     FIELD_STRUCT(struct result, survey, survey_schema),
     FIELD_TEXT(struct result, text),
+    FIELD_STRUCT(struct result, problem, problem_schema, .since = 3),
     FIELD_END,
 };
 const struct schema result_schema = SCHEMA("result", struct result, result_fields);

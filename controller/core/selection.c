@@ -129,23 +129,30 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
         return choose(core, out, may_choose_best && !is_best_avoided ? best : candidate, NULL);
     }
     if (task->state != TASK_DONE) {
-        return wait_because(core, "%s is fetching the WAL that it lacks from %s%s%.130s",
-                            view_name(core, candidate), view_name(core, best), colon_before(task->text),
-                            task->text);
+        return reason_wait_for(core, task,
+                               PROBLEM(.code = "recovery_running", .subject = view_name(core, candidate),
+                                       .message = PHRASE("%s is fetching the WAL that it lacks from %s",
+                                                         view_name(core, candidate), view_name(core, best))));
     }
     const struct position reached = task->position;
     task_reset(&core->tasks[COMMAND_FORWARD][candidate]); /* Somebody may turn up who has even more. */
     return recovery_take_position(core, out, candidate, reached);
 }
 
+static bool block_failover(struct core *core, struct problem cause)
+{
+    return reason_block(core, RECOVERY_FAILOVER, "failover is blocked: ", cause);
+}
+
 static bool wait_for_new_price(struct core *core)
 {
     char lsn[LSN_TEXT_SIZE], hint[TEXT_SIZE];
-    return wait_because(
+    return block_failover(
         core,
-        "failover is blocked: no candidate has WAL up to %s, so more would be lost than was accepted. %s",
-        lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn),
-        recovery_hint(core, core->record.primary, ~(nodeset)0, hint, sizeof hint));
+        PROBLEM(.code = "loss_not_accepted",
+                .message = PHRASE("no candidate has WAL up to %s, so more would be lost than was accepted",
+                                  lsn_format(core->record.recovery.kept_lsn, lsn, sizeof lsn)),
+                .hint = recovery_hint(core, core->record.primary, ~(nodeset)0, hint, sizeof hint)));
 }
 
 /* None of @ready is known to hold all that was acknowledged. Names whom people could bring back, if there is one. */
@@ -155,15 +162,18 @@ static bool wait_for_holder(struct core *core, nodeset ready)
     nodeset missing = record_frozen_since(&core->record, core->record.committed_epoch) & ~ready;
     char names[TEXT_SIZE / 2], hint[TEXT_SIZE];
     if (missing == 0 && view_is_up(core, last)) {
-        return wait_because(
-            core, "failover is blocked: no reachable node is known to have all acknowledged commits. %s",
-            recovery_hint(core, core->record.primary, ~(nodeset)0, hint, sizeof hint));
+        return block_failover(
+            core, PROBLEM(.code = "commits_unreachable",
+                          .message = "no reachable node is known to have all acknowledged commits",
+                          .hint = recovery_hint(core, core->record.primary, ~(nodeset)0, hint, sizeof hint)));
     }
-    return wait_because(
+    const nodeset named = missing != 0 ? missing : NODE_BIT(last);
+    return block_failover(
         core,
-        "failover is blocked: the last acknowledged commits may be only on %s, which cannot be reached. %s",
-        view_names(core, missing != 0 ? missing : NODE_BIT(last), names, sizeof names),
-        recovery_hint(core, last, missing, hint, sizeof hint));
+        PROBLEM(.code = "commits_unreachable", .subject = reason_subject(core, named),
+                .message = PHRASE("the last acknowledged commits may be only on %s, which cannot be reached",
+                                  view_names(core, named, names, sizeof names)),
+                .hint = recovery_hint(core, last, missing, hint, sizeof hint)));
 }
 
 static bool choose_best_heard(struct core *core, struct commands *out)
@@ -180,8 +190,10 @@ static bool choose_best_heard(struct core *core, struct commands *out)
         record->recovery.accept_loss && view_is_up(core, wanted) ? view_latest(core, wanted) : NULL;
     if (seen != NULL && !seen->observation.in_recovery) {
         return choice_keeps_the_price(record, wanted, &seen->observation)
-                   ? wait_because(core, "%s is already out of recovery and will become the primary",
-                                  view_name(core, wanted))
+                   ? wait_because(core, .code = "recovery_running", .subject = view_name(core, wanted),
+                                  .message =
+                                      PHRASE("%s is already out of recovery and will become the primary",
+                                             view_name(core, wanted)))
                    : wait_for_new_price(core);
     }
     uint32_t best = choice_find_best(core, ready);
@@ -190,21 +202,26 @@ static bool choose_best_heard(struct core *core, struct commands *out)
     }
     uint32_t candidate = choice_find_candidate(core, ready, best);
     if (candidate == NO_NODE && choice_is_unfit(core, best)) {
-        return wait_because(core, "failover is blocked: %s cannot be promoted: %.190s", view_name(core, best),
-                            core->tasks[COMMAND_INSTALL][best].text);
+        const struct problem failure = core_task_failure(core, &core->tasks[COMMAND_INSTALL][best]);
+        return block_failover(core, PROBLEM(.code = "not_promotable", .subject = view_name(core, best),
+                                            .message = PHRASE("%s cannot be promoted: %.190s",
+                                                              view_name(core, best), failure.message),
+                                            .detail = failure.detail, .hint = failure.hint));
     }
     if (candidate == NO_NODE) {
-        char hint[TEXT_SIZE];
-        return wait_because(core, "failover is blocked: no reachable standby may be promoted. %s",
-                            hint_without_candidate(core, hint, sizeof hint));
+        struct kept_problem why;
+        (void)hint_without_candidate(core, &why);
+        return block_failover(core, problem_borrow(&why));
     }
     if (record->recovery.accept_loss && wanted != NO_NODE && candidate != wanted &&
         record->nodes[wanted].promoted_epoch > record->committed_epoch) {
-        return wait_because(
-            core,
-            "failover is blocked: only %s has the commits made since its promotion. HINT: Start "
-            "%s. If that is impossible, run \"pgregent failover %s --accept-data-loss\" without --to.",
-            view_name(core, wanted), view_name(core, wanted), core->cluster);
+        return block_failover(
+            core, PROBLEM(.code = "commits_unreachable", .subject = view_name(core, wanted),
+                          .message = PHRASE("only %s has the commits made since its promotion",
+                                            view_name(core, wanted)),
+                          .hint = PHRASE("Start %s. If that is impossible, run \"pgregent failover %s "
+                                         "--accept-data-loss\" without --to.",
+                                         view_name(core, wanted), core->cluster)));
     }
     bool is_behind =
         record_compare(record, record->nodes[candidate].frozen, record->nodes[best].frozen) == -1;

@@ -36,16 +36,17 @@ static bool explain_degraded(struct core *core, const char *absent)
     uint32_t acks = record_newest_rule(record)->acks;
     if (acks == 0) {
         return wait_because(
-            core,
-            "commits on %s are asynchronous and automatic failover is off: %s. HINT: Restore a standby; "
-            "\"pgregent status %s\" shows why each is missing.",
-            primary, absent, core->cluster);
+            core, .code = "replication_asynchronous", .subject = primary,
+            .message =
+                PHRASE("commits on %s are asynchronous and automatic failover is off: %s", primary, absent),
+            .hint = PHRASE("Restore a standby; \"pgregent status %s\" shows why each is missing.",
+                           core->cluster));
     }
-    return wait_because(
-        core,
-        "commits on %s wait for %u of %u standbys: %s. HINT: Restore a standby; \"pgregent status %s\" "
-        "shows why each is missing.",
-        primary, acks, record->settings.acks, absent, core->cluster);
+    return wait_because(core, .code = "replication_degraded", .subject = primary,
+                        .message = PHRASE("commits on %s wait for %u of %u standbys: %s", primary, acks,
+                                          record->settings.acks, absent),
+                        .hint = PHRASE("Restore a standby; \"pgregent status %s\" shows why each is missing.",
+                                       core->cluster));
 }
 
 bool shortfall_explain_shortage(struct core *core, nodeset eligible)
@@ -56,13 +57,14 @@ bool shortfall_explain_shortage(struct core *core, nodeset eligible)
     if (record_newest_rule(&core->record)->acks <= nodeset_count(eligible)) {
         return explain_degraded(core, absent);
     }
+    const char *primary = view_name(core, record_acting_primary(&core->record));
     return wait_because(
-        core, "commits on %s are waiting for %u synchronous standby%s: %s. HINT: Restore a standby%s.",
-        view_name(core, record_acting_primary(&core->record)), settings->acks, settings->acks == 1 ? "" : "s",
-        absent,
-        settings->on_shortage == ON_SHORTAGE_DEGRADE
-            ? ", or commits go on with fewer after durability.degrade_after"
-            : ", or lower durability.acks and run \"pgregent apply\"");
+        core, .code = "commits_waiting", .subject = primary,
+        .message = PHRASE("commits on %s are waiting for %u synchronous standby%s: %s", primary,
+                          settings->acks, settings->acks == 1 ? "" : "s", absent),
+        .hint = settings->on_shortage == ON_SHORTAGE_DEGRADE
+                    ? "Restore a standby, or commits go on with fewer after durability.degrade_after."
+                    : "Restore a standby, or lower durability.acks and run \"pgregent apply\".");
 }
 
 /* What a controller that calls @node down or hung says about it. */
@@ -83,20 +85,25 @@ static void explain_node(struct core *core, uint32_t node)
     const char *name = it->spec.name;
     enum verdict verdict = view_verdict(core, node);
     if (it->fenced) {
-        (void)wait_because(core, "%s is fenced by an operator. HINT: Run \"pgregent node unfence %s %s\".",
-                           name, core->cluster, name);
+        (void)wait_because(core, .code = "node_fenced", .subject = name,
+                           .message = PHRASE("%s is fenced by an operator", name),
+                           .hint = PHRASE("Run \"pgregent node unfence %s %s\".", core->cluster, name));
     } else if (it->duty != DUTY_NONE) {
         bool is_running = core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING;
-        (void)wait_because(core, "%s %s %s%s%.170s", name, is_running ? "is being" : "has to be",
-                           it->duty == DUTY_RECLONE ? "re-cloned" : "rewound", colon_before(it->duty_why),
-                           it->duty_why);
+        (void)wait_because(core, .code = "repair_needed", .subject = name,
+                           .message = PHRASE("%s %s %s%s%.170s", name, is_running ? "is being" : "has to be",
+                                             it->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
+                                             colon_before(it->duty_why), it->duty_why));
     } else if (verdict == VERDICT_DOWN && (core->replaying & NODE_BIT(node)) != 0) {
-        (void)wait_because(core, "standby %s is starting up, and its recovery is making progress", name);
+        (void)wait_because(
+            core, .code = REASON_SERVER_STARTING, .subject = name,
+            .message = PHRASE("standby %s is starting up, and its recovery is making progress", name));
     } else if (verdict == VERDICT_DOWN || verdict == VERDICT_HUNG) {
         const char *complaint = find_complaint(core, node);
-        (void)wait_because(core,
-                           "standby %s is %s%s%.130s. HINT: Start it; it then follows the primary by itself.",
-                           name, verdict_names[verdict], colon_before(complaint), complaint);
+        (void)wait_because(core, .code = "standby_down", .subject = name,
+                           .message = PHRASE("standby %s is %s%s%.130s", name, verdict_names[verdict],
+                                             colon_before(complaint), complaint),
+                           .hint = "Start it; it then follows the primary by itself.");
     }
 }
 
@@ -104,7 +111,7 @@ bool shortfall_explain(struct core *core, struct commands *out)
 {
     (void)out;
     const struct record *record = &core->record;
-    if (core->next_reason[0] != '\0' || !view_is_up(core, record->primary)) {
+    if (reason_is_given(core) || !view_is_up(core, record->primary)) {
         return false;
     }
     nodeset absent = find_absent(core);
@@ -119,11 +126,13 @@ bool shortfall_explain(struct core *core, struct commands *out)
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
         if (core_lacks_data(core, i)) {
-            (void)wait_because(core, "standby %s lacks data: %.190s", view_name(core, i),
-                               view_latest(core, i)->observation.missing_data);
+            (void)wait_because(core, .code = REASON_DATA_MISSING, .subject = view_name(core, i),
+                               .message = PHRASE("standby %s lacks data: %.190s", view_name(core, i),
+                                                 view_latest(core, i)->observation.missing_data));
         } else if (core->fitness[i].is_impaired && core->fitness[i].obstacle[0] != '\0') {
-            (void)wait_because(core, "standby %s is impaired: %.190s", view_name(core, i),
-                               core->fitness[i].obstacle);
+            (void)wait_because(core, .code = REASON_STANDBY_IMPAIRED, .subject = view_name(core, i),
+                               .message = PHRASE("standby %s is impaired: %.190s", view_name(core, i),
+                                                 core->fitness[i].obstacle));
         }
     }
     return false;

@@ -30,9 +30,7 @@ static void append_vital(const struct core *core, nodeset standbys, char *text, 
     for (unsigned count = 1; !found && count <= NODES_MAX; count++) {
         /* All subsets of that size, in the order of their numbers. */
         for (nodeset lost = standbys & -standbys; lost != 0; lost = (lost - standbys) & standbys) {
-            char ignored[TEXT_SIZE];
-            if (nodeset_count(lost) != count ||
-                !failover_is_barred(core, standbys & ~lost, ignored, sizeof ignored)) {
+            if (nodeset_count(lost) != count || !failover_is_barred(core, standbys & ~lost, NULL)) {
                 continue;
             }
             size_t used = strlen(text);
@@ -97,24 +95,39 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
 
 bool core_failover_ready_without(const struct core *core, nodeset unusable, char *ret_why, size_t size)
 {
+    struct kept_problem why;
+    const bool is_ready = core_failover_readiness(core, unusable, &why);
+    (void)problem_join(problem_borrow(&why), ret_why, size);
+    return is_ready;
+}
+
+bool core_failover_readiness(const struct core *core, nodeset unusable, struct kept_problem *ret_why)
+{
+    const struct problem reason = core_reason(core);
     if (!core->record.adopted) {
-        (void)snprintf(ret_why, size, "the cluster is not adopted yet: %.200s", core->reason);
-        return false;
+        return !reason_keep(
+            ret_why, PROBLEM(.code = "not_adopted",
+                             .message = PHRASE("the cluster is not adopted yet: %.200s", reason.message),
+                             .detail = reason.detail, .hint = reason.hint));
     }
     if (record_is_unsettled(&core->record)) {
-        (void)snprintf(ret_why, size, "a %s is under way: %.200s",
-                       recovery_kind_names[core->record.recovery.kind], core->reason);
-        return false;
+        return !reason_keep(
+            ret_why,
+            PROBLEM(.code = "recovery_running",
+                    .message = PHRASE("a %s is under way: %.200s",
+                                      recovery_kind_names[core->record.recovery.kind], reason.message),
+                    .detail = reason.detail, .hint = reason.hint));
     }
     if (view_usurper(core) != NO_NODE) {
-        (void)snprintf(ret_why, size,
-                       "%s was made the primary outside pgregent. Run \"pgregent explain %s\".",
-                       view_name(core, view_usurper(core)), core->cluster);
-        return false;
+        const char *name = view_name(core, view_usurper(core));
+        return !reason_keep(ret_why,
+                            PROBLEM(.code = "promoted_outside", .subject = name,
+                                    .message = PHRASE("%s was made the primary outside pgregent", name),
+                                    .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary) & ~unusable;
     nodeset unheard = 0, damaged = 0, put_back = 0, quarantined = 0;
-    if (failover_is_barred(core, standbys, ret_why, size)) {
+    if (failover_is_barred(core, standbys, ret_why)) {
         return false;
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -127,29 +140,34 @@ bool core_failover_ready_without(const struct core *core, nodeset unusable, char
     }
     const struct {
         nodeset nodes;
-        const char *before, *after; /* Their names. */
+        const char *code, *before, *after,
+            *hint; /* The message has their names between @before and @after. */
     } useless[] = {
-        {unheard, "", " cannot be asked: queries time out or are refused. Run \"pgregent explain\"."},
-        {damaged, "the configuration files of ",
-         " have an error, so a failover could not change settings. See pg_file_settings there."},
-        {put_back, "",
-         " may not hold what it has acknowledged, as after a restore from a backup. Let it catch up, or run"
-         " \"pgregent node reclone\"."},
-        {quarantined, "",
-         " has to be cloned, and may be the only standby with some acknowledged commits. Wait for the clone, or"
-         " run \"pgregent explain\"."},
+        {unheard, .code = "login_refused", "", " cannot be asked: queries time out or are refused",
+         "Run \"pgregent explain\"."},
+        {damaged, .code = "configuration_error", "the configuration files of ",
+         " have an error, so a failover could not change settings", "See pg_file_settings there."},
+        {put_back, .code = "node_restored", "",
+         " may not hold what it has acknowledged, as after a restore from a backup",
+         "Let it catch up, or run \"pgregent node reclone\"."},
+        {quarantined, .code = "repair_needed", "",
+         " has to be cloned, and may be the only standby with some acknowledged commits",
+         "Wait for the clone, or run \"pgregent explain\"."},
     };
     for (size_t i = 0; i < sizeof useless / sizeof useless[0]; i++) {
         char names[TEXT_SIZE / 2];
         standbys &= ~useless[i].nodes;
-        if (failover_is_barred(core, standbys, ret_why, size)) {
-            (void)snprintf(ret_why, size, "%s%s%s", useless[i].before,
-                           view_names(core, useless[i].nodes, names, sizeof names), useless[i].after);
-            return false;
+        if (failover_is_barred(core, standbys, NULL)) {
+            return !reason_keep(
+                ret_why, PROBLEM(.code = useless[i].code, .subject = reason_subject(core, useless[i].nodes),
+                                 .message = PHRASE("%s%s%s", useless[i].before,
+                                                   view_names(core, useless[i].nodes, names, sizeof names),
+                                                   useless[i].after),
+                                 .hint = useless[i].hint));
         }
     }
-    (void)snprintf(ret_why, size, "yes, unless the primary fails together with ");
-    append_vital(core, standbys, ret_why, size);
+    (void)reason_keep(ret_why, PROBLEM(.message = "yes, unless the primary fails together with "));
+    append_vital(core, standbys, ret_why->message, sizeof ret_why->message);
     return true;
 }
 

@@ -21,36 +21,37 @@ static nodeset find_off_record(const struct core *core, nodeset standbys)
     return off & standbys;
 }
 
-bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size)
+bool move_is_barred(const struct core *core, nodeset reachable, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
     char names[TEXT_SIZE / 2], hint[TEXT_SIZE];
     nodeset off_record = find_off_record(core, reachable);
-    if (off_record != 0 && move_is_barred(core, reachable & ~off_record, ret_why, size)) {
-        (void)snprintf(ret_why, size,
-                       "%s moved to a timeline that pgregent has not adopted, and cannot take part. HINT: "
-                       "Run \"pgregent explain %s\".",
-                       view_names(core, off_record, names, sizeof names), core->cluster);
-        return true;
+    if (off_record != 0 && move_is_barred(core, reachable & ~off_record, NULL)) {
+        return because(
+            ret_why, .code = "timeline_not_adopted", .subject = reason_subject(core, off_record),
+            .message = PHRASE("%s moved to a timeline that pgregent has not adopted, and cannot take part",
+                              view_names(core, off_record, names, sizeof names)),
+            .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster));
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
         const struct rule *rule = &record->rules[i];
         if (rule->acks == 0 && record->settings.acks > 0 && !MUTANT("r13-degraded-fails-over")) {
-            (void)snprintf(
-                ret_why, size, "commits are asynchronous, so a standby may lack acknowledged ones. %s",
-                hint_before_loss(core, record->primary, 0, "Restore a standby", hint, sizeof hint));
-            return true;
+            return because(
+                ret_why, .code = "replication_asynchronous", .subject = view_name(core, record->primary),
+                .message = "commits are asynchronous, so a standby may lack acknowledged ones",
+                .hint = hint_before_loss(core, record->primary, 0, "Restore a standby", hint, sizeof hint));
         }
         if (rule->acks > 0 && !rule_is_blocked(rule, reachable)) {
             nodeset missing = rule_members(rule) & ~reachable;
             bool is_one = nodeset_count(missing) == 1;
-            (void)snprintf(
-                ret_why, size,
-                "synchronous standby%s %s %s unreachable and may have acknowledged commits that no other "
-                "standby has. %s",
-                is_one ? "" : "s", view_names(core, missing, names, sizeof names), is_one ? "is" : "are",
-                hint_before_loss(core, record->primary, missing, "Restore a standby", hint, sizeof hint));
-            return true;
+            return because(
+                ret_why, .code = "commits_unreachable", .subject = reason_subject(core, missing),
+                .message = PHRASE("synchronous standby%s %s %s unreachable and may have acknowledged commits "
+                                  "that no other standby has",
+                                  is_one ? "" : "s", view_names(core, missing, names, sizeof names),
+                                  is_one ? "is" : "are"),
+                .hint =
+                    hint_before_loss(core, record->primary, missing, "Restore a standby", hint, sizeof hint));
         }
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -58,9 +59,7 @@ bool move_is_barred(const struct core *core, nodeset reachable, char *ret_why, s
             return false;
         }
     }
-    (void)snprintf(ret_why, size, "no reachable standby may be promoted. %s",
-                   hint_without_candidate(core, hint, sizeof hint));
-    return true;
+    return hint_without_candidate(core, ret_why);
 }
 
 /* How far the best of @reachable is behind. */
@@ -75,28 +74,28 @@ static uint64_t least_lag(const struct core *core, nodeset reachable)
     return there > best ? there - best : 0;
 }
 
-bool failover_is_barred(const struct core *core, nodeset reachable, char *ret_why, size_t size)
+bool failover_is_barred(const struct core *core, nodeset reachable, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
     uint64_t lag_bytes = least_lag(core, reachable & ~view_delayed(core));
     if (record->paused) {
-        (void)pause_describe(core, ret_why, size);
-    } else if (record->settings.failover_mode == FAILOVER_MANUAL) {
-        (void)snprintf(ret_why, size,
-                       "failover.mode is manual. HINT: If the primary is down, run \"pgregent failover %s\".",
-                       core->cluster);
-    } else if (move_is_barred(core, reachable, ret_why, size)) {
-        return true;
-    } else if (record->settings.acks == 0 && lag_bytes > record->settings.max_lag_bytes) {
-        char hint[TEXT_SIZE];
-        (void)snprintf(
-            ret_why, size, "the best standby is %llu bytes behind, more than failover.max_lag. %s",
-            (unsigned long long)lag_bytes,
-            hint_before_loss(core, record->primary, 0, "Let a standby catch up", hint, sizeof hint));
-    } else {
-        return false;
+        return pause_describe(core, ret_why);
     }
-    return true;
+    if (record->settings.failover_mode == FAILOVER_MANUAL) {
+        return because(ret_why, .code = "failover_manual", .message = "failover.mode is manual",
+                       .hint =
+                           PHRASE("If the primary is down, run \"pgregent failover %s\".", core->cluster));
+    }
+    if (move_is_barred(core, reachable, ret_why)) {
+        return true;
+    }
+    char hint[TEXT_SIZE];
+    return record->settings.acks == 0 && lag_bytes > record->settings.max_lag_bytes &&
+           because(ret_why, .code = "max_lag_exceeded",
+                   .message = PHRASE("the best standby is %llu bytes behind, more than failover.max_lag",
+                                     (unsigned long long)lag_bytes),
+                   .hint = hint_before_loss(core, record->primary, 0, "Let a standby catch up", hint,
+                                            sizeof hint));
 }
 
 /* @duty: what the old primary needs, if that is known already. */
@@ -136,42 +135,46 @@ static void forget_veto(struct core *core, enum cause cause)
 bool suspicion_keeps_primary(const struct core *core)
 {
     const struct task *veto = &core->hooks[HOOK_VETO];
-    char ignored[TEXT_SIZE];
     return (veto->key == veto_key(core, CAUSE_DEAD) && veto->failures > 0) || cooldown_extra_ms(core) > 0 ||
-           failover_is_barred(core, view_standbys(core) & ~NODE_BIT(core->record.primary), ignored,
-                              sizeof ignored);
+           failover_is_barred(core, view_standbys(core) & ~NODE_BIT(core->record.primary), NULL);
+}
+
+bool suspicion_block(struct core *core, struct problem cause)
+{
+    return reason_block(
+        core, RECOVERY_FAILOVER,
+        PHRASE("%s has failed and failover is blocked: ", view_name(core, core->record.primary)), cause);
 }
 
 /* The conditions that both automatic causes share. */
 static bool may_begin(struct core *core, struct commands *out, enum cause cause)
 {
     const struct record *record = &core->record;
-    char why[TEXT_SIZE];
+    struct kept_problem why;
     if (core->now_ms < core->awake_since_ms + record->settings.down_after_ms) {
         return wait_because(
-            core,
-            "%s seems to have failed; confirming that, because this controller has just started or "
-            "stalled",
-            view_name(core, record->primary));
+            core, .code = "confirming_failure", .subject = view_name(core, record->primary),
+            .message = PHRASE("%s seems to have failed; confirming that, because this controller has just "
+                              "started or stalled",
+                              view_name(core, record->primary)));
     }
-    if (failover_is_barred(core, view_standbys(core), why, sizeof why)) {
-        return wait_because(core, "%s has failed and failover is blocked: %s",
-                            view_name(core, record->primary), why);
+    if (failover_is_barred(core, view_standbys(core), &why)) {
+        return suspicion_block(core, problem_borrow(&why));
     }
-    if (cooldown_delays_failover(core, why, sizeof why)) {
-        return wait_because(core, "%s", why);
+    if (cooldown_delays_failover(core, &why)) {
+        return reason_wait(core, problem_borrow(&why));
     }
     const struct task *veto = task_hooks(core, out, HOOK_VETO, veto_key(core, cause));
     if (veto->state != TASK_DONE && veto->failures > 0) {
-        return wait_because(
-            core,
-            "%s has failed and failover is blocked: a veto hook refused: %.110s. HINT: Resolve what the hook reports; "
-            "it is asked again.",
-            view_name(core, record->primary), veto->text);
+        return suspicion_block(core,
+                               PROBLEM(.code = "vetoed", .subject = core_task_failure(core, veto).subject,
+                                       .message = PHRASE("a veto hook refused: %.110s", veto->text),
+                                       .hint = "Resolve what the hook reports; it is asked again."));
     }
     if (veto->state != TASK_DONE) {
-        return wait_because(core, "%s has failed; asking the veto hooks before the failover",
-                            view_name(core, record->primary));
+        return wait_because(core, .code = "awaiting_hooks", .subject = view_name(core, record->primary),
+                            .message = PHRASE("%s has failed; asking the veto hooks before the failover",
+                                              view_name(core, record->primary)));
     }
     return true;
 }
@@ -213,19 +216,22 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
         forget_veto(core, CAUSE_DEAD);
         return view_verdict(core, primary) == VERDICT_DOWN &&
                wait_because(
-                   core,
-                   "%s does not answer the controllers but still reaches its standbys, so it is not "
-                   "replaced. HINT: Check the network. To replace it anyway, run \"pgregent failover %s\".",
-                   view_name(core, primary), core->cluster);
+                   core, .code = "primary_cut_off", .subject = view_name(core, primary),
+                   .message =
+                       PHRASE("%s does not answer the controllers but still reaches its standbys, so it is "
+                              "not replaced",
+                              view_name(core, primary)),
+                   .hint = PHRASE("Check the network. To replace it anyway, run \"pgregent failover %s\".",
+                                  core->cluster));
     }
     const char *doubt;
     uint64_t patience_s = better == NO_NODE ? cooldown_patience_s(core, primary, &doubt) : 0;
     if (patience_s > 0) {
-        return wait_because(
-            core,
-            "%s is hung; failover waits another %llu s because %s. HINT: To fail over now, run "
-            "\"pgregent failover %s\".",
-            view_name(core, primary), (unsigned long long)patience_s, doubt, core->cluster);
+        return wait_because(core, .code = "failover_delayed", .subject = view_name(core, primary),
+                            .message =
+                                PHRASE("%s is hung; failover waits another %llu s because %s",
+                                       view_name(core, primary), (unsigned long long)patience_s, doubt),
+                            .hint = PHRASE("To fail over now, run \"pgregent failover %s\".", core->cluster));
     }
     if (!may_begin(core, out, CAUSE_DEAD)) {
         return false;

@@ -18,7 +18,7 @@ static bool roll_back_when_late(struct core *core, struct commands *out)
         return false;
     }
     char why[TEXT_SIZE];
-    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core_reason_cause(core));
+    (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core_obstacle(core).message);
     return recovery_again(core, out, true, why);
 }
 
@@ -34,7 +34,9 @@ static bool pause_frontends(struct core *core, struct commands *out)
         (void)snprintf(why, sizeof why, "a pause hook failed: %.200s", task->text);
         return recovery_again(core, out, true, why);
     }
-    return task->state != TASK_DONE && wait_because(core, "waiting for the pause hooks to hold the clients");
+    return task->state != TASK_DONE &&
+           wait_because(core, .code = "awaiting_hooks", .subject = view_name(core, recovery->old_primary),
+                        .message = "waiting for the pause hooks to hold the clients");
 }
 
 static bool halt_old_primary(struct core *core, struct commands *out)
@@ -58,8 +60,9 @@ static bool halt_old_primary(struct core *core, struct commands *out)
         return true;
     }
     return task->state != TASK_DONE &&
-           wait_because(core, "waiting for the old primary %s to stop accepting writes",
-                        view_name(core, recovery->old_primary));
+           wait_because(core, .code = "recovery_running", .subject = view_name(core, recovery->old_primary),
+                        .message = PHRASE("waiting for the old primary %s to stop accepting writes",
+                                          view_name(core, recovery->old_primary)));
 }
 
 const struct row switchover_rows[] = {

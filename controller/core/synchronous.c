@@ -226,10 +226,11 @@ static bool change_rule(struct core *core, struct commands *out)
     }
     if (!view_is_heard(core, record_acting_primary(record))) {
         core->shortage_since_ms = 0;
-        return wait_because(core,
-                            "%s refuses the controllers' connections, so its standbys are unknown. HINT: Run "
-                            "\"pgregent check %s\".",
-                            view_name(core, record_acting_primary(record)), core->cluster);
+        const char *name = view_name(core, record_acting_primary(record));
+        return wait_because(
+            core, .code = "login_refused", .subject = name,
+            .message = PHRASE("%s refuses the controllers' connections, so its standbys are unknown", name),
+            .hint = PHRASE("Run \"pgregent check %s\".", core->cluster));
     }
     nodeset eligible = eligible_standbys(core);
     uint32_t acks = record->settings.acks;
@@ -256,8 +257,9 @@ static bool change_rule(struct core *core, struct commands *out)
         } else if (broken != 0) { /* It can only be mended when no rule names it. */
             eligible |= listed & ~broken;
         } else if (ahead != NO_NODE) {
-            return wait_because(core, "%s: %.220s", view_name(core, ahead),
-                                core->tasks[COMMAND_FOLLOW][ahead].text);
+            return reason_wait_for(core, &core->tasks[COMMAND_FOLLOW][ahead],
+                                   PROBLEM(.code = "primary_lost_wal", .subject = view_name(core, ahead),
+                                           .message = view_name(core, ahead)));
         } else {
             return shortfall_explain_shortage(core, eligible);
         }
@@ -312,16 +314,21 @@ static bool prove_rule(struct core *core, struct commands *out)
         rule_tell(record, command);
     }
     if (install->state != TASK_DONE && !MUTANT("r2-not-installed")) {
-        return wait_because(core, "changing synchronous_standby_names on %s%s%.160s",
-                            view_name(core, primary), colon_before(install->text), install->text);
+        return reason_wait_for(
+            core, install,
+            PROBLEM(.code = "synchronous_set_changing", .subject = view_name(core, primary),
+                    .message = PHRASE("changing synchronous_standby_names on %s", view_name(core, primary))));
     }
     const struct task *prove = task_run(core, out, COMMAND_PROVE, primary, rule->number, &command);
     if (command != NULL) {
         command->rule = *rule;
     }
     if (prove->state != TASK_DONE && !MUTANT("r7-no-marker")) {
-        return wait_because(core, "waiting for %u standby(s) of %s to confirm its WAL%s%.150s", rule->acks,
-                            view_name(core, primary), colon_before(prove->text), prove->text);
+        return reason_wait_for(core, prove,
+                               PROBLEM(.code = "synchronous_set_changing",
+                                       .subject = view_name(core, primary),
+                                       .message = PHRASE("waiting for %u standby(s) of %s to confirm its WAL",
+                                                         rule->acks, view_name(core, primary))));
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_PROVEN, &entry);

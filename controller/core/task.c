@@ -1,5 +1,4 @@
 #include <assert.h>
-#include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -129,6 +128,40 @@ const struct task *task_hooks(struct core *core, struct commands *out, enum hook
     return &core->hooks[event];
 }
 
+/* A task that keeps failing keeps its slot. */
+static void keep_failure(struct core *core, struct task *task, const struct kept_problem *problem)
+{
+    const uint64_t number = task->id % TASKS;
+    if (problem->code[0] == '\0') {
+        task->failure_slot = 0;
+        return;
+    }
+    if (task->failure_slot == 0 || core->failures[task->failure_slot - 1].task != number) {
+        task->failure_slot = (uint8_t)(core->next_failure++ % FAILURES_KEPT_MAX + 1);
+    }
+    core->failures[task->failure_slot - 1] = (struct task_failure){.task = number, .problem = *problem};
+}
+
+struct problem core_task_failure(const struct core *core, const struct task *task)
+{
+    const uint64_t number = task->id % TASKS;
+    const uint32_t node = number < COMMAND_TASKS ? (uint32_t)(number % (NODES_MAX + 1)) : NODES_MAX;
+    struct problem failure = PROBLEM("", "", task->text, "", "");
+    if (task->text[0] == '\0') {
+        return failure;
+    }
+    if (task->failure_slot != 0 && core->failures[task->failure_slot - 1].task == number) {
+        failure = problem_borrow(&core->failures[task->failure_slot - 1].problem);
+    } else {
+        failure =
+            PROBLEM(.code = "step_failed", .subject = "", .message = task->text, .detail = "", .hint = "");
+    }
+    if (failure.subject[0] == '\0' && node < NODES_MAX) {
+        failure.subject = view_name(core, node);
+    }
+    return failure;
+}
+
 void task_done(struct core *core, const struct event *event)
 {
     if (event->id == core->proposal_id) {
@@ -148,6 +181,7 @@ void task_done(struct core *core, const struct event *event)
         return;
     }
     (void)memcpy(task->text, result->text, sizeof task->text);
+    keep_failure(core, task, &result->problem);
     task->position = result->position;
     task->parent = result->parent;
     task->diverged = result->diverged;
@@ -187,7 +221,17 @@ void task_transfer(struct core *core, struct commands *out, uint32_t controller)
     add_command(core, out, COMMAND_TRANSFER, 0)->controller = controller;
 }
 
-void task_reply(struct commands *out, uint64_t request_id, int code, const char *format, ...)
+static unsigned count_replies_before(const struct commands *commands, const struct command *reply)
+{
+    unsigned n = 0;
+    for (const struct command *command = commands->list; command < reply; command++) {
+        n += command->kind == COMMAND_REPLY;
+    }
+    assert(n < REPLIES_MAX);
+    return n;
+}
+
+void task_reply(struct commands *out, uint64_t request_id, int code, struct problem answer)
 {
     assert(out->n < COMMANDS_MAX);
     struct command *command = &out->list[out->n++];
@@ -195,20 +239,12 @@ void task_reply(struct commands *out, uint64_t request_id, int code, const char 
     command->kind = COMMAND_REPLY;
     command->id = request_id;
     command->code = code;
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(command->text, sizeof command->text, format, args);
-    va_end(args);
+    (void)problem_join(code == ERR_OK ? PROBLEM(.message = answer.message) : answer, command->text,
+                       sizeof command->text);
+    (void)reason_keep(&out->replies[count_replies_before(out, command)], answer);
 }
 
-bool wait_because(struct core *core, const char *format, ...)
+struct problem commands_answer(const struct commands *commands, const struct command *reply)
 {
-    if (core->next_reason[0] == '\0') { /* What comes first in the tables matters most. */
-        core->reason_row = core->row;
-        va_list args;
-        va_start(args, format);
-        (void)vsnprintf(core->next_reason, sizeof core->next_reason, format, args);
-        va_end(args);
-    }
-    return false;
+    return problem_borrow(&commands->replies[count_replies_before(commands, reply)]);
 }

@@ -23,7 +23,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
     for (unsigned i = 0; i < commands->n; i++) {
         const struct command *command = &commands->list[i];
         if (command->kind == COMMAND_REPLY) {
-            requests_reply(&daemon->requests, command->id, command->code, PROBLEM(.message = command->text));
+            requests_reply(&daemon->requests, command->id, command->code, commands_answer(commands, command));
         } else if (command->kind == COMMAND_PROPOSE) {
             proposals_submit(&daemon->proposals, core, command, &commands->entry);
         } else if (command->kind == COMMAND_TRANSFER) {
