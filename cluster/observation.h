@@ -43,6 +43,7 @@ struct observation {
     char cluster[NAME_SIZE];
     char node[NAME_SIZE];
     enum verdict verdict;
+    char reason_code[24];    /* Why it is suspect, down or hung. Releases before format 3 send none. */
     char message[TEXT_SIZE]; /* Why it is not up: "connection refused". */
     uint64_t starting_ms;    /* For so long it has let nobody in because it is starting up; 0: it is not. */
     /* The rest is of the last answer; valid when @answered. */

@@ -31,6 +31,10 @@
 #define REASON_CONNECTION_REFUSED "connection_refused" /* Its host answers that no server listens. */
 #define REASON_NO_ANSWER          "no_answer"
 #define REASON_SERVER_STARTING    "server_starting"
+#define REASON_SHUTDOWN_HUNG      "shutdown_hung"
+#define REASON_STORAGE_FAILED     "storage_failed"
+#define REASON_POSTMASTER_HUNG    "postmaster_hung"
+#define REASON_WRONG_SERVER       "wrong_server"
 
 /* --- What the reconcilers and the readiness report, and controller/diagnosis/causes.c groups. */
 

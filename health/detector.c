@@ -1,4 +1,5 @@
 #include "base/mutant.h"
+#include "cluster/reasons.h"
 #include "health/detector.h"
 
 #include <inttypes.h>
@@ -294,7 +295,7 @@ static bool is_broken_primary(const struct detector *detector, const struct sett
 }
 
 enum verdict detector_judge(const struct detector *detector, const struct settings *settings, uint64_t now_ms,
-                            char *ret_why, size_t size)
+                            const char **ret_code, char *ret_why, size_t size)
 {
     const struct error *complaints = detector->complaints;
     uint64_t heard_ms = detector->alive_ms > detector->since_ms ? detector->alive_ms : detector->since_ms;
@@ -302,7 +303,9 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     bool reads = detector->connected && !waits(detector, QUESTION_READ, now_ms, settings->probe_timeout_ms);
 
     ret_why[0] = '\0';
+    *ret_code = "";
     if (detector->refused && !detector->connected) {
+        *ret_code = REASON_CONNECTION_REFUSED;
         (void)snprintf(ret_why, size, "%s", complaints[QUESTION_LOGIN].message);
         return VERDICT_DOWN;
     }
@@ -312,8 +315,10 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
         /* Its walsenders outlive all other sessions, so what the standbys hear must not keep it in place. */
         if (!detector->is_standby && is_shutting_down(detector) &&
             refusing_ms >= settings->crash_restart_grace_ms + SHUTDOWN_GRACE_MS) {
+            *ret_code = REASON_SHUTDOWN_HUNG;
             return VERDICT_HUNG;
         }
+        *ret_code = REASON_SERVER_STARTING;
         return refusing_ms >= settings->crash_restart_grace_ms ? VERDICT_DOWN : VERDICT_SUSPECT;
     }
     /* Over both connections, and each of them had some time: the login is asked for when
@@ -321,6 +326,7 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     uint64_t fair_ms = settings->down_after_ms / 3;
     if (silent_ms >= settings->down_after_ms && waits(detector, QUESTION_LOGIN, now_ms, fair_ms) &&
         (!detector->connected || waits(detector, QUESTION_READ, now_ms, fair_ms))) {
+        *ret_code = REASON_NO_ANSWER;
         (void)snprintf(ret_why, size, "no answer for %" PRIu64 " ms", silent_ms);
         return VERDICT_DOWN;
     }
@@ -331,24 +337,29 @@ enum verdict detector_judge(const struct detector *detector, const struct settin
     /* With some file systems reads hang, too. Then it says no more than that somebody wants to log in. */
     if ((reads || silent_ms < settings->down_after_ms) && !MUTANT("r12-reads-suffice") &&
         storage_hangs(detector, settings, now_ms)) {
+        *ret_code = REASON_STORAGE_FAILED;
         (void)snprintf(ret_why, size, "storage hangs: %s",
                        reads ? "the server answers queries but cannot flush WAL"
                              : "the server accepts connections but neither reads nor writes");
         return VERDICT_HUNG;
     }
     if (silent_ms < settings->down_after_ms && is_broken_primary(detector, settings, now_ms, ret_why, size)) {
+        *ret_code = REASON_STORAGE_FAILED;
         return VERDICT_HUNG;
     }
     if (reads && !MUTANT("r12-old-session-suffices") &&
         waits(detector, QUESTION_LOGIN, now_ms, settings->postmaster_hung_after_ms)) {
+        *ret_code = REASON_POSTMASTER_HUNG;
         (void)snprintf(ret_why, size, "postmaster hangs: no login is answered");
         return VERDICT_HUNG;
     }
     if (!reads && detector->connected) {
+        *ret_code = REASON_NO_ANSWER;
         (void)snprintf(ret_why, size, "no answer for %" PRIu64 " ms", silent_ms);
         return VERDICT_SUSPECT;
     }
     if (detector->given_up || detector->refused) {
+        *ret_code = detector->refused ? REASON_CONNECTION_REFUSED : REASON_NO_ANSWER;
         (void)snprintf(ret_why, size, "%s", complaints[QUESTION_LOGIN].message);
         return VERDICT_SUSPECT;
     }

@@ -108,8 +108,9 @@ bool detector_does_better(const struct detector *other, const struct detector *d
 /* The kept connection is there, or gone. */
 void detector_connected(struct detector *detector, bool connected);
 
-/* @ret_why: what a person should know, empty when there is nothing. */
+/* @ret_why: what a person should know, empty when there is nothing. @ret_code: its reason code, a constant;
+ * empty unless the node is suspect, down or hung. */
 enum verdict detector_judge(const struct detector *detector, const struct settings *settings, uint64_t now_ms,
-                            char *ret_why, size_t size);
+                            const char **ret_code, char *ret_why, size_t size);
 
 #endif

@@ -197,8 +197,10 @@ static void judge(struct watched *node, bool answered)
     const struct settings *settings = &node->cluster->settings;
     uint64_t now = loop_ms(node);
     answered |= judge_data(node);
-    enum verdict verdict =
-        detector_judge(&node->detector, settings, now, observation->message, sizeof observation->message);
+    const char *code;
+    enum verdict verdict = detector_judge(&node->detector, settings, now, &code, observation->message,
+                                          sizeof observation->message);
+    (void)snprintf(observation->reason_code, sizeof observation->reason_code, "%s", code);
     if (verdict == VERDICT_DOWN && node->detector.waiting_ms[QUESTION_DATA] != 0) {
         detector_testing(&node->detector, &node->round, now); /* That wait says nothing about its disks. */
     }

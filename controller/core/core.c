@@ -138,10 +138,12 @@ static void note_observation(struct core *core, const struct event *event)
         note_hang(core, node);
     }
     (void)memccpy(opinion->message, observation->message, '\0', sizeof opinion->message); /* Mostly empty. */
+    (void)memccpy(opinion->reason_code, observation->reason_code, '\0', sizeof opinion->reason_code);
     if (core->record.adopted && observation->answered &&
         observation->system_identifier != core->record.system_identifier) {
         /* Its host was set up anew, or its address leads elsewhere. Our node it is not. */
         opinion->verdict = VERDICT_DOWN;
+        (void)snprintf(opinion->reason_code, sizeof opinion->reason_code, REASON_WRONG_SERVER);
         (void)snprintf(opinion->message, sizeof opinion->message,
                        "a server with a different system identifier answers at its address");
         return;

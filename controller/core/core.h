@@ -251,6 +251,7 @@ struct opinion {
     uint64_t starting_ms; /* As in an observation. */
     uint64_t closed_since_ms; /* Since then its host has answered that no server listens; 0: it does not. */
     bool is_delayed;      /* recovery_min_apply_delay is set. */
+    char reason_code[sizeof((struct observation *)0)->reason_code];
     char message[TEXT_SIZE];
 };
 

@@ -328,6 +328,7 @@ static const struct field observation_fields[] = {
     FIELD_TEXT(struct observation, cluster),
     FIELD_TEXT(struct observation, node),
     FIELD_ENUM(struct observation, verdict, verdict_names),
+    FIELD_TEXT(struct observation, reason_code, .since = 3),
     FIELD_TEXT(struct observation, message),
     FIELD_U64(struct observation, starting_ms),
     FIELD_BOOL(struct observation, answered),

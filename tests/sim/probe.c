@@ -168,8 +168,10 @@ bool probe_node(struct world *world, unsigned at, unsigned node)
     struct probe *probe = &controller->probes[node];
     struct observation *seen = &probe->observation;
     question(world, probe, server, network_open(world, at, HOST_OF(node)) && !server->paused);
-    seen->verdict = detector_judge(&probe->detector, &controller->core.record.settings, world->now_ms,
+    const char *code;
+    seen->verdict = detector_judge(&probe->detector, &controller->core.record.settings, world->now_ms, &code,
                                    seen->message, sizeof seen->message);
+    (void)memccpy(seen->reason_code, code, '\0', sizeof seen->reason_code);
     seen->answer_age_ms = world->now_ms - probe->answered_ms;
     probe->reported_ms = world->now_ms;
     probe->held = 0;

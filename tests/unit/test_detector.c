@@ -225,7 +225,10 @@ static void test_r12_verdicts(void **state)
             } else if (word[0] != '=') {
                 live(&detector, word, now_ms);
             } else {
-                enum verdict verdict = detector_judge(&detector, &settings, now_ms, message, sizeof message);
+                const char *code;
+                enum verdict verdict =
+                    detector_judge(&detector, &settings, now_ms, &code, message, sizeof message);
+                assert_int_equal(*code == '\0', verdict == VERDICT_UP || verdict == VERDICT_UNKNOWN);
                 if (strcmp(verdict_names[verdict], word + 1) != 0) {
                     fail_msg("%s: at %u ms it is %s (%s), not %s", stories[i].name, (unsigned)now_ms,
                              verdict_names[verdict], message, word + 1);
