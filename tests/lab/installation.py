@@ -85,12 +85,13 @@ def ask(host, dsn, query):
 
 class Installation:
     """Healthy when it is made, with db1 as the primary. @release: one of packages.RELEASES instead of the code under
-    test; Machine.upgrade_pgregent() leads on from there. @version: of PostgreSQL, instead of choose_version()."""
+    test; Machine.upgrade_pgregent() leads on from there. @version: of PostgreSQL, instead of choose_version().
+    @options are those of Machine."""
 
-    def __init__(self, lab, release=None, version=None):
+    def __init__(self, lab, release=None, version=None, **options):
         self.lab, self.version = lab, version or choose_version()
         package = packages.released(release) if release else packages.built()
-        self.machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}", self.version, package)
+        self.machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}", self.version, package, **options)
                          for number in (1, 2, 3)]
         self.application = lab.host("client", "10.0.3.1")
         self._writers = []
@@ -142,14 +143,18 @@ class Installation:
         """The failovers and switchovers so far."""
         return json.loads(self.machines[0].run("pgregent history main --output json"))
 
-    def verdict(self):
-        """Stops the clients, and compares what they were promised with what all three servers hold."""
-        ledger = [operation for client in self._writers for operation in client.stop()]
+    def wait_caught_up(self):
+        """Until the standbys have replayed all that the primary has written so far."""
         primary = self.wait_healthy()
         written = primary.value("SELECT pg_current_wal_lsn()")
         for standby in self.others(primary):
             wait_for(functools.partial(standby.value, f"SELECT (pg_last_wal_replay_lsn() >= '{written}')::int"),
                      f"{standby.name} has caught up", every=0.2)
+
+    def verdict(self):
+        """Stops the clients, and compares what they were promised with what all three servers hold."""
+        ledger = [operation for client in self._writers for operation in client.stop()]
+        self.wait_caught_up()
         return check(ledger, *self.machines)
 
     # Events

@@ -91,8 +91,9 @@ def release_mounts(place, version):
         return ""
     source, root = postgres.CACHE / f"pg-{version}", place / "root"
     programs, shared = f"usr/lib/postgresql/{version}", f"usr/share/postgresql/{version}"
-    layers = f"lowerdir={source}/{programs},upperdir={place}/programs,workdir={place}/programs-work"
-    lines = [f"mkdir -p {root}/{programs} {root}/{shared} {place}/programs {place}/programs-work",
+    upper = f"{place}/programs-{version}"
+    layers = f"lowerdir={source}/{programs},upperdir={upper},workdir={upper}-work"
+    lines = [f"mkdir -p {root}/{programs} {root}/{shared} {upper} {upper}-work",
              f"mount -t overlay -o {layers} overlay {root}/{programs}"]
     is_newer = int(version) > max(int(path.name) for path in postgres.PROGRAMS.iterdir())
     # A release from conda-forge has neither: its shared files are beside its programs.
@@ -101,16 +102,17 @@ def release_mounts(place, version):
 
 
 class Machine:
-    """@version of PostgreSQL: by default the lab's. @package: another one than that of the code under test."""
+    """@version of PostgreSQL: by default the lab's. @package: another one than that of the code under test.
+    @next_version: a later PostgreSQL whose programs it has too. @shared: directories of this machine, by its paths."""
 
-    def __init__(self, lab, name, address, version=None, package=None):
+    def __init__(self, lab, name, address, version=None, package=None, *, next_version=None, shared=None):
         self.host = lab.host(name, address)
         self.name, self.address = name, address
         version = version or postgres.version()
-        self.data = f"/var/lib/postgresql/{version}/main"
-        self.etc = f"/etc/postgresql/{version}/main"
-        self.unit = f"postgresql@{version}-main"
+        self.use(version)
         self._place = self.host.directory / "machine"
+        self._mounts = [release_mounts(self._place, each) for each in (version, next_version) if each]
+        self._mounts += [f"mkdir -p .{path}; mount --bind {source} .{path}" for path, source in (shared or {}).items()]
         self._init = None
         self._boots = 0
         self._place.mkdir()
@@ -122,6 +124,12 @@ class Machine:
             FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name, version=version))
         self.power_on()
 
+    def use(self, version):
+        """From now on its server is Debian's cluster of that release, as after a major upgrade."""
+        self.data = f"/var/lib/postgresql/{version}/main"
+        self.etc = f"/etc/postgresql/{version}/main"
+        self.unit = f"postgresql@{version}-main"
+
     @property
     def version(self):
         return self.etc.split("/")[3]
@@ -132,8 +140,7 @@ class Machine:
         self.is_on = True
         group = guard.cgroups() / f"{self.host.lab.name}.{self.name}" / f"boot{self._boots}"
         group.mkdir(parents=True)
-        script = BOOT.format(place=self._place, checkout=ROOT, powers=FOREIGN_POWERS,
-                             mounts=release_mounts(self._place, self.version))
+        script = BOOT.format(place=self._place, checkout=ROOT, powers=FOREIGN_POWERS, mounts="\n".join(self._mounts))
         self.host.start(["sh", "-ec", f'echo $$ >{group}/cgroup.procs; exec "$@"', "sh", "unshare", "--mount", "--pid",
                          "--uts", "--ipc", "--cgroup", "--fork", "env", "-i", *ENVIRONMENT, "bash", "-ec", script],
                         log="boot")
