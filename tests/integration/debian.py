@@ -1,11 +1,8 @@
 """Hosts that have the directories of Debian's packages to themselves, so that what the documents say is run as it stands
 there. Only systemd and the installation are missing."""
-import re
-
 from lab import postgres
-from lab.controllers import ROOT, Controllers, node_hooks
+from lab.controllers import Controllers, node_hooks
 from lab.hosts import wait_for
-from lab.machines import COMMANDS
 from test_manual import blocks
 
 SYSTEMCTL = """#!/bin/bash
@@ -22,18 +19,14 @@ exec {ssh} "$address" nsenter --mount="{directory}/$address.mounts" "$@"
 
 
 class Server(postgres.Postgres):
-    """In a mount namespace, where Debian has it. @releases: {"15": "/", "18": where that one is unpacked}; it begins with
-    the first, and has the commands of the last."""
+    """In a mount namespace, where Debian has it. @release is installed on this machine."""
 
-    def __init__(self, host, releases):
+    def __init__(self, host, release):
         super().__init__(host)
         self.own = host.directory / "own"
-        mounts = [(f"{list(releases.values())[-1]}/{path}", f"/{path}") for path in COMMANDS]
-        for path in ("usr/lib/postgresql", "usr/share/postgresql"):
-            for release, source in releases.items():
-                (self.own / path / release).mkdir(parents=True)
-                mounts.append((f"{source}/{path}/{release}", self.own / path / release))
-            mounts.append((self.own / path, f"/{path}"))
+        self.release = release
+        self.data = self.own / f"var/lib/postgresql/{release}/main"
+        mounts = []
         for path in ("etc/postgresql", "var/lib/postgresql", "var/log/postgresql"):
             (self.own / path).mkdir(parents=True)
             postgres.give(self.own / path)
@@ -51,11 +44,6 @@ class Server(postgres.Postgres):
         self.mounts = host.lab.directory / f"{host.address}.mounts"
         self.mounts.symlink_to(f"/proc/{process.pid}/ns/mnt")
         wait_for((self.own / "ready").exists, f"{self.name} has its directories")
-        self.use(next(iter(releases)))
-
-    def use(self, release):
-        self.release = release
-        self.data = self.own / f"var/lib/postgresql/{release}/main"
 
     def run(self, script):
         run(self.host, script, "nsenter", f"--mount={self.mounts}")
@@ -85,19 +73,19 @@ class Server(postgres.Postgres):
             self.sql("CREATE TABLE ledger (id bigint PRIMARY KEY)", user="app", dbname="app")
 
 
-def manage(servers, hooks=(), **spec):
+def manage(servers):
     """Returns controllers that have them as a cluster, and stop, start and repair them where docs/manual.md has them."""
     lab = servers[0].host.lab
     ssh = lab.directory / "ssh"
     ssh.write_text(SSH.format(ssh=lab.ssh, directory=lab.directory))
     ssh.chmod(0o755)
-    group = Controllers(lab, hooks=[*hooks, *({**hook, "env": {"HOOK_SSH": str(ssh)}} for hook in node_hooks(lab))])
+    group = Controllers(lab, hooks=[{**hook, "env": {"HOOK_SSH": str(ssh)}} for hook in node_hooks(lab)])
     group.start()
     places = [{"data_dir": f"/var/lib/postgresql/{server.release}/main", "service": f"postgresql@{server.release}-main"}
               for server in servers]
     group.apply(*servers, rewind={}, failover={"cooldown": "0s"}, switchover={"deadline": "60s", "pause_deadline": "30s"},
                 nodes=[{"name": server.name, "host": server.address, "host_ops": place}
-                       for server, place in zip(servers, places)], **spec)
+                       for server, place in zip(servers, places)])
     return group
 
 
@@ -106,20 +94,12 @@ def run(host, script, *enter):
     assert done.returncode == 0, f"{host.name}: {done.stdout}{done.stderr}"
 
 
-def follow(group, names, script, *places):
-    """Does as the guide says, with `pgregent` where no server is. @names: what is called otherwise here."""
-    for there, here in names.items():
-        script = script.replace(there, here)
+def follow(group, variables, script, *places):
+    """Does as the guide says, with `pgregent` where no server is. @variables: the commands that set those of the shell."""
+    script = variables + script
     pgregent = "pgregent() { " + group.shell_command('"$@"') + "; }\n"
     for place in places:
         if isinstance(place, Server):
             place.run(script)
         else:
             run(place, pgregent + script)
-
-
-def steps(page, heading):
-    """The commands of each step in a section of a page in docs/."""
-    guide = re.search(rf"^## {heading}$([\s\S]*?)(?:^##|\Z)", (ROOT / "docs" / page).read_text(), re.MULTILINE)[1]
-    return [re.sub("^ {7}", "", "".join(re.findall(r"^ {7}.*\n", step, re.MULTILINE)), flags=re.MULTILINE)
-            for step in re.split(r"^\d\. ", guide, flags=re.MULTILINE)[1:]]

@@ -4,8 +4,8 @@ import urllib.request
 
 import pytest
 
-from debian import steps
 from lab import postgres
+from lab.guides import blocks
 from lab.hosts import wait_for
 from lab.writer import Writer, check
 from machines import Machine, wait_until_healthy
@@ -64,7 +64,7 @@ def test_migration_from_patroni_loses_no_commit(lab):
     inodes = [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
 
     install, pause, stop, init, join, verify = (script.replace("15-main", f"{postgres.version()}-main")
-                                                for script in steps("patroni.md", "Steps"))
+                                                for script in blocks("patroni.md", "Steps"))
     for machine in machines:
         machine.run(install, typed="y\n")
     assert "Patroni is connected" in db1.run(init, expect=3)

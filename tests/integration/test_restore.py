@@ -1,12 +1,14 @@
-"""A cluster goes back to a point in time, step by step as docs/repair.md has it."""
+"""A cluster that was set up by hand goes back to a point in time, as docs/repair.md has it. test_guides.py does the
+same on hosts from `init`, on request."""
 import functools
 
 import psycopg2
 import pytest
 
 import debian
-from debian import Server, manage, steps
+from debian import Server, manage
 from lab import postgres
+from lab.guides import adapt, blocks
 from lab.hosts import wait_for
 
 RELEASE = "15"
@@ -18,7 +20,7 @@ def test_a_dropped_table_comes_back(lab):
     backup = lab.directory / "backup"
     (backup / "wal").mkdir(parents=True)
     postgres.give(backup, backup / "wal")
-    primary, *standbys = servers = [Server(lab.host(f"pg{number}", f"10.0.1.{number}"), {RELEASE: "/"}) for number in (1, 2, 3)]
+    primary, *standbys = servers = [Server(lab.host(f"pg{number}", f"10.0.1.{number}"), RELEASE) for number in (1, 2, 3)]
     for server in servers:
         settings = server.own / f"etc/postgresql/{RELEASE}/main/conf.d/archive.conf"
         server.install(primary if server is not primary else None)
@@ -38,12 +40,12 @@ def test_a_dropped_table_comes_back(lab):
     all_was_well = primary.value("SELECT clock_timestamp()")
     primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")  # Recovery ends here, and not with the table locked.
     primary.sql("DROP TABLE ledger", dbname="app")
-    follow = functools.partial(debian.follow, group, {
-        "10.0.0.11": primary.address, "/backup/": f"{backup}/", "2026-12-24 03:10:00+01": str(all_was_well)})
-    forget, stop, restore, resume, copy, apply = steps("repair.md", "Point-in-time recovery")
+    variables = adapt(*blocks("repair.md", "Shell variables"), {"18": RELEASE, "10.0.0.11": primary.address})
+    follow = functools.partial(debian.follow, group, f"{variables}LOGIN=user=replicator\n")
+    forget, aside, restore, _, resume, copy, apply, delete = blocks("repair.md", "Point-in-time recovery")
     follow(forget, group.operator)
-    follow(stop, *servers)
-    follow(restore, primary)
+    follow(aside, *servers)
+    follow(adapt(restore, {"/backup/": f"{backup}/", "2026-12-24 03:10:00+01": str(all_was_well)}), primary)
     wait_for(lambda: primary.value("SELECT pg_get_wal_replay_pause_state()") == "paused", "recovery is at its target")
     assert rows() == [1, 2]
     with pytest.raises(psycopg2.errors.ReadOnlySqlTransaction):
@@ -55,6 +57,7 @@ def test_a_dropped_table_comes_back(lab):
              "both clones stream")
     follow(apply, group.operator)
     wait_for(group.is_whole, "two standbys stream, and may acknowledge", every=0.1)
+    follow(delete, *servers)
     primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")
     group.cli("switchover", "main", "--to", "pg3")
     wait_for(group.is_whole, "all follow pg3", every=0.1)
