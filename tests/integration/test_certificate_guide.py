@@ -1,0 +1,73 @@
+"""Renews a host's certificates and replaces the group's CA on a real installation, as docs/security.md says."""
+import re
+import textwrap
+
+import pytest
+
+from lab.controllers import ROOT
+from lab.installation import Installation
+from lab.waits import wait_for
+
+PAGE = (ROOT / "docs/security.md").read_text()
+
+
+def scripts(heading):
+    section = re.search(rf"^### {heading}$([\s\S]*?)^#", PAGE, re.MULTILINE)[1]
+    return [textwrap.dedent(block) for block in re.findall(r"(?:^ {7}.*\n)+", section, re.MULTILINE)]
+
+
+def renew(site, machines):
+    """Each step on all @machines before the next."""
+    def here(script, machine):
+        script = script.replace("db2", machine.name).replace("10.0.0.12", machine.address)
+        return script.replace("15-main", f"{site.version}-main")
+
+    first = site.machines[0]
+    write, install, reload, verify = scripts("Renew a host's certificates")
+    for machine in machines:
+        first.run(here(write, machine))
+        bundle = f"/root/{machine.name}.json"
+        if machine is not first:
+            machine.run(f"umask 077; cat >{bundle}", first.run(f"cat {bundle}; rm {bundle}"))
+    for script in (install, reload):
+        for machine in machines:
+            machine.run(here(script, machine))
+    for machine in machines:
+        wait_for(lambda it=machine: it.run(here(verify, it)), f"the check passes on {machine.name}", every=1)
+
+
+def served_certificates(machine):
+    """Those that the API, the agent, PostgreSQL and PgBouncer present."""
+    return [machine.run(f"openssl s_client -connect {machine.address}:{port} {options} </dev/null 2>/dev/null"
+                        " | openssl x509")
+            for port, options in ((7432, ""), (7433, "-alpn pgregent-agent/1"), (5432, "-starttls postgres"),
+                                  (6432, "-starttls postgres"))]
+
+
+def stored_certificates(machine):
+    return [machine.run(f"openssl x509 -in /etc/pgregent/tls/{name}.crt")
+            for name in ("controller", "agent", "server", "server")]
+
+
+@pytest.mark.newest
+@pytest.mark.on_request
+def test_certificates_are_renewed_and_the_ca_is_replaced_while_a_client_writes(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    client = site.client(pooler=db2)
+
+    before = stored_certificates(db2)
+    renew(site, [db2])
+    assert not set(before) & set(stored_certificates(db2))
+    assert served_certificates(db2) == stored_certificates(db2)
+
+    db3.run("cp -a /etc/pgregent/tls /root/stolen")
+    [replace] = scripts("Replace a stolen key")
+    db1.run(replace)
+    renew(site, site.machines)
+    site.wait_healthy(can_fail_over=True)
+    db3.run("pgregent status --cert /root/stolen/operator.crt --key /root/stolen/operator.key", expect=4)
+    assert not client.failures()
+
+    site.make_primary(db3)
+    assert site.verdict().sound
