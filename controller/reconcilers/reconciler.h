@@ -48,10 +48,19 @@ struct reconciler_host {
     bool (*has_leader)(void *data);
 };
 
-/* Every function is optional. @self is what open() returned. */
+/* For open(). All of it outlives the state. */
+struct reconciler_scope {
+    const struct reconciler_host *host;
+    const char *cluster;
+    void *shared;
+};
+
+/* The daemon keeps each reconciler's state for each cluster, and passes it as @self. Every function is optional. */
 struct reconciler {
     const char *name; /* `switchover --skip-hook NAME` overrides bars_switchover(). May be NULL. */
-    void *(*open)(const struct reconciler_host *host);
+    size_t state_size;
+    size_t shared_size; /* Of what all clusters have in common. Both begin as zeroes. */
+    void (*open)(void *self, const struct reconciler_scope *scope);
     /* For each cluster, every TICK_MS, on every controller. Only act if core->leads. */
     void (*tick)(void *self, const struct core *core);
     /* Add to the cluster's status and metrics. */
@@ -68,9 +77,12 @@ struct reconciler {
     /* Take an operator's request, and call @done once. Returns false if it is not for this reconciler. */
     bool (*request)(void *self, const struct core *core, const struct request *request,
                     reconciler_reply_cb done, void *ctx);
-    /* The cluster is no longer managed. Its actions have been cancelled, and may conclude later. */
-    void (*forget)(void *self, const char *cluster);
-    /* All actions have concluded and no tick follows. Free @self. */
+    /* The cluster is no longer managed. Its actions have been cancelled, and may conclude later. If it returns, it
+     * gets a new state. */
+    void (*forget)(void *self);
+    /* Does a callback that is yet to come refer to @self? A forgotten state is kept until none does. */
+    bool (*is_busy)(const void *self);
+    /* @self is about to be freed: it was forgotten, or the daemon ends and all actions have concluded. */
     void (*close)(void *self);
 };
 

@@ -118,12 +118,12 @@ void discarded_report(const struct watch *watch, const struct core *core, struct
     if (core->record.settings.on_loss != ON_LOSS_HOLD || !core->leads || !core->record.adopted) {
         return;
     }
-    if (watch == NULL) {
+    if (!watch->is_active) {
         report_problem(report, REPORT_WARNING, NULL, "rejoin.on_loss: hold has no effect without agents",
                        "Hooks rewind or re-clone a node whatever commits it has.",
                        "Set up the agents, or remove the key from the specification.");
     }
-    for (uint32_t i = 0; watch != NULL && i < NODES_MAX; i++) {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
         if (contact->has_answered && contact->discarded == NULL) {
             (void)snprintf(message, sizeof message, "the agent of %s is too old for rejoin.on_loss: hold",

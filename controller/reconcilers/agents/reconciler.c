@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/json_stream.h"
-#include "base/memory.h"
 #include "base/revoked.h"
 #include "controller/core/status.h"
 #include "controller/reconcilers/agents/watch.h"
@@ -15,20 +14,6 @@ enum {
     ASK_EVERY_MS = 1000, /* The agent believes the leader for three seconds. */
     RETRY_REJECTED_MS = 10000,
 };
-
-struct agents {
-    const struct reconciler_host *host;
-    struct watch *watches; /* Of the clusters that this controller leads. */
-};
-
-static struct watch **find_watch(struct agents *agents, const char *cluster)
-{
-    struct watch **at = &agents->watches;
-    while (*at != NULL && strcmp((*at)->cluster, cluster) != 0) {
-        at = &(*at)->next;
-    }
-    return at;
-}
 
 static void hang_up(struct contact *contact)
 {
@@ -226,40 +211,33 @@ static nodeset find_replaying(const struct watch *watch, const struct core *core
 
 /* --- The reconciler */
 
-static void *open_agents(const struct reconciler_host *host)
+static void open_agents(void *self, const struct reconciler_scope *scope)
 {
-    struct agents *agents = allocate(sizeof *agents);
-    agents->host = host;
-    return agents;
+    struct watch *watch = self;
+    watch->host = scope->host;
+    watch->cluster = scope->cluster;
 }
 
-static void forget(void *self, const char *cluster)
+static void forget(void *self)
 {
-    struct watch **at = find_watch(self, cluster), *watch = *at;
-    if (watch != NULL) {
+    struct watch *watch = self;
+    if (watch->is_active) {
         for (uint32_t i = 0; i < NODES_MAX; i++) {
             hang_up(&watch->contacts[i]);
         }
         handover_forget(watch);
-        *at = watch->next;
-        free(watch);
+        *watch = (struct watch){.host = watch->host, .cluster = watch->cluster};
     }
 }
 
 static void tick(void *self, const struct core *core)
 {
-    struct agents *agents = self;
-    if (!core->leads || !core->record.adopted || !config_has_agents(agents->host->config, core->cluster)) {
-        forget(self, core->cluster);
+    struct watch *watch = self;
+    if (!core->leads || !core->record.adopted || !config_has_agents(watch->host->config, core->cluster)) {
+        forget(watch);
         return;
     }
-    struct watch **at = find_watch(agents, core->cluster);
-    if (*at == NULL) {
-        *at = allocate(sizeof **at);
-        (*at)->host = agents->host;
-        (void)snprintf((*at)->cluster, sizeof(*at)->cluster, "%s", core->cluster);
-    }
-    struct watch *watch = *at;
+    watch->is_active = true;
     if (watch->peers == 0 || watch->version != core->record.version) {
         follow_specification(watch, &core->record);
     }
@@ -269,15 +247,15 @@ static void tick(void *self, const struct core *core)
             ask(watch, core, i, (to_start & NODE_BIT(i)) != 0);
         }
     }
-    agents->host->set_replaying(agents->host->data, core->cluster, find_replaying(watch, core));
+    watch->host->set_replaying(watch->host->data, core->cluster, find_replaying(watch, core));
     handover_tick(watch, core);
     discarded_tick(watch, core);
 }
 
 static void report_agents(void *self, const struct core *core, struct reconciler_report *report)
 {
-    const struct watch *watch = *find_watch(self, core->cluster);
-    if (watch != NULL) {
+    const struct watch *watch = self;
+    if (watch->is_active) {
         watch_report(watch, core, report);
     }
     discarded_report(watch, core, report);
@@ -287,29 +265,21 @@ static void report_agents(void *self, const struct core *core, struct reconciler
 static bool note_request(void *self, const struct core *core, const struct request *request,
                          reconciler_reply_cb done, void *ctx)
 {
-    struct watch *watch = *find_watch(self, core->cluster);
+    struct watch *watch = self;
     uint32_t node = record_find(&core->record, request->node);
     (void)done;
     (void)ctx;
-    if (watch != NULL && node != NO_NODE &&
+    if (watch->is_active && node != NO_NODE &&
         (request->kind == REQUEST_REJOIN || request->kind == REQUEST_RECLONE)) {
         watch->contacts[node].is_wanted = true;
     }
     return false;
 }
 
-static void close_agents(void *self)
-{
-    struct agents *agents = self;
-    while (agents->watches != NULL) {
-        forget(agents, agents->watches->cluster);
-    }
-    free(agents);
-}
-
-const struct reconciler agents_reconciler = {.open = open_agents,
+const struct reconciler agents_reconciler = {.state_size = sizeof(struct watch),
+                                             .open = open_agents,
                                              .tick = tick,
                                              .report = report_agents,
                                              .request = note_request,
                                              .forget = forget,
-                                             .close = close_agents};
+                                             .close = forget};

@@ -72,9 +72,9 @@ struct contact {
 };
 
 struct watch {
-    struct watch *next;
     const struct reconciler_host *host;
-    char cluster[NAME_SIZE];
+    const char *cluster;
+    bool is_active; /* This controller leads, and the cluster has agents. Otherwise the rest is zero. */
     uint64_t version, peers; /* The record's version, and the fingerprint of its nodes' addresses then. */
     struct contact contacts[NODES_MAX];
     struct move *move; /* The request that is open, or NULL. */
@@ -90,8 +90,7 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms);
 void handover_tick(struct watch *watch, const struct core *core);
 void handover_forget(struct watch *watch);
 
-/* discarded.c: keeps the agents' reports in a memo, and warns where `on_loss: hold` cannot work. Without agents,
- * @watch is NULL. */
+/* discarded.c: keeps the agents' reports in a memo, and warns where `on_loss: hold` cannot work. */
 void discarded_tick(struct watch *watch, const struct core *core);
 void discarded_report(const struct watch *watch, const struct core *core, struct reconciler_report *report);
 

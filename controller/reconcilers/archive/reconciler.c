@@ -16,50 +16,21 @@ enum {
     LOOK_WHEN_OFF_MS = 15000,
 };
 
-struct archive {
-    const struct reconciler_host *host;
-    struct watch *watches; /* Kept until close(), because a look may outlive its cluster. */
-};
-
-static void *open_archive(const struct reconciler_host *host)
+static void open_archive(void *self, const struct reconciler_scope *scope)
 {
-    struct archive *archive = allocate(sizeof *archive);
-    archive->host = host;
-    return archive;
+    struct watch *watch = self;
+    watch->host = scope->host;
+    (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", scope->cluster);
 }
 
-static void close_archive(void *self)
+static void forget(void *self)
 {
-    struct archive *archive = self;
-    for (struct watch *watch = archive->watches, *next; watch != NULL; watch = next) {
-        next = watch->next;
-        free(watch);
-    }
-    free(archive);
+    ((struct watch *)self)->cluster[0] = '\0';
 }
 
-static struct watch *find_watch(struct archive *archive, const char *cluster)
+static bool is_busy(const void *self)
 {
-    struct watch *unused = NULL;
-    for (struct watch *watch = archive->watches; watch != NULL; watch = watch->next) {
-        if (strcmp(watch->cluster, cluster) == 0) {
-            return watch;
-        }
-        unused = watch->cluster[0] == '\0' && !watch->is_busy ? watch : unused;
-    }
-    if (unused == NULL) {
-        unused = allocate(sizeof *unused);
-        unused->next = archive->watches;
-        archive->watches = unused;
-    }
-    *unused = (struct watch){.next = unused->next, .host = archive->host};
-    (void)snprintf(unused->cluster, sizeof unused->cluster, "%s", cluster);
-    return unused;
-}
-
-static void forget(void *self, const char *cluster)
-{
-    find_watch(self, cluster)->cluster[0] = '\0';
+    return ((const struct watch *)self)->is_busy;
 }
 
 static const json_t *get_memo(const struct watch *watch)
@@ -127,7 +98,7 @@ static void look(struct watch *watch, const struct core *core)
 
 static void tick(void *self, const struct core *core)
 {
-    struct watch *watch = find_watch(self, core->cluster);
+    struct watch *watch = self;
     uint64_t now = uv_now(watch->host->loop);
     if (watch->epoch != core->record.committed_epoch) {
         watch->epoch = core->record.committed_epoch;
@@ -153,7 +124,7 @@ static const struct archiver *current_archiver(const struct watch *watch, const 
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    const struct watch *watch = find_watch(self, core->cluster);
+    const struct watch *watch = self;
     struct archive_progress progress;
     progress_read(core->record.adopted ? get_memo(watch) : NULL, &progress);
     archive_report(core, &progress, current_archiver(watch, core), core->leads ? watch->trouble : "",
@@ -162,7 +133,7 @@ static void report(void *self, const struct core *core, struct reconciler_report
 
 static void prepare_switchover(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
 {
-    struct watch *watch = find_watch(self, core->cluster);
+    struct watch *watch = self;
     if (watch->looked != NULL || !can_look(core)) {
         done(ctx);
         return;
@@ -177,7 +148,7 @@ static void prepare_switchover(void *self, const struct core *core, void (*done)
 static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
                             size_t size)
 {
-    const struct watch *watch = find_watch(self, core->cluster);
+    const struct watch *watch = self;
     const struct archiver *archiver = current_archiver(watch, core);
     (void)candidate;
     return archiver != NULL &&
@@ -228,7 +199,7 @@ static bool take_request(void *self, const struct core *core, const struct reque
     if (request->kind != REQUEST_ACKNOWLEDGE_GAP) {
         return false;
     }
-    struct watch *watch = find_watch(self, core->cluster);
+    struct watch *watch = self;
     struct archive_progress progress;
     progress_read(get_memo(watch), &progress);
     if (progress.gap.files == 0) {
@@ -250,6 +221,7 @@ static bool take_request(void *self, const struct core *core, const struct reque
 }
 
 const struct reconciler archive_reconciler = {.name = "archive",
+                                              .state_size = sizeof(struct watch),
                                               .open = open_archive,
                                               .tick = tick,
                                               .report = report,
@@ -257,4 +229,4 @@ const struct reconciler archive_reconciler = {.name = "archive",
                                               .bars_switchover = bars_switchover,
                                               .request = take_request,
                                               .forget = forget,
-                                              .close = close_archive};
+                                              .is_busy = is_busy};

@@ -29,7 +29,6 @@ struct archiver {
 };
 
 struct watch {
-    struct watch *next;
     const struct reconciler_host *host;
     char cluster[NAME_SIZE]; /* Empty once the cluster is forgotten. */
     bool is_busy;            /* A look is under way, or the memo is being saved. */

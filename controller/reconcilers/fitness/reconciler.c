@@ -35,27 +35,14 @@ struct waiter {
 };
 
 struct watch {
-    struct watch *next;
-    char cluster[NAME_SIZE]; /* Empty: forgotten, and freed once nothing refers to it. */
+    const struct reconciler_host *host;
+    const char *cluster;
+    bool is_active; /* The cluster is managed. */
     bool is_saving;
     struct waiter *waiters;
     struct standby standbys[NODES_MAX];
     struct rehearsal rehearsals[NODES_MAX];
 };
-
-struct watches {
-    const struct reconciler_host *host;
-    struct watch *list;
-};
-
-static struct watch *find_watch(const struct watches *watches, const char *cluster)
-{
-    struct watch *watch = watches->list;
-    while (watch != NULL && strcmp(watch->cluster, cluster) != 0) {
-        watch = watch->next;
-    }
-    return watch;
-}
 
 /* --- Judging */
 
@@ -166,8 +153,8 @@ static bool may_rehearse(const struct core *core, uint32_t node, const struct no
 
 static void prepare_switchover(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
 {
-    struct watch *watch = find_watch(self, core->cluster);
-    if (watch == NULL) {
+    struct watch *watch = self;
+    if (!watch->is_active) {
         done(ctx);
         return;
     }
@@ -214,10 +201,10 @@ static const char *find_obstacle(const struct watch *watch, const struct core *c
 static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
                             size_t size)
 {
-    const struct watch *watch = find_watch(self, core->cluster);
+    const struct watch *watch = self;
     const struct rule *rule = record_newest_rule(&core->record);
     nodeset stuck = 0;
-    for (uint32_t i = 0; watch != NULL && i < NODES_MAX; i++) {
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
         stuck |= find_obstacle(watch, core, i) != NULL ? NODE_BIT(i) : 0;
     }
     const bool is_rule_in_way = rule != NULL && rule->acks > 0 && !rule_is_blocked(rule, ~stuck);
@@ -258,45 +245,34 @@ static void attend(const struct reconciler_host *host, struct watch *watch, cons
     }
 }
 
-static void forget(void *self, const char *cluster)
+static void forget(void *self)
 {
-    struct watches *watches = self;
-    for (struct watch **at = &watches->list; *at != NULL;) {
-        struct watch *watch = *at;
-        if (strcmp(watch->cluster, cluster) == 0) {
-            watch->cluster[0] = '\0';
-            release_waiters(watch, UINT64_MAX);
-        }
-        if (watch->cluster[0] != '\0' || watch->is_saving || is_rehearsing(watch)) {
-            at = &watch->next;
-        } else {
-            *at = watch->next;
-            free(watch);
+    struct watch *watch = self;
+    watch->is_active = false;
+    (void)memset(watch->standbys, 0, sizeof watch->standbys);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (!watch->rehearsals[i].is_running) {
+            watch->rehearsals[i] = (struct rehearsal){0};
         }
     }
+    release_waiters(watch, UINT64_MAX);
 }
 
 static void tick(void *self, const struct core *core)
 {
-    struct watches *watches = self;
+    struct watch *watch = self;
     if (!core->record.adopted || core->record.released) {
-        forget(self, core->cluster);
+        forget(watch);
         return;
     }
-    struct watch *watch = find_watch(watches, core->cluster);
-    if (watch == NULL) {
-        watch = allocate(sizeof *watch);
-        (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
-        watch->next = watches->list;
-        watches->list = watch;
-    }
+    watch->is_active = true;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (core->record.nodes[i].spec.name[0] != '\0' || watch->standbys[i].name[0] != '\0') {
-            attend(watches->host, watch, core, i);
+            attend(watch->host, watch, core, i);
         }
     }
     if (core->leads && !watch->is_saving && !record_is_unsettled(&core->record)) {
-        save_failures(watches->host, watch);
+        save_failures(watch->host, watch);
     }
     release_waiters(watch, core->now_ms);
 }
@@ -307,29 +283,25 @@ static void report(void *self, const struct core *core, struct reconciler_report
     fitness_report(core, ret_report);
 }
 
-static void *open_watches(const struct reconciler_host *host)
+static void open_watch(void *self, const struct reconciler_scope *scope)
 {
-    struct watches *watches = allocate(sizeof *watches);
-    watches->host = host;
-    return watches;
+    struct watch *watch = self;
+    watch->host = scope->host;
+    watch->cluster = scope->cluster;
 }
 
-static void close_watches(void *self)
+static bool is_busy(const void *self)
 {
-    struct watches *watches = self;
-    while (watches->list != NULL) {
-        struct watch *watch = watches->list;
-        watches->list = watch->next;
-        release_waiters(watch, UINT64_MAX);
-        free(watch);
-    }
-    free(watches);
+    const struct watch *watch = self;
+    return watch->is_saving || is_rehearsing(watch);
 }
 
-const struct reconciler fitness_reconciler = {.open = open_watches,
+const struct reconciler fitness_reconciler = {.state_size = sizeof(struct watch),
+                                              .open = open_watch,
                                               .tick = tick,
                                               .report = report,
                                               .prepare_switchover = prepare_switchover,
                                               .bars_switchover = bars_switchover,
                                               .forget = forget,
-                                              .close = close_watches};
+                                              .is_busy = is_busy,
+                                              .close = forget};

@@ -44,10 +44,18 @@ struct waiter {
     void *ctx;
 };
 
+/* Of all clusters together. */
+struct paths {
+    unsigned n_doors;
+    uint64_t started_ms; /* The last tick in which attempts were started. */
+};
+
 struct watch {
-    struct watch *next;
+    const struct reconciler_host *host;
+    struct paths *paths;
     uv_loop_t *loop;
-    char cluster[NAME_SIZE];
+    const char *cluster;
+    bool is_active; /* The cluster is being tested. Otherwise the rest says nothing. */
     uint32_t epoch;
     uint64_t since_ms; /* Of that epoch's primary. */
     bool leads, is_recovering;
@@ -57,22 +65,6 @@ struct watch {
     struct path_verdict verdicts[FRONTENDS_MAX];
     struct waiter *waiters;
 };
-
-struct paths {
-    const struct reconciler_host *host;
-    struct watch *watches; /* Of the clusters that are being tested. */
-    unsigned n_doors;
-    uint64_t started_ms; /* The last tick in which attempts were started. */
-};
-
-static struct watch **find_watch(struct paths *paths, const char *cluster)
-{
-    struct watch **at = &paths->watches;
-    while (*at != NULL && strcmp((*at)->cluster, cluster) != 0) {
-        at = &(*at)->next;
-    }
-    return at;
-}
 
 /* --- Attempts */
 
@@ -128,8 +120,9 @@ static bool is_due(const struct paths *paths, const struct door *door, uint64_t 
 }
 
 /* For one cluster in each tick: a TLS login takes milliseconds of the loop, which also sends Raft's heartbeats. */
-static void start_attempts(struct paths *paths, struct watch *watch, const struct record *record)
+static void start_attempts(struct watch *watch, const struct record *record)
 {
+    struct paths *paths = watch->paths;
     uint64_t now = uv_now(watch->loop);
     if (paths->started_ms == now) {
         return;
@@ -141,7 +134,7 @@ static void start_attempts(struct paths *paths, struct watch *watch, const struc
         }
         door->began_ms = paths->started_ms = now;
         door->tries_role = now >= door->role_due_ms;
-        door->attempt = attempt_start(&paths->host->executor->options, record, &door->spec, door->tries_role,
+        door->attempt = attempt_start(&watch->host->executor->options, record, &door->spec, door->tries_role,
                                       on_outcome, door, &failure);
         if (door->attempt == NULL) {
             on_outcome(door, &failure);
@@ -177,8 +170,8 @@ static void release_waiters(struct watch *watch, bool releases_all)
 
 static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
 {
-    struct watch *watch = *find_watch(self, core->cluster);
-    if (watch == NULL) {
+    struct watch *watch = self;
+    if (!watch->is_active) {
         done(ctx);
         return;
     }
@@ -194,30 +187,28 @@ static void recheck(void *self, const struct core *core, void (*done)(void *ctx)
 
 /* --- Which clusters are tested */
 
-static void forget(void *self, const char *cluster)
+static void forget(void *self)
 {
-    struct paths *paths = self;
-    struct watch **at = find_watch(paths, cluster), *watch = *at;
-    if (watch == NULL) {
+    struct watch *watch = self;
+    if (!watch->is_active) {
         return;
     }
-    *at = watch->next;
-    paths->n_doors -= watch->n_doors;
+    watch->is_active = false;
+    watch->paths->n_doors -= watch->n_doors;
     for (unsigned i = 0; i < watch->n_doors; i++) {
         hang_up(&watch->doors[i]);
     }
     release_waiters(watch, true);
-    free(watch);
 }
 
-static bool is_in_charge(const struct paths *paths, const struct core *core)
+static bool is_in_charge(const struct watch *watch, const struct core *core)
 {
     return core->record.adopted && core->record.settings.n_frontends > 0 &&
-           (core->leads || !paths->host->has_leader(paths->host->data));
+           (core->leads || !watch->host->has_leader(watch->host->data));
 }
 
 /* Is there a primary that the frontends should lead to, and that an attempt would recognize? */
-static bool has_primary(const struct paths *paths, const struct core *core, struct node_status *ret_status)
+static bool has_primary(const struct watch *watch, const struct core *core, struct node_status *ret_status)
 {
     const struct record *record = &core->record;
     struct stamp stamp;
@@ -227,13 +218,13 @@ static bool has_primary(const struct paths *paths, const struct core *core, stru
     core_node_status(core, record->primary, ret_status);
     return ret_status->verdict != VERDICT_DOWN && ret_status->verdict != VERDICT_HUNG &&
            ret_status->latest != NULL && stamp_parse(ret_status->latest->observation.stamp, &stamp) &&
-           strcmp(stamp.group, paths->host->executor->options.group) == 0;
+           strcmp(stamp.group, watch->host->executor->options.group) == 0;
 }
 
 static bool is_current(const struct watch *watch, const struct record *record)
 {
-    bool is = watch->epoch == record->epoch && watch->n_doors == record->settings.n_frontends &&
-              !record_is_unsettled(record);
+    bool is = watch->is_active && watch->epoch == record->epoch &&
+              watch->n_doors == record->settings.n_frontends && !record_is_unsettled(record);
     for (unsigned i = 0; is && i < watch->n_doors; i++) {
         const struct frontend_spec *known = &watch->doors[i].spec, *now = &record->settings.frontends[i];
         is = strcmp(known->name, now->name) == 0 && strcmp(known->dsn, now->dsn) == 0;
@@ -241,11 +232,13 @@ static bool is_current(const struct watch *watch, const struct record *record)
     return is;
 }
 
-static struct watch *add_watch(struct paths *paths, const struct core *core)
+static void activate(struct watch *watch, const struct core *core)
 {
-    struct watch *watch = allocate(sizeof *watch);
-    watch->loop = paths->host->loop;
-    (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
+    *watch = (struct watch){.host = watch->host,
+                            .paths = watch->paths,
+                            .loop = watch->loop,
+                            .cluster = watch->cluster,
+                            .is_active = true};
     watch->epoch = core->record.epoch;
     watch->since_ms = uv_now(watch->loop);
     watch->n_doors = core->record.settings.n_frontends;
@@ -253,8 +246,7 @@ static struct watch *add_watch(struct paths *paths, const struct core *core)
         watch->doors[i] = (struct door){
             .watch = watch, .spec = core->record.settings.frontends[i], .verdict = &watch->verdicts[i]};
     }
-    paths->n_doors += watch->n_doors;
-    return *find_watch(paths, core->cluster) = watch;
+    watch->paths->n_doors += watch->n_doors;
 }
 
 /* Failures from before a redirection ended, or from while this controller was cut off, are no evidence now. */
@@ -276,20 +268,19 @@ static void follow_cluster(struct watch *watch, const struct core *core, const s
 
 static void tick(void *self, const struct core *core)
 {
-    struct paths *paths = self;
+    struct watch *watch = self;
     struct node_status primary;
-    if (!is_in_charge(paths, core) || !has_primary(paths, core, &primary)) {
-        forget(paths, core->cluster);
+    if (!is_in_charge(watch, core) || !has_primary(watch, core, &primary)) {
+        forget(watch);
         return;
     }
-    struct watch *watch = *find_watch(paths, core->cluster);
-    if (watch == NULL || !is_current(watch, &core->record)) {
-        forget(paths, core->cluster);
-        watch = add_watch(paths, core);
+    if (!is_current(watch, &core->record)) {
+        forget(watch);
+        activate(watch, core);
     }
     follow_cluster(watch, core, &primary);
     if (!watch->is_recovering || uv_now(watch->loop) - watch->since_ms >= HOOKS_FIRST_MS) {
-        start_attempts(paths, watch, &core->record);
+        start_attempts(watch, &core->record);
     }
     release_waiters(watch, false);
 }
@@ -299,12 +290,12 @@ static void tick(void *self, const struct core *core)
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
     static const struct path_verdict pending[FRONTENDS_MAX];
-    const struct watch *watch = *find_watch(self, core->cluster);
-    if (!is_in_charge(self, core)) {
+    const struct watch *watch = self;
+    if (!is_in_charge(watch, core)) {
         return;
     }
     /* The record may have changed since the last tick. */
-    bool is_known = watch != NULL && is_current(watch, &core->record) && watch->leads == core->leads;
+    bool is_known = is_current(watch, &core->record) && watch->leads == core->leads;
     bool is_role_refused = false;
     for (unsigned i = 0; is_known && i < watch->n_doors; i++) {
         is_role_refused |= watch->doors[i].is_role_refused;
@@ -312,25 +303,17 @@ static void report(void *self, const struct core *core, struct reconciler_report
     path_report(core, is_known ? watch->verdicts : pending, is_role_refused, ret_report);
 }
 
-static void *open_paths(const struct reconciler_host *host)
+static void open_paths(void *self, const struct reconciler_scope *scope)
 {
-    struct paths *paths = allocate(sizeof *paths);
-    paths->host = host;
-    return paths;
+    *(struct watch *)self = (struct watch){
+        .host = scope->host, .paths = scope->shared, .loop = scope->host->loop, .cluster = scope->cluster};
 }
 
-static void close_paths(void *self)
-{
-    struct paths *paths = self;
-    while (paths->watches != NULL) {
-        forget(paths, paths->watches->cluster);
-    }
-    free(paths);
-}
-
-const struct reconciler path_reconciler = {.open = open_paths,
+const struct reconciler path_reconciler = {.state_size = sizeof(struct watch),
+                                           .shared_size = sizeof(struct paths),
+                                           .open = open_paths,
                                            .tick = tick,
                                            .report = report,
                                            .recheck = recheck,
                                            .forget = forget,
-                                           .close = close_paths};
+                                           .close = forget};

@@ -21,7 +21,6 @@ enum {
 
 /* One hook during one outage of one cluster. */
 struct hold {
-    struct hold *next;
     char cluster[NAME_SIZE];
     char hook[NAME_SIZE];
     enum outage outage;
@@ -33,11 +32,6 @@ struct hold {
     bool has_held;
     bool is_dropped; /* No longer in the list: freed when the run ends. */
     struct hook_run run;
-};
-
-struct holds {
-    const struct reconciler_host *host;
-    struct hold *list;
 };
 
 enum outage hold_find_outage(const struct core *core)
@@ -129,34 +123,39 @@ static void start(const struct holds *holds, struct hold *hold, const struct hoo
     free(environment);
 }
 
-static struct hold *find(const struct holds *holds, const char *cluster, const char *hook, enum outage outage)
+/* The place of that hold, or else a free one. NULL: reloads have renamed too many hooks during this outage. */
+static struct hold **find(struct holds *holds, const char *hook, enum outage outage)
 {
-    struct hold *hold = holds->list;
-    while (hold != NULL &&
-           (hold->outage != outage || strcmp(hold->cluster, cluster) != 0 || strcmp(hold->hook, hook) != 0)) {
-        hold = hold->next;
+    for (struct hold **at = holds->list; at < holds->list + HOLDS_MAX; at++) {
+        if (*at == NULL || ((*at)->outage == outage && strcmp((*at)->hook, hook) == 0)) {
+            return at;
+        }
     }
-    return hold;
+    return NULL;
 }
 
 static void look_after(struct holds *holds, const struct hook_config *hook, const struct core *core,
                        enum outage outage)
 {
+    struct hold **at = find(holds, hook->name, outage);
+    if (at == NULL) {
+        return;
+    }
     /* In a quick failover a second run would only compete with `switch` for the processor. */
-    const struct hold *first = find(holds, core->cluster, hook->name, OUTAGE_SUSPECTED);
+    struct hold **suspected = find(holds, hook->name, OUTAGE_SUSPECTED);
+    const struct hold *first = suspected == NULL ? NULL : *suspected;
     if (outage == OUTAGE_FAILOVER && first != NULL && (first->has_held || first->is_running) &&
         core->now_ms - first->started_ms < QUICK_FAILOVER_MS) {
         return;
     }
-    struct hold *hold = find(holds, core->cluster, hook->name, outage);
+    struct hold *hold = *at;
     if (hold == NULL) {
         hold = allocate(sizeof *hold);
         (void)snprintf(hold->cluster, sizeof hold->cluster, "%s", core->cluster);
         (void)snprintf(hold->hook, sizeof hold->hook, "%s", hook->name);
         hold->outage = outage;
         hold->epoch = core->record.epoch;
-        hold->next = holds->list;
-        holds->list = hold;
+        *at = hold;
     }
     if (outage == OUTAGE_SUSPECTED && hold->epoch != core->record.epoch && !hold->is_running) {
         hold->epoch = core->record.epoch; /* The new primary has failed, too. */
@@ -169,28 +168,15 @@ static void look_after(struct holds *holds, const struct hook_config *hook, cons
     }
 }
 
-/* @cluster: NULL for all. */
-static void drop(struct holds *holds, const char *cluster)
+void holds_drop(struct holds *holds)
 {
-    for (struct hold **at = &holds->list; *at != NULL;) {
-        struct hold *hold = *at;
-        if (cluster != NULL && strcmp(hold->cluster, cluster) != 0) {
-            at = &hold->next;
-            continue;
+    for (struct hold **at = holds->list; at < holds->list + HOLDS_MAX && *at != NULL; at++) {
+        (*at)->is_dropped = true;
+        if (!(*at)->is_running) {
+            free(*at);
         }
-        *at = hold->next;
-        hold->is_dropped = true;
-        if (!hold->is_running) {
-            free(hold);
-        }
+        *at = NULL;
     }
-}
-
-struct holds *holds_new(const struct reconciler_host *host)
-{
-    struct holds *holds = allocate(sizeof *holds);
-    holds->host = host;
-    return holds;
 }
 
 void holds_tick(struct holds *holds, const struct core *core)
@@ -198,7 +184,7 @@ void holds_tick(struct holds *holds, const struct core *core)
     const struct config *config = holds->host->config;
     enum outage outage = hold_find_outage(core);
     if (outage == OUTAGE_NONE) {
-        drop(holds, core->cluster);
+        holds_drop(holds);
         return;
     }
     for (unsigned i = 0; i < config->n_hooks; i++) {
@@ -206,15 +192,4 @@ void holds_tick(struct holds *holds, const struct core *core)
             look_after(holds, &config->hooks[i], core, outage);
         }
     }
-}
-
-void holds_forget(struct holds *holds, const char *cluster)
-{
-    drop(holds, cluster);
-}
-
-void holds_free(struct holds *holds)
-{
-    drop(holds, NULL);
-    free(holds);
 }

@@ -19,13 +19,17 @@ enum outage hold_find_outage(const struct core *core);
 /* Only the shipped pgbouncer hook knows the event. Its entry need not list it, so older configurations get it too. */
 bool hold_applies(const struct hook_config *hook, const struct core *core);
 
-struct holds;
+enum { HOLDS_MAX = 2 * HOOKS_MAX }; /* For each hook and kind of outage. */
 
-struct holds *holds_new(const struct reconciler_host *host);
+/* Of one cluster. */
+struct holds {
+    const struct reconciler_host *host;
+    struct hold *list[HOLDS_MAX]; /* Owned; up to the first NULL. */
+};
+
 void holds_tick(struct holds *holds, const struct core *core);
-void holds_forget(struct holds *holds, const char *cluster);
 
 /* A hook that is still running ends by itself. */
-void holds_free(struct holds *holds);
+void holds_drop(struct holds *holds);
 
 #endif

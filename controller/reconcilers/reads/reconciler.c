@@ -5,9 +5,9 @@
 #include "base/units.h"
 #include "controller/reconcilers/reads/hold.h"
 
-static void *reads_open(const struct reconciler_host *host)
+static void reads_open(void *self, const struct reconciler_scope *scope)
 {
-    return holds_new(host);
+    ((struct holds *)self)->host = scope->host;
 }
 
 static void reads_tick(void *self, const struct core *core)
@@ -68,20 +68,15 @@ static void reads_report(void *self, const struct core *core, struct reconciler_
     }
 }
 
-static void reads_forget(void *self, const char *cluster)
-{
-    holds_forget(self, cluster);
-}
-
 static void reads_close(void *self)
 {
-    holds_free(self);
+    holds_drop(self);
 }
 
 const struct reconciler reads_reconciler = {
+    .state_size = sizeof(struct holds),
     .open = reads_open,
     .tick = reads_tick,
     .report = reads_report,
-    .forget = reads_forget,
     .close = reads_close,
 };

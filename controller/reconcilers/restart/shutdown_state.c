@@ -25,11 +25,6 @@ static const struct field state_fields[] = {
 };
 static const struct schema state_schema = SCHEMA("shutdown", struct shutdown_state, state_fields);
 
-bool shutdown_state_exists(const struct reconciler_host *host, const struct core *core)
-{
-    return host->memo(host->data, core->cluster, MEMO) != NULL;
-}
-
 void shutdown_state_load(const struct reconciler_host *host, const struct core *core,
                          struct shutdown_state *ret_state)
 {

@@ -26,7 +26,6 @@ struct shutdown_state {
     int64_t earlier_end_ms; /* Wall clock; 0: it has no end. */
 };
 
-bool shutdown_state_exists(const struct reconciler_host *host, const struct core *core);
 void shutdown_state_load(const struct reconciler_host *host, const struct core *core,
                          struct shutdown_state *ret_state);
 /* SHUTDOWN_NONE removes the memo. */

@@ -40,10 +40,9 @@ struct watch {
 };
 
 struct cluster {
-    struct cluster *next;
     const struct reconciler_host *host;
-    char name[NAME_SIZE];
-    unsigned n_users; /* The list of clusters, and each callback to come. */
+    const char *name;
+    unsigned n_users; /* Callbacks to come. */
     /* As of the last tick. */
     uint64_t term, rule_number, version;
     uint32_t epoch;
@@ -59,14 +58,9 @@ struct cluster {
     bool is_watched;
     bool wakes_standbys; /* At the primary's next view. */
     unsigned n_releases; /* `forget --release` is under way. */
+    bool is_passing_on;  /* The request at hand is our own. */
     uint64_t attached_ms;
     struct watch watches[NODES_MAX];
-};
-
-struct slots {
-    const struct reconciler_host *host;
-    struct cluster *clusters;
-    bool is_passing_on; /* The request at hand is our own. */
 };
 
 static uint64_t now_ms(const struct cluster *cluster)
@@ -74,39 +68,10 @@ static uint64_t now_ms(const struct cluster *cluster)
     return uv_now(cluster->host->loop);
 }
 
-static void let_go(struct cluster *cluster)
-{
-    if (--cluster->n_users == 0) {
-        for (uint32_t i = 0; i < NODES_MAX; i++) {
-            slot_view_release(&cluster->watches[i].view);
-        }
-        free(cluster);
-    }
-}
-
-static struct cluster **find_link(struct slots *slots, const char *name)
-{
-    struct cluster **link = &slots->clusters;
-    while (*link != NULL && strcmp((*link)->name, name) != 0) {
-        link = &(*link)->next;
-    }
-    return link;
-}
-
 /* NULL: this controller does not lead the cluster. */
-static struct cluster *find_cluster(struct slots *slots, const struct core *core)
+static struct cluster *find_cluster(void *self, const struct core *core)
 {
-    if (!core->leads || !core->record.adopted) {
-        return NULL;
-    }
-    struct cluster **link = find_link(slots, core->cluster);
-    if (*link == NULL) {
-        *link = allocate(sizeof **link);
-        (*link)->host = slots->host;
-        (*link)->n_users = 1;
-        (void)snprintf((*link)->name, sizeof(*link)->name, "%s", core->cluster);
-    }
-    return *link;
+    return core->leads && core->record.adopted ? self : NULL;
 }
 
 static void build_world(const struct cluster *cluster, const struct record *record,
@@ -249,7 +214,7 @@ static void conclude_round(struct action *action, int code)
     watch->round = NULL;
     free(round);
     executor_leave(action);
-    let_go(cluster);
+    cluster->n_users--;
 }
 
 static void start_round(struct cluster *cluster, const struct core *core, uint32_t node)
@@ -284,7 +249,7 @@ static void on_saved(void *ctx, int code, struct problem answer)
     if (code == ERR_OK) { /* Otherwise the next view brings the same news. */
         wake(cluster, ~(nodeset)0);
     }
-    let_go(cluster);
+    cluster->n_users--;
 }
 
 static void log_losses(const struct slots_world *world, const struct carried *after)
@@ -446,7 +411,7 @@ static void conclude_catch_up(struct action *action, int code)
     struct waiter *waiter = action->data;
     (void)code;
     waiter->done(waiter->ctx);
-    let_go(waiter->cluster);
+    waiter->cluster->n_users--;
     free(waiter);
     executor_leave(action);
 }
@@ -473,7 +438,6 @@ static void prepare_switchover(void *self, const struct core *core, void (*done)
 }
 
 struct release {
-    struct slots *slots;
     struct cluster *cluster;
     struct request request;
     reconciler_reply_cb done;
@@ -483,11 +447,11 @@ struct release {
 static void on_copies_dropped(void *ctx)
 {
     struct release *release = ctx;
-    const struct reconciler_host *host = release->slots->host;
+    const struct reconciler_host *host = release->cluster->host;
     release->cluster->n_releases--;
-    release->slots->is_passing_on = true;
+    release->cluster->is_passing_on = true;
     host->request(host->data, &release->request, release->done, release->ctx);
-    release->slots->is_passing_on = false;
+    release->cluster->is_passing_on = false;
     free(release);
 }
 
@@ -495,17 +459,15 @@ static void on_copies_dropped(void *ctx)
 static bool take_request(void *self, const struct core *core, const struct request *request,
                          reconciler_reply_cb done, void *ctx)
 {
-    struct slots *slots = self;
-    struct cluster *cluster = find_cluster(slots, core);
-    if (cluster == NULL || request->kind != REQUEST_FORGET || !request->flag || slots->is_passing_on ||
-        slots->host->memo(slots->host->data, cluster->name, MEMO) == NULL) {
+    struct cluster *cluster = find_cluster(self, core);
+    if (cluster == NULL || request->kind != REQUEST_FORGET || !request->flag || cluster->is_passing_on ||
+        cluster->host->memo(cluster->host->data, cluster->name, MEMO) == NULL) {
         return false;
     }
     struct release *release = allocate(sizeof *release);
-    *release =
-        (struct release){.slots = slots, .cluster = cluster, .request = *request, .done = done, .ctx = ctx};
+    *release = (struct release){.cluster = cluster, .request = *request, .done = done, .ctx = ctx};
     cluster->n_releases++;
-    prepare_switchover(slots, core, on_copies_dropped, release);
+    prepare_switchover(self, core, on_copies_dropped, release);
     return true;
 }
 
@@ -547,39 +509,35 @@ static bool bars_switchover(void *self, const struct core *core, uint32_t candid
     return slots_bar_switchover(&world, candidate, ret_why, size);
 }
 
-static void *open_slots(const struct reconciler_host *host)
+static void open_slots(void *self, const struct reconciler_scope *scope)
 {
-    struct slots *slots = allocate(sizeof *slots);
-    slots->host = host;
-    return slots;
+    struct cluster *cluster = self;
+    cluster->host = scope->host;
+    cluster->name = scope->cluster;
 }
 
-static void forget(void *self, const char *name)
+static bool has_users(const void *self)
 {
-    struct cluster **link = find_link(self, name), *cluster = *link;
-    if (cluster != NULL) {
-        *link = cluster->next;
-        let_go(cluster);
-    }
+    return ((const struct cluster *)self)->n_users > 0;
 }
 
 static void close_slots(void *self)
 {
-    struct slots *slots = self;
-    while (slots->clusters != NULL) {
-        forget(slots, slots->clusters->name);
+    struct cluster *cluster = self;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        slot_view_release(&cluster->watches[i].view);
     }
-    free(slots);
 }
 
 const struct reconciler slots_reconciler = {
     .name = "slots",
+    .state_size = sizeof(struct cluster),
     .open = open_slots,
     .tick = tick,
     .report = report,
     .prepare_switchover = prepare_switchover,
     .bars_switchover = bars_switchover,
     .request = take_request,
-    .forget = forget,
+    .is_busy = has_users,
     .close = close_slots,
 };

@@ -18,55 +18,131 @@ static const struct reconciler *const all[] = {&slots_reconciler,   &archive_rec
                                                &fitness_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
-struct reconcilers {
-    struct reconciler_host host;
+/* What the reconcilers keep for one cluster. */
+struct states {
+    struct states *next;
+    char cluster[NAME_SIZE];
+    bool is_forgotten;
     void *selves[RECONCILER_NR];
 };
+
+struct reconcilers {
+    struct reconciler_host host;
+    void *shared[RECONCILER_NR];
+    struct states *clusters; /* Owned. */
+};
+
+static struct states *find_states(const struct reconcilers *reconcilers, const char *cluster)
+{
+    struct states *states = reconcilers->clusters;
+    while (states != NULL && (states->is_forgotten || strcmp(states->cluster, cluster) != 0)) {
+        states = states->next;
+    }
+    return states;
+}
+
+static void *const *need_states(struct reconcilers *reconcilers, const struct core *core)
+{
+    struct states *states = find_states(reconcilers, core->cluster);
+    if (states != NULL) {
+        return states->selves;
+    }
+    states = allocate(sizeof *states);
+    (void)snprintf(states->cluster, sizeof states->cluster, "%s", core->cluster);
+    states->next = reconcilers->clusters;
+    reconcilers->clusters = states;
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        const struct reconciler_scope scope = {&reconcilers->host, states->cluster, reconcilers->shared[i]};
+        states->selves[i] = allocate(all[i]->state_size);
+        if (all[i]->open != NULL) {
+            all[i]->open(states->selves[i], &scope);
+        }
+    }
+    return states->selves;
+}
+
+static void free_states(struct states **link)
+{
+    struct states *states = *link;
+    *link = states->next;
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->close != NULL) {
+            all[i]->close(states->selves[i]);
+        }
+        free(states->selves[i]);
+    }
+    free(states);
+}
+
+static bool is_needed(const struct states *states)
+{
+    bool is = !states->is_forgotten;
+    for (unsigned i = 0; !is && i < RECONCILER_NR; i++) {
+        is = all[i]->is_busy != NULL && all[i]->is_busy(states->selves[i]);
+    }
+    return is;
+}
 
 struct reconcilers *reconcilers_new(const struct reconciler_host *host)
 {
     struct reconcilers *reconcilers = allocate(sizeof *reconcilers);
     reconcilers->host = *host;
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        reconcilers->selves[i] = all[i]->open == NULL ? NULL : all[i]->open(&reconcilers->host);
+        reconcilers->shared[i] = all[i]->shared_size == 0 ? NULL : allocate(all[i]->shared_size);
     }
     return reconcilers;
 }
 
 void reconcilers_free(struct reconcilers *reconcilers)
 {
+    while (reconcilers != NULL && reconcilers->clusters != NULL) {
+        free_states(&reconcilers->clusters);
+    }
     for (unsigned i = 0; reconcilers != NULL && i < RECONCILER_NR; i++) {
-        if (all[i]->close != NULL) {
-            all[i]->close(reconcilers->selves[i]);
-        }
+        free(reconcilers->shared[i]);
     }
     free(reconcilers);
 }
 
 void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core)
 {
+    /* Only here is no reconciler on the stack. */
+    for (struct states **link = &reconcilers->clusters; *link != NULL;) {
+        if (is_needed(*link)) {
+            link = &(*link)->next;
+        } else {
+            free_states(link);
+        }
+    }
+    void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->tick != NULL) {
-            all[i]->tick(reconcilers->selves[i], core);
+            all[i]->tick(selves[i], core);
         }
     }
 }
 
 void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster)
 {
+    struct states *states = find_states(reconcilers, cluster);
+    if (states == NULL) {
+        return;
+    }
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->forget != NULL) {
-            all[i]->forget(reconcilers->selves[i], cluster);
+            all[i]->forget(states->selves[i]);
         }
     }
+    states->is_forgotten = true;
 }
 
 void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
                         struct reconciler_report *report)
 {
+    void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->report != NULL) {
-            all[i]->report(reconcilers->selves[i], core, report);
+            all[i]->report(selves[i], core, report);
         }
     }
 }
@@ -89,12 +165,13 @@ static void on_prepared(void *ctx)
 void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
                                     void (*done)(void *ctx), void *ctx)
 {
+    void *const *selves = need_states(reconcilers, core);
     struct preparation *preparation = allocate(sizeof *preparation);
     *preparation = (struct preparation){.pending = 1, .done = done, .ctx = ctx};
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->prepare_switchover != NULL) {
             preparation->pending++;
-            all[i]->prepare_switchover(reconcilers->selves[i], core, on_prepared, preparation);
+            all[i]->prepare_switchover(selves[i], core, on_prepared, preparation);
         }
     }
     on_prepared(preparation);
@@ -103,12 +180,13 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
 void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *core, void (*done)(void *ctx),
                          void *ctx)
 {
+    void *const *selves = need_states(reconcilers, core);
     struct preparation *preparation = allocate(sizeof *preparation);
     *preparation = (struct preparation){.pending = 1, .done = done, .ctx = ctx};
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->recheck != NULL) {
             preparation->pending++;
-            all[i]->recheck(reconcilers->selves[i], core, on_prepared, preparation);
+            all[i]->recheck(selves[i], core, on_prepared, preparation);
         }
     }
     on_prepared(preparation);
@@ -138,9 +216,10 @@ bool reconcilers_include(const char *name)
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
                                 const char *skipped, char *ret_why, size_t size)
 {
+    void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->bars_switchover != NULL && !is_listed(all[i], skipped) &&
-            all[i]->bars_switchover(reconcilers->selves[i], core, candidate, ret_why, size)) {
+            all[i]->bars_switchover(selves[i], core, candidate, ret_why, size)) {
             return true;
         }
     }
@@ -150,8 +229,9 @@ bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct co
 bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,
                               const struct request *request, reconciler_reply_cb done, void *ctx)
 {
+    void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        if (all[i]->request != NULL && all[i]->request(reconcilers->selves[i], core, request, done, ctx)) {
+        if (all[i]->request != NULL && all[i]->request(selves[i], core, request, done, ctx)) {
             return true;
         }
     }
