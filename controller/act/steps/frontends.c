@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/skip_list.h"
 #include "controller/act/action/frontend_login.h"
 #include "controller/act/steps/ledger.h"
 
@@ -19,11 +20,9 @@ enum outcome { OUTCOME_DONE, OUTCOME_RETRY, OUTCOME_FINAL };
 /* Whether `switchover --skip-hook` names the frontend, with or without the prefix that `pgregent hooks` shows. */
 static bool is_skipped(const struct action *action, const struct frontend_spec *frontend)
 {
-    char list[TEXT_SIZE + 2], plain[NAME_SIZE + 2], prefixed[HOOK_NAME_SIZE + 2];
-    (void)snprintf(list, sizeof list, ",%s,", action->command.skip_hooks);
-    (void)snprintf(plain, sizeof plain, ",%s,", frontend->name);
-    (void)snprintf(prefixed, sizeof prefixed, "," FRONTEND_PREFIX "%s,", frontend->name);
-    return strstr(list, plain) != NULL || strstr(list, prefixed) != NULL;
+    const char *list = action->command.skip_hooks;
+    return skip_list_has(list, frontend->name) ||
+           skip_list_has(list, PHRASE(FRONTEND_PREFIX "%s", frontend->name));
 }
 
 static void report(struct action *action, enum outcome outcome, const char *problem)

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/mutant.h"
+#include "cluster/skip_list.h"
 #include "controller/act/steps/frontends.h"
 #include "controller/act/steps/ledger.h"
 #include "controller/core/hold.h"
@@ -35,23 +36,11 @@ static bool happens_once(enum hook_event event)
     return event == HOOK_PAUSE || event == HOOK_RESUME || event == HOOK_SWITCH || event == HOOK_FENCE;
 }
 
-static bool is_listed(const char *names, const char *name)
-{
-    while (*names != '\0') {
-        size_t length = strcspn(names, ",");
-        if (length == strlen(name) && strncmp(names, name, length) == 0) {
-            return true;
-        }
-        names += length + (names[length] == ',');
-    }
-    return false;
-}
-
 /* `switchover --skip-hook`. Restarting and repairing a server never delay a switchover, so they still run. */
 static bool is_skipped(const struct action *action, const struct hook_config *hook, enum hook_event event)
 {
     return event != HOOK_START && event != HOOK_REJOIN && event != HOOK_RECLONE &&
-           is_listed(action->command.skip_hooks, hook->name);
+           skip_list_has(action->command.skip_hooks, hook->name);
 }
 
 static bool is_periodic_check(const struct action *action)
@@ -359,7 +348,7 @@ static int start_run(struct hook_job *job, const struct hook_config *hook, const
         .may_reroute = action->may_reroute,
         .is_guarded = hook->guarded,
         .is_primary_stopping =
-            job->event == HOOK_PAUSE && is_listed(action->command.skip_hooks, SKIP_OPEN_TRANSACTIONS),
+            job->event == HOOK_PAUSE && skip_list_has(action->command.skip_hooks, SKIP_OPEN_TRANSACTIONS),
         .rolls_back = job->event == HOOK_START && record_is_recovering(record),
         .switchover_deadline_ms = switchover_deadline_ms(job),
         .is_asynchronous = is_asynchronous(record),

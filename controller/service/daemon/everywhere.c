@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/skip_list.h"
 #include "controller/core/schema.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
@@ -155,14 +156,6 @@ static void add_result(struct round *round, uint32_t controller_id, int code, co
     }
 }
 
-static bool is_skipped(const struct command *command, const struct hook_config *hook)
-{
-    char list[sizeof command->skip_hooks + 2], name[sizeof hook->name + 2];
-    (void)snprintf(list, sizeof list, ",%s,", command->skip_hooks);
-    (void)snprintf(name, sizeof name, ",%s,", hook->name);
-    return strstr(list, name) != NULL;
-}
-
 /* A skipped hook must not make the command wait for the controller on a lost host. */
 static bool is_configured(const struct config *config, const char *cluster, const struct command *command,
                           bool *ret_needs_all)
@@ -171,7 +164,7 @@ static bool is_configured(const struct config *config, const char *cluster, cons
     for (unsigned i = 0; i < config->n_hooks; i++) {
         const struct hook_config *hook = &config->hooks[i];
         if (hook->run_on == RUN_ON_EVERY && hook_serves(hook, cluster, command->hook) &&
-            !is_skipped(command, hook)) {
+            !skip_list_has(command->skip_hooks, hook->name)) {
             found = true;
             *ret_needs_all |= needs_all(hook, command->hook);
         }

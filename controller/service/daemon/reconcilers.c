@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/skip_list.h"
 #include "controller/reconcilers/agents/reconciler.h"
 #include "controller/reconcilers/archive/reconciler.h"
 #include "controller/reconcilers/fitness/reconciler.h"
@@ -194,13 +195,7 @@ void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *cor
 
 static bool is_listed(const struct reconciler *reconciler, const char *names)
 {
-    char list[TEXT_SIZE + 2], item[NAME_SIZE + 2];
-    if (reconciler->name == NULL) {
-        return false;
-    }
-    (void)snprintf(list, sizeof list, ",%s,", names);
-    (void)snprintf(item, sizeof item, ",%s,", reconciler->name);
-    return strstr(list, item) != NULL;
+    return reconciler->name != NULL && skip_list_has(names, reconciler->name);
 }
 
 bool reconcilers_include(const char *name)
