@@ -18,6 +18,9 @@ enum run_on {
     RUN_ON_EVERY, /* Each controller runs it, for a pooler of its own. */
 };
 
+/* An entry may also list `hold`. The core does not run that, so it is none of the events that the Raft log stores. */
+#define HOOK_HOLD HOOK_EVENT_NR
+
 struct hook_config {
     char name[NAME_SIZE];
     char command[PATH_SIZE_MAX]; /* Absolute. */
@@ -35,6 +38,14 @@ struct hook_config {
     unsigned n_env;
     char env[16][512]; /* "NAME=value" */
 };
+
+/* Is its command the shipped script @file? Only for entries that were written before they could list an event, or
+ * that must not be combined with the agents. */
+static inline bool hook_is_shipped(const struct hook_config *hook, const char *file)
+{
+    const char *slash = strrchr(hook->command, '/');
+    return slash != NULL && strcmp(slash + 1, file) == 0;
+}
 
 /* Is it configured for this event of this cluster? */
 static inline bool hook_serves(const struct hook_config *hook, const char *cluster, enum hook_event event)

@@ -53,14 +53,8 @@ static bool is_switchover_check(const struct action *action, enum hook_event eve
     return event == HOOK_CHECK && action->command.kind == COMMAND_HOOKS;
 }
 
-static bool is_ssh_node(const struct hook_config *hook)
-{
-    const char *slash = strrchr(hook->command, '/');
-    return slash != NULL && strcmp(slash, "/ssh-node") == 0;
-}
-
-/* The entry of the shipped hook ssh-node that verifies host_ops, or NULL. It need not list `check`: older
- * configurations do not. Other programs never get an event that they do not list. */
+/* Any entry that lists `check` is asked to verify host_ops. Older configurations do not list it for the shipped hook
+ * ssh-node, so one of its entries gets it all the same. Returns that entry, or NULL. */
 static const struct hook_config *find_host_checker(const struct action *action)
 {
     static const enum hook_event events[] = {HOOK_CHECK, HOOK_DEMOTE, HOOK_REJOIN, HOOK_RECLONE, HOOK_FENCE};
@@ -69,7 +63,8 @@ static const struct hook_config *find_host_checker(const struct action *action)
     for (size_t e = 0; e < n_events; e++) {
         for (unsigned i = 0; i < action->executor->options.n_hooks; i++) {
             const struct hook_config *hook = &action->executor->options.hooks[i];
-            if (is_ssh_node(hook) && hook_serves(hook, action->record.settings.cluster, events[e])) {
+            if (hook_is_shipped(hook, "ssh-node") &&
+                hook_serves(hook, action->record.settings.cluster, events[e])) {
                 return hook;
             }
         }

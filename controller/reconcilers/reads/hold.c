@@ -52,9 +52,10 @@ enum outage hold_find_outage(const struct core *core)
 
 bool hold_applies(const struct hook_config *hook, const struct core *core)
 {
-    const char *slash = strrchr(hook->command, '/');
-    return slash != NULL && strcmp(slash, "/pgbouncer") == 0 &&
-           hook_serves(hook, core->cluster, HOOK_PAUSE) && hook_serves(hook, core->cluster, HOOK_SWITCH) &&
+    const bool is_implied = hook_is_shipped(hook, "pgbouncer") &&
+                            hook_serves(hook, core->cluster, HOOK_PAUSE) &&
+                            hook_serves(hook, core->cluster, HOOK_SWITCH);
+    return (hook_serves(hook, core->cluster, HOOK_HOLD) || is_implied) &&
            (core->leads || hook->run_on == RUN_ON_EVERY);
 }
 

@@ -1,7 +1,7 @@
 /* Tells PgBouncer to hold its clients as soon as the primary refuses connections, and when a failover begins.
  *
  * Left running, PgBouncer disconnects each client that sends a query while no server login succeeds. This runs the
- * shipped hook with the event `hold`, outside the core and its ledger: nothing waits for it. The hook bounds the pause
+ * hooks of the event `hold`, outside the core and its ledger: nothing waits for it. The hook bounds the pause
  * and ends it by itself, so this never has to resume (hooks/scripts/pgbouncer-pause.sh). */
 #ifndef READS_HOLD_H
 #define READS_HOLD_H
@@ -16,7 +16,7 @@ enum outage {
 
 enum outage hold_find_outage(const struct core *core);
 
-/* Only the shipped pgbouncer hook knows the event. Its entry need not list it, so older configurations get it too. */
+/* An entry of the shipped pgbouncer hook need not list the event, so older configurations get it too. */
 bool hold_applies(const struct hook_config *hook, const struct core *core);
 
 enum { HOLDS_MAX = 2 * HOOKS_MAX }; /* For each hook and kind of outage. */

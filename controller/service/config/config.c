@@ -98,7 +98,7 @@ static int check_agents(const void *object, struct error *err)
             return error_set(err, ERR_INVALID, "the agents use the hook name \"%s\"; rename that hook",
                              hook->name);
         }
-        if (shares_cluster && strcmp(strrchr(hook->command, '/'), "/ssh-node") == 0) {
+        if (shares_cluster && hook_is_shipped(hook, "ssh-node")) {
             return error_set(err, ERR_INVALID,
                              "the agents and the hook %s (ssh-node) would work on the same servers; remove that "
                              "hook, or give both their own clusters",
@@ -194,13 +194,16 @@ static const struct key retry_keys[] = {
     KEY("max", struct hook_config, retry_max_ms, DURATION, "10s", .least = 10, .most = 3600000),
     KEYS_END,
 };
+#define X(name, text) text,
+static const char *const listable_events[] = {HOOK_EVENT_MAP(X)[HOOK_HOLD] = "hold", NULL};
+#undef X
 static const struct key hook_keys[] = {
     KEY("name", struct hook_config, name, NAME, NULL),
     KEY("command", struct hook_config, command, PATH, NULL),
     {.name = "events",
      .shape = KEY_SET,
      .offset = offsetof(struct hook_config, events),
-     .type = {.kind = VALUE_WORD, .size = sizeof(int), .words = hook_event_names, .least = HOOK_NONE + 1},
+     .type = {.kind = VALUE_WORD, .size = sizeof(int), .words = listable_events, .least = HOOK_NONE + 1},
      .elements_least = 1},
     KEY("run_on", struct hook_config, run_on, WORD, "leader", .words = run_ons),
     KEY("timeout", struct hook_config, timeout_ms, DURATION, "5s", .least = 10, .most = 86400000),

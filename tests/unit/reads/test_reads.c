@@ -106,7 +106,7 @@ static void test_clients_are_held_only_when_nobody_reaches_the_primary(void **st
     assert_int_equal(hold_find_outage(core), OUTAGE_FAILOVER);
 }
 
-static void test_only_the_shipped_pgbouncer_hook_is_asked_to_hold(void **state)
+static void test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one(void **state)
 {
     struct core *core = &((struct world *)*state)->core;
     struct hook_config hook = {.command = "/usr/lib/pgregent/hooks/pgbouncer",
@@ -117,6 +117,8 @@ static void test_only_the_shipped_pgbouncer_hook_is_asked_to_hold(void **state)
     assert_true(hold_applies(&hook, core));
     (void)strcpy(hook.command, "/etc/pgregent/hooks/my-pgbouncer");
     assert_false(hold_applies(&hook, core));
+    hook.events = 1U << HOOK_HOLD;
+    assert_true(hold_applies(&hook, core));
 }
 
 int main(void)
@@ -127,7 +129,7 @@ int main(void)
         TEST(test_min_lsn_needs_the_current_history),
         TEST(test_lag_may_be_a_duration),
         TEST(test_clients_are_held_only_when_nobody_reaches_the_primary),
-        TEST(test_only_the_shipped_pgbouncer_hook_is_asked_to_hold),
+        TEST(test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
