@@ -73,7 +73,7 @@ def test_balancer_that_asks_a_controller_finds_the_primary(group, servers):
     """The example in docs/api.md."""
     config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/api.md").read_text(), re.MULTILINE)[1]
     for number, server in enumerate(servers, 1):
-        config = config.replace(f"pg{number} 10.0.0.{10 + number}:", f"pg{number} {server.address}:")
+        config = config.replace(f"db{number} 10.0.0.{10 + number}:", f"pg{number} {server.address}:")
     host = group["c1"].host
     path = host.directory / "haproxy.cfg"
     path.write_text(config.replace("/etc/pgregent/tls/ca.crt", f"{group.tls}/ca.crt"))
