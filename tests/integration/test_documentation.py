@@ -25,7 +25,8 @@ def commands():
         text = page.read_text()
         blocks = "".join(BLOCKS.findall(text)).replace("\\\n", "")
         spans = re.findall(r"`([^`\n]+)`", BLOCKS.sub("", text))
-        matches = map(COMMAND.match, [*map(str.strip, blocks.splitlines()), *spans])
+        lines = re.split(r"\n| && | \|\| ", blocks)
+        matches = map(COMMAND.match, [*map(str.strip, lines), *spans])
         found |= {(match[1], *shlex.split(match[2])) for match in matches if match}
     return sorted(found)
 
@@ -95,3 +96,19 @@ def test_every_warning_of_the_log_is_documented():
              for kind in ("failover", "switchover")}
     assert warnings and sorted(warnings - documented) == []
     assert [word for word in sorted(documented - steps) if f'"{word}"' not in code] == []
+
+
+@pytest.mark.parametrize(("words", "allowed"), [
+    pytest.param(r"(?<![\d.])0\.[12]\.0\b", {"upgrading.md"}, id="earlier releases"),
+    pytest.param("ssh-node", {"configuration.md", "verification.md"}, id="ssh-node"),
+    pytest.param(r"\bpg\d\b|--username replicator\b", {"manual.md"}, id="names of the set-up by hand")])
+def test_guides_are_for_present_hosts_from_init(words, allowed):
+    references = {"problems.md", "commands.md"}
+    pages = {page.name for page in (ROOT / "docs").glob("*.md") if re.search(words, page.read_text())}
+    assert pages - references - allowed == set()
+
+
+def test_every_port_of_an_installation_is_documented():
+    files = ("setup/setup.h", "setup/token.h", "setup/server.c", "setup/pooler.c", "cluster/agent_protocol.h")
+    ports = {port for name in files for port in re.findall(r"_PORT = (\d{4})\b", (ROOT / name).read_text())}
+    assert set(re.findall(r"^\| (\d+) \|", (ROOT / "docs/setup.md").read_text(), re.MULTILINE)) == ports
