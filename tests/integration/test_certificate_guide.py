@@ -1,19 +1,9 @@
 """Renews a host's certificates and replaces the group's CA on a real installation, as docs/security.md says."""
-import re
-import textwrap
-
 import pytest
 
-from lab.controllers import ROOT
+from lab.guides import blocks
 from lab.installation import Installation
 from lab.waits import wait_for
-
-PAGE = (ROOT / "docs/security.md").read_text()
-
-
-def scripts(heading):
-    section = re.search(rf"^### {heading}$([\s\S]*?)^#", PAGE, re.MULTILINE)[1]
-    return [textwrap.dedent(block) for block in re.findall(r"(?:^ {7}.*\n)+", section, re.MULTILINE)]
 
 
 def renew(site, machines):
@@ -23,7 +13,7 @@ def renew(site, machines):
         return script.replace("15-main", f"{site.version}-main")
 
     first = site.machines[0]
-    write, install, reload, verify = scripts("Renew a host's certificates")
+    write, install, reload, verify = blocks("security.md", "Renew a host's certificates")
     for machine in machines:
         first.run(here(write, machine))
         bundle = f"/root/{machine.name}.json"
@@ -62,7 +52,7 @@ def test_certificates_are_renewed_and_the_ca_is_replaced_while_a_client_writes(l
     assert served_certificates(db2) == stored_certificates(db2)
 
     db3.run("cp -a /etc/pgregent/tls /root/stolen")
-    [replace] = scripts("Replace a stolen key")
+    [replace] = blocks("security.md", "Replace a stolen key")
     db1.run(replace)
     renew(site, site.machines)
     site.wait_healthy(can_fail_over=True)
