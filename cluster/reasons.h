@@ -5,6 +5,9 @@
 /* A finding of an agent's `check`, which bars a restart. It outranks the other warnings of the same answer. */
 #define REASON_SERVER_WOULD_NOT_START "server_would_not_start"
 
+/* A controller and an agent do not accept each other's certificates. */
+#define REASON_CERTIFICATE_REFUSED "certificate_refused"
+
 /* --- Why the API refuses a request. */
 
 #define REASON_REQUEST_RUNNING       "request_running" /* Another one. The same request may succeed in a moment. */

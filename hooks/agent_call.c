@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/problem_json.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -163,6 +164,24 @@ static void set_output(struct agent_call *call, const char *text)
     call->output[used] = '\0';
 }
 
+static void make_line(char *text)
+{
+    for (; *text != '\0'; text++) {
+        *text = *text >= ' ' && *text < 0x7f ? *text : '?';
+    }
+}
+
+static void set_problem(struct agent_call *call, const json_t *json)
+{
+    struct kept_problem *problem = &call->problem;
+    problem_keep(problem, problem_decode(json));
+    make_line(problem->code);
+    make_line(problem->subject);
+    make_line(problem->message);
+    make_line(problem->detail);
+    make_line(problem->hint);
+}
+
 static void finish(struct agent_call *call, int error, const char *output)
 {
     call->is_ending = true;
@@ -199,6 +218,7 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     }
     call->code = (enum agent_code)json_integer_value(code);
     call->result = json_incref(json_object_get(answer, "result"));
+    set_problem(call, json_object_get(answer, "problem"));
     finish(call, ERR_OK, json_text_at(answer, "output"));
 }
 

@@ -12,6 +12,7 @@
 #define HOOKS_AGENT_CALL_H
 
 #include "base/json_stream.h"
+#include "base/problem.h"
 #include "cluster/agent_protocol.h"
 #include "cluster/spec.h"
 
@@ -50,6 +51,7 @@ struct agent_call {
     enum agent_code code; /* AGENT_TRY_LATER unless the agent answered. */
     char output[AGENT_OUTPUT_SIZE]; /* Printable ASCII. After a failure, the last line says why. */
     json_t *result;                 /* The verb's answer, or NULL. Released when the callback returns. */
+    struct kept_problem problem;    /* As the agent sent it, in printable ASCII. No code: it sent none. */
 
     /* Private. */
     struct agent_link *link;

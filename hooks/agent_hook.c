@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "hooks/agent_call.h"
 
 enum { CHECK_TIMEOUT_MS = 8000 }; /* An operator waits for `check`, also when an agent hangs. */
@@ -20,6 +21,7 @@ struct agent_hook {
     bool is_check, is_switchover;
     uint64_t started_ms;
     unsigned n_calls, n_pending;
+    char nodes[NODES_MAX][NAME_SIZE]; /* Of the calls. */
     struct agent_call calls[];
 };
 
@@ -94,6 +96,30 @@ static void add_output(struct agent_hook *hook, const struct agent_call *call)
     }
 }
 
+static struct problem find_problem(const struct agent_hook *hook, const struct agent_call *call)
+{
+    if (call->error == ERR_OK || call->error == ERR_CANCELED) {
+        return problem_borrow(&call->problem);
+    }
+    static const char *const hints[2][2] = {
+        {"Check pgregent-agent there.", "Check pgregent-agent there, or use --skip-hook agent."},
+        {"Check the certificates.", "Check the certificates, or use --skip-hook agent."}};
+    const bool is_rejected = call->error == ERR_REJECTED;
+    return PROBLEM(.code = is_rejected ? REASON_CERTIFICATE_REFUSED : REASON_AGENT_UNREACHABLE,
+                   .subject = hook->nodes[call - hook->calls], .message = call->output,
+                   .hint = hints[is_rejected][hook->is_switchover]);
+}
+
+/* Called for the warnings first. The last failure wins, as it does in the output. */
+static void add_problem(struct agent_hook *hook, const struct agent_call *call, bool has_failed)
+{
+    const struct problem problem = find_problem(hook, call);
+    struct kept_problem *kept = &hook->run->problem;
+    if (has_failed || kept->code[0] == '\0' || strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0) {
+        problem_keep(kept, problem);
+    }
+}
+
 /* Exit code 2 of `rejoin` asks for a clone. That is no answer to a wrong agent.yaml, say. */
 static void spare_clone(struct agent_call *call)
 {
@@ -111,6 +137,7 @@ static void on_call(struct agent_call *call)
     }
     struct hook_run *run = hook->run;
     run->output[0] = '\0';
+    run->problem = (struct kept_problem){0};
     run->exit_code = AGENT_DONE;
     run->took_ms = clock_now_ms() - hook->started_ms;
     /* Failures come last, because the cluster state keeps the end of the output. */
@@ -119,6 +146,7 @@ static void on_call(struct agent_call *call)
             bool has_failed = each->code != AGENT_DONE && !is_excused(hook, each);
             if (has_failed == (wants_failures == 1)) {
                 add_output(hook, each);
+                add_problem(hook, each, has_failed);
                 run->exit_code = !has_failed      ? AGENT_DONE
                                  : hook->is_check ? AGENT_TRY_LATER
                                                   : (int)each->code;
@@ -159,6 +187,7 @@ struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const
                 is_check && context->deadline_ms > CHECK_TIMEOUT_MS ? CHECK_TIMEOUT_MS : context->deadline_ms,
         };
         hook->calls[i].data = hook;
+        (void)memcpy(hook->nodes[i], node->name, NAME_SIZE);
         agent_call_start(&hook->calls[i], loop, &order, on_call);
     }
     return hook;

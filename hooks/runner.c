@@ -271,6 +271,7 @@ int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_inpu
         run->exit_code = -1;
         run->signal = 0;
         run->timed_out = false;
+        run->problem = (struct kept_problem){0};
         run->output_fd = output[0];
         run->output_used = 0;
         run->started_ms = clock_now_ms();

@@ -15,6 +15,8 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "base/problem.h"
+
 #define HOOK_OUTPUT_MAX (64 * 1024) /* Bytes kept: the last ones. */
 #define HOOK_READ_SIZE  (16 * 1024)
 
@@ -41,6 +43,8 @@ struct hook_run {
     /* Standard output and error in the order written, or why the hook could not start. Bytes that are not
      * printable ASCII are shown as '?', so that it goes into logs, JSON and terminals as it is. */
     char output[HOOK_OUTPUT_MAX + HOOK_READ_SIZE + 1];
+    /* Of a run through the agents: its failure, else its gravest warning. No code: a program, or an older agent. */
+    struct kept_problem problem;
 
     /* Private. */
     int state;
