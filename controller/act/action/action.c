@@ -94,6 +94,25 @@ static void end(struct action *action)
     uv_close((uv_handle_t *)&action->timer, on_timer_close);
 }
 
+static void add_sentence(char *text, size_t size, const char *sentence)
+{
+    const size_t used = strlen(text), length = strlen(sentence) - ends_with(sentence, ".");
+    if (length > 0) {
+        (void)text_format(text + used, size - used, ". %.*s", (int)length, sentence);
+    }
+}
+
+/* The text is quoted in other sentences and in the Raft log, so it has all parts, no labels and no final period. */
+static void set_failure(struct result *result, const struct error *err)
+{
+    (void)text_format(result->text, sizeof result->text, "%.250s", err->message);
+    add_sentence(result->text, sizeof result->text, err->detail);
+    add_sentence(result->text, sizeof result->text, err->hint);
+    if (err->reason_code[0] != '\0') {
+        problem_keep(&result->problem, error_problem(err));
+    }
+}
+
 /* Go on where a routine said so, or end. */
 static void unwind(struct action *action)
 {
@@ -102,7 +121,7 @@ static void unwind(struct action *action)
     }
     struct frame *frame = top(action);
     if (frame->rescue == 0) {
-        (void)snprintf(action->result.text, sizeof action->result.text, "%.250s", action->error.message);
+        set_failure(&action->result, &action->error);
         end(action);
         return;
     }
@@ -180,6 +199,17 @@ void action_fail(struct action *action, int code, const char *format, ...)
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
     (void)error_set(&action->error, code, "%s", message);
+    unwind(action);
+}
+
+void action_report(struct action *action, int code, struct problem problem)
+{
+    (void)error_report(&action->error, code, problem);
+    unwind(action);
+}
+
+void action_fail_again(struct action *action)
+{
     unwind(action);
 }
 

@@ -107,6 +107,10 @@ void action_go(struct action *action, int next);
 void action_return(struct action *action);
 void action_fail(struct action *action, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same with all parts. @problem may borrow from action->error. */
+void action_report(struct action *action, int code, struct problem problem);
+/* The same with the failure that was rescued. */
+void action_fail_again(struct action *action);
 /* After a failure of what this routine starts next, it goes on at @step, with the reason in action->error. */
 void action_rescue(struct action *action, int step);
 

@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/mutant.h"
+#include "cluster/reasons.h"
 #include "controller/act/steps/notes.h"
 
 /* Nobody but the newest leader acts on a node (R8).
@@ -135,11 +136,13 @@ static void refuse_another(struct action *action, const char *why)
 {
     const struct stamp *stamp = &action->notes->stamp;
     char own[STAMP_SIZE];
-    action_fail(action, ERR_REFUSED,
-                "it has the stamp of %s%s. If it is a copy of that node, run on it: ALTER SYSTEM SET pgregent.stamp = '%s'",
-                stamp->node, why,
-                stamp_format(stamp->group, &action->record, action->command.node, stamp->epoch,
-                             stamp->rule_number, own, sizeof own));
+    action_report(
+        action, ERR_REFUSED,
+        PROBLEM(.code = REASON_WRONG_SERVER, .message = PHRASE("it has the stamp of %s%s", stamp->node, why),
+                .hint =
+                    PHRASE("If it is a copy of that node, run on it: ALTER SYSTEM SET pgregent.stamp = '%s'",
+                           stamp_format(stamp->group, &action->record, action->command.node, stamp->epoch,
+                                        stamp->rule_number, own, sizeof own))));
 }
 
 /* Refuses what a higher epoch, another group or another cluster has left its stamp on. */
@@ -149,24 +152,33 @@ static void check_stamp(struct action *action)
     const struct command *command = &action->command;
     struct stamp *stamp = &action->notes->stamp;
     if (!setting->is_set) {
-        action_fail(action, ERR_REFUSED, 
-                    "pgregent.stamp is not set: add pgregent.stamp = 'none' to its postgresql.conf and reload");
+        action_report(action, ERR_REFUSED,
+                      PROBLEM(.code = "stamp_invalid", .message = "pgregent.stamp is not set",
+                              .hint = "Add pgregent.stamp = 'none' to its postgresql.conf and reload."));
     } else if (!stamp_parse(setting->value, stamp)) {
-        action_fail(action, ERR_REFUSED, "pgregent.stamp is \"%s\", which is not a valid stamp: restore its previous value",
-                    setting->value);
+        action_report(
+            action, ERR_REFUSED,
+            PROBLEM(.code = "stamp_invalid",
+                    .message = PHRASE("pgregent.stamp is \"%s\", which is not a valid stamp", setting->value),
+                    .hint = "Restore its previous value."));
     } else if (is_foreign(action, stamp) || is_of_another_cluster(action, stamp)) {
-        action_fail(action, ERR_REFUSED, 
-                    "it belongs to cluster %s of controller group %s: check its address in the specification",
-                    stamp->cluster, stamp->group);
+        action_report(action, ERR_REFUSED,
+                      PROBLEM(.code = REASON_WRONG_SERVER,
+                              .message = PHRASE("it belongs to cluster %s of controller group %s",
+                                                stamp->cluster, stamp->group),
+                              .hint = "Check its address in the specification."));
     } else if ((stamp->epoch > command->epoch || stamp->rule_number > command->rule_number) &&
                !MUTANT("r8-stamp-ignored")) {
         /* Whoever leads knows every decision. So it is deposed, and learns that soon; or its group was
          * recovered from a controller that lagged. */
-        action_fail(action, ERR_DEPOSED,
-                    "it obeys epoch %" PRIu32 ", rule %" PRIu64 ", but this controller is at epoch %" PRIu32
-                    ", rule %" PRIu64 ". If no other controller leads, the Raft log is outdated:"
-                    " run `pgregent forget`, then apply the specification again",
-                    stamp->epoch, stamp->rule_number, command->epoch, command->rule_number);
+        action_report(
+            action, ERR_DEPOSED,
+            PROBLEM(.code = "leader_outdated",
+                    .message = PHRASE("it obeys epoch %" PRIu32 ", rule %" PRIu64
+                                      ", but this controller is at epoch %" PRIu32 ", rule %" PRIu64,
+                                      stamp->epoch, stamp->rule_number, command->epoch, command->rule_number),
+                    .hint = "If no other controller leads, the Raft log is outdated: run `pgregent "
+                            "forget`, then apply the specification again."));
     } else if (is_another_server(action)) {
         refuse_another(action, ": both addresses lead to one server");
     } else {
@@ -207,7 +219,9 @@ void run_claim(struct action *action, int step)
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {
-            action_fail(action, ERR_DEPOSED, "a newer leader has a session on it");
+            action_report(
+                action, ERR_DEPOSED,
+                PROBLEM(.code = "leader_outdated", .message = "a newer leader has a session on it"));
         } else if (action_true(action, 0, 3)) {
             server->is_claimed = true;
             action_go(action, READ);
@@ -218,9 +232,11 @@ void run_claim(struct action *action, int step)
     case READ: action_ask(action, server->session, CHECK, "%s", settings_sql); return;
     case CHECK:
         if (!settings_read(action, action->notes->settings)) {
-            action_fail(action, ERR_REFUSED, 
-                        "it cannot reload its configuration until you fix this error: %s",
-                        find_damage(action));
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "configuration_error",
+                        .message = PHRASE("it cannot reload its configuration until you fix this error: %s",
+                                          find_damage(action))));
         } else {
             check_stamp(action);
         }

@@ -132,11 +132,13 @@ static void run_verify(struct action *action, int step)
     case ASKED:
         it->needs_archive = action_true(action, 0, 0);
         if (it->needs_archive && !archive->is_set) {
-            action_fail(
+            action_report(
                 action, ERR_REFUSED,
-                "%s has removed WAL that this delayed standby needs. Set a restore_command on it, or run "
-                "`pgregent node reclone %s %s`",
-                upstream_name(action), record->settings.cluster, action->spec->name);
+                PROBLEM(.code = "needs_clone",
+                        .message = PHRASE("%s has removed WAL that this delayed standby needs",
+                                          upstream_name(action)),
+                        .hint = PHRASE("Set a restore_command on it, or run `pgregent node reclone %s %s`.",
+                                       record->settings.cluster, action->spec->name)));
         } else {
             action_return(action);
         }
@@ -190,10 +192,11 @@ static void want_following_late(struct action *action, const char *slot)
 
 static void report_divergence(struct action *action)
 {
-    action_fail(action, ERR_REFUSED,
-                "%.100s. It keeps its delay and its data; when you no longer need them, run "
-                "`pgregent node reclone %s %s`",
-                action->notes->delayed.why, action->record.settings.cluster, action->spec->name);
+    action_report(action, ERR_REFUSED,
+                  PROBLEM(.code = "standby_diverged", .message = PHRASE("%.100s", action->notes->delayed.why),
+                          .hint = PHRASE("It keeps its delay and its data; when you no longer need them, run "
+                                         "`pgregent node reclone %s %s`.",
+                                         action->record.settings.cluster, action->spec->name)));
 }
 
 void run_follow_delayed(struct action *action, int step)
@@ -243,7 +246,7 @@ void run_follow_delayed(struct action *action, int step)
         return;
     case FAILED:
         if (!action->result.diverged) {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
             return;
         }
         action->result.diverged = action->result.needs_clone = false; /* The core would have it repaired. */

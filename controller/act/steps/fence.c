@@ -116,26 +116,31 @@ void run_halt(struct action *action, int step)
         }
         return;
     case IS_UP:
-        action_fail(
+        action_report(
             action, ERR_REFUSED,
-            "the `demote` hook reported success, but %s still accepts connections. Check its host_ops",
-            action->spec->name);
+            PROBLEM(.code = "demote_failed",
+                    .message = PHRASE("the `demote` hook reported success, but %s still accepts connections",
+                                      action->spec->name),
+                    .hint = "Check its host_ops."));
         return;
     case IS_DOWN:
         if (action->error.code == ERR_NOT_LISTENING) {
             action_return(action);
         } else {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
         }
         return;
     case ASK: action_ask(action, action->server->session, ASKED, "%s", would_lose_sql); return;
     case ASKED:
         if (action_true(action, 0, 0)) {
-            action_fail(
+            action_report(
                 action, ERR_REFUSED,
-                "a subscription on %s would keep applying changes that the new primary never receives."
-                " Run ALTER SUBSCRIPTION ... SET (synchronous_commit = on)",
-                action->spec->name);
+                PROBLEM(.code = "subscription_asynchronous",
+                        .message = PHRASE(
+                            "a subscription on %s would keep applying changes that the new primary never "
+                            "receives",
+                            action->spec->name),
+                        .hint = "Run ALTER SUBSCRIPTION ... SET (synchronous_commit = on)."));
         } else {
             action_go(action, WRITE);
         }
@@ -178,7 +183,7 @@ void run_lift(struct action *action, int step)
             action->result.n_hooks == 0) {
             action_hooks(action, HOOK_START, NULL, STARTED);
         } else {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
         }
         return;
     case STARTED:

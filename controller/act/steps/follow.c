@@ -42,16 +42,23 @@ static void refuse_loser(struct action *action)
     const struct record *record = &action->record;
     const char *upstream = record->nodes[action->command.upstream].spec.name;
     char held[LSN_TEXT_SIZE];
-    action_fail(action, ERR_DAMAGED,
-                "it has WAL up to %s that the primary %s lacks. Was %s restored from a backup? Run "
-                "`pgregent failover` to keep that WAL, or `pgregent node reclone` to discard it",
-                lsn_format(action->result.position.lsn, held, sizeof held), upstream, upstream);
+    action_report(
+        action, ERR_DAMAGED,
+        PROBLEM(.code = "primary_lost_wal",
+                .message = PHRASE("it has WAL up to %s that the primary %s lacks",
+                                  lsn_format(action->result.position.lsn, held, sizeof held), upstream),
+                .hint = PHRASE("Was %s restored from a backup? Run `pgregent failover` to keep that WAL, or "
+                               "`pgregent node reclone` to discard it.",
+                               upstream)));
 }
 
 static void refuse_without_a_clone(struct action *action, const char *what)
 {
     action->result.diverged = action->result.needs_clone = true;
-    action_fail(action, ERR_REFUSED, "%s %s", action->record.nodes[action->command.upstream].spec.name, what);
+    action_report(
+        action, ERR_REFUSED,
+        PROBLEM(.code = "needs_clone",
+                .message = PHRASE("%s %s", action->record.nodes[action->command.upstream].spec.name, what)));
 }
 
 /* The answer is the standby's history of its new primary's timeline. Did that begin elsewhere? */

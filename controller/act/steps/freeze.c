@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "cluster/reasons.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/configure.h"
 #include "controller/act/steps/conninfo.h"
@@ -69,15 +70,20 @@ static void refuse_other_promotion(struct action *action)
 {
     action->result.diverged = true;
     if (!action->notes->settings[SETTING_STAMP].is_ours) {
-        action_fail(action, ERR_REFUSED,
-                    "its postgresql.auto.conf has no pgregent.stamp, so its timeline %" PRIu32
-                    " may come from another promotion. Restore that file, or re-clone the node",
-                    action->result.position.timeline);
+        action_report(action, ERR_REFUSED,
+                      PROBLEM(.code = "stamp_invalid",
+                              .message = PHRASE(
+                                  "its postgresql.auto.conf has no pgregent.stamp, so its timeline %" PRIu32
+                                  " may come from another promotion",
+                                  action->result.position.timeline),
+                              .hint = "Restore that file, or re-clone the node."));
         return;
     }
-    action_fail(action, ERR_REFUSED,
-                "its timeline %" PRIu32 " comes from another promotion than the primary's",
-                action->result.position.timeline);
+    action_report(
+        action, ERR_REFUSED,
+        PROBLEM(.code = "standby_diverged",
+                .message = PHRASE("its timeline %" PRIu32 " comes from another promotion than the primary's",
+                                  action->result.position.timeline)));
 }
 
 /* PostgreSQL skips a postgresql.auto.conf that it cannot read, so the node seems to have no stamp. This fails then, and
@@ -103,9 +109,11 @@ void run_identify(struct action *action, int step)
         action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, TIMELINE), NULL, 10);
         action->notes->is_standby = action_true(action, 0, IN_RECOVERY);
         if (strtoull(action_text(action, 0, IDENTIFIER), NULL, 10) != action->record.system_identifier) {
-            action_fail(action, ERR_REFUSED,
-                        "its system identifier %s is not this cluster's: check its address",
-                        action_text(action, 0, IDENTIFIER));
+            action_report(action, ERR_REFUSED,
+                          PROBLEM(.code = REASON_WRONG_SERVER,
+                                  .message = PHRASE("its system identifier %s is not this cluster's",
+                                                    action_text(action, 0, IDENTIFIER)),
+                                  .hint = "Check its address."));
         } else if (!action->notes->is_standby) {
             action_return(action);
         } else if (!settings_have_auto_conf(action)) {

@@ -162,9 +162,29 @@ static bool is_obstacle(const struct action *action, const struct hook_result *r
     return !result->done && !may_fail && !(result->final && may_refuse);
 }
 
+struct problem hooks_problem(const struct action *action, const char *name)
+{
+    for (const struct hook_job *job = action->jobs; job != NULL; job = job->next) {
+        if (strcmp(job->name, name) == 0) {
+            return problem_borrow(&job->run.problem);
+        }
+    }
+    return PROBLEM("", "", "", "", "");
+}
+
+void hooks_fail(struct action *action, const char *name, const char *output)
+{
+    struct problem problem = hooks_problem(action, name);
+    if (problem.code[0] == '\0') {
+        problem = PROBLEM(.code = "hook_failed", .subject = name, .message = output);
+    }
+    problem.message = PHRASE("%s: %s", name, problem.message);
+    action_report(action, ERR_REJECTED, problem);
+}
+
 static bool fail_for(struct action *action, const struct hook_result *result)
 {
-    action_fail(action, ERR_REJECTED, "%s: %s", result->name, result->output);
+    hooks_fail(action, result->name, result->output);
     return false;
 }
 

@@ -20,6 +20,12 @@ void hooks_free(struct action *action);
  * Valid until the action is freed. */
 const char *hooks_output(const struct action *action, const char *name);
 
+/* Likewise its problem (hooks/runner.h). The code is "" if it has none. */
+struct problem hooks_problem(const struct action *action, const char *name);
+
+/* Fails @action with the problem of that run, or else with @output. */
+void hooks_fail(struct action *action, const char *name, const char *output);
+
 struct repair {
     const char *conninfo; /* A complete primary_conninfo for the node. */
     const char *route;    /* The options to put over the node's own primary_conninfo instead. */

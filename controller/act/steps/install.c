@@ -114,9 +114,13 @@ static void run_examine_candidate(struct action *action, int step)
     case SEEN:
         if (action_true(action, 0, 1)) {
             action->result.needs_clone = true;
-            action_fail(action, ERR_REFUSED,
-                        "it would crash if promoted, because it has an incomplete WAL segment from the "
-                        "previous candidate. Start the nodes that are down");
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "not_promotable",
+                        .message =
+                            "it would crash if promoted, because it has an incomplete WAL segment from "
+                            "the previous candidate",
+                        .hint = "Start the nodes that are down."));
         } else if (action_true(action, 0, 0)) {
             action_call(action, run_freeze, FROZEN);
         } else {

@@ -61,7 +61,7 @@ void run_lineage(struct action *action, int step)
         if (strcmp(action->error.sqlstate, "58P01") == 0) {
             action_return(action);
         } else {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
         }
         return;
     default: return;

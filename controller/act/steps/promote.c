@@ -32,10 +32,13 @@ static void run_ending(struct action *action, int step)
         return;
     case SEEN:
         if (action_text(action, 0, 1)[0] != '\0') {
-            action_fail(action, ERR_REFUSED,
-                        "a superuser's WAL sender on it is named %s and would count as that standby: "
-                        "end it with pg_terminate_backend()",
-                        action_text(action, 0, 1));
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "standby_name_taken",
+                        .message = PHRASE(
+                            "a superuser's WAL sender on it is named %s and would count as that standby",
+                            action_text(action, 0, 1)),
+                        .hint = "End it with pg_terminate_backend()."));
         } else if (action_true(action, 0, 0)) {
             action_return(action);
         } else {

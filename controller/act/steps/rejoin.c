@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "cluster/reasons.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/commands.h"
 #include "controller/act/steps/conninfo.h"
@@ -93,8 +94,7 @@ static bool has_succeeded(struct action *action)
         const struct hook_result *result = &action->result.hooks[i];
         const char *line_end = strrchr(result->output, '\n');
         if (!result->done) {
-            action_fail(action, ERR_REJECTED, "%s: %s", result->name,
-                        line_end != NULL ? line_end + 1 : result->output);
+            hooks_fail(action, result->name, line_end != NULL ? line_end + 1 : result->output);
             return false;
         }
     }
@@ -123,10 +123,13 @@ void run_rejoin(struct action *action, int step)
         if (hooks_configured(action, command->hook)) {
             action_open(action, &action->record.nodes[command->upstream].spec, LOOK);
         } else {
-            action_fail(action, ERR_REFUSED,
-                        "no `%s` hook is configured. Run %s on %s by hand, or set up the agents or the hook ssh-node",
-                        hook_event_names[command->hook],
-                        command->hook == HOOK_REJOIN ? "pg_rewind" : "pg_basebackup", action->spec->name);
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "hook_missing",
+                        .message = PHRASE("no `%s` hook is configured", hook_event_names[command->hook]),
+                        .hint = PHRASE("Run %s on %s by hand, or set up the agents.",
+                                       command->hook == HOOK_REJOIN ? "pg_rewind" : "pg_basebackup",
+                                       action->spec->name)));
         }
         return;
     case LOOK:
@@ -135,21 +138,24 @@ void run_rejoin(struct action *action, int step)
         return;
     case CHECKPOINT:
         if (is_another_source(action, action_text(action, 0, STAMP))) {
-            action_fail(
+            action_report(
                 action, ERR_REFUSED,
-                "the server at the address of %s has the stamp %s, so it is not the primary of epoch %" PRIu32
-                ". No files were changed. Check where that address leads",
-                upstream, action_text(action, 0, STAMP), command->epoch);
+                PROBLEM(.code = REASON_WRONG_SERVER,
+                        .message = PHRASE(
+                            "the server at the address of %s has the stamp %s, so it is not the primary of epoch %" PRIu32,
+                            upstream, action_text(action, 0, STAMP), command->epoch),
+                        .detail = "No files were changed.", .hint = "Check where that address leads."));
         } else if (!needs_checkpoint(action)) {
             start_repair(action, !action_true(action, 0, MAY_BE_FAST), RAN);
         } else if (action_true(action, 0, MAY_BE_FAST)) {
             action_ask(action, action->look, RUN, "CHECKPOINT");
         } else {
-            action_fail(
+            action_report(
                 action, ERR_REFUSED,
-                "waiting for %s to complete its first checkpoint as the primary. If its disk can take the load,"
-                " run CHECKPOINT there",
-                upstream);
+                PROBLEM(.code = "awaiting_checkpoint",
+                        .message = PHRASE("waiting for %s to complete its first checkpoint as the primary",
+                                          upstream),
+                        .hint = "If its disk can take the load, run CHECKPOINT there."));
         }
         return;
     case RUN: start_repair(action, false, RAN); return;

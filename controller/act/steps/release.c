@@ -35,10 +35,13 @@ void run_release(struct action *action, int step)
         if (release_trusts_stamp(record, &action->notes->stamp)) {
             action_call(action, run_unfreeze_archive, SLOTS);
         } else { /* A release would remove the evidence. */
-            action_fail(action, ERR_REFUSED,
-                        "its stamp is from before the primary's timeline, so it may have been restored from a backup:"
-                        " run `pgregent node reclone %s %s`",
-                        record->settings.cluster, action->spec->name);
+            action_report(action, ERR_REFUSED,
+                          PROBLEM(.code = "node_restored",
+                                  .message =
+                                      "its stamp is from before the primary's timeline, so it may have been "
+                                      "restored from a backup",
+                                  .hint = PHRASE("Run `pgregent node reclone %s %s`.",
+                                                 record->settings.cluster, action->spec->name)));
         }
         return;
     case SLOTS: action_call(action, run_forget_slots, WRITE); return;

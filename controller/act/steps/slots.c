@@ -167,7 +167,7 @@ void run_admit(struct action *action, int step)
         return;
     case FAILED:
         if (is_required(action) || action->error.code != ERR_REJECTED) {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
             return;
         }
         action->notes->slot[0] = '\0';
@@ -233,7 +233,7 @@ void run_hold_consumers(struct action *action, int step)
         return;
     case FAILED: /* A refusal must not block a failover. controller/slots tries again, and reports it. */
         if (action->error.code != ERR_REJECTED) {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
             return;
         }
         action_return(action);

@@ -230,15 +230,21 @@ static void run_restore(struct action *action, int step)
     case RELOAD: action_call(action, run_reconnect, DONE); return;
     case DONE:
         if (!it->has_connected) {
-            action_fail(action, ERR_REFUSED,
-                        "%.300s%sits previous primary_conninfo is back, but it does not stream yet. See its "
-                        "PostgreSQL log",
-                        it->failure.message, it->failure.code != ERR_OK ? "; " : "");
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "replication_trial_failed",
+                        .message = PHRASE(
+                            "%.300s%sits previous primary_conninfo is back, but it does not stream yet",
+                            it->failure.message, it->failure.code != ERR_OK ? "; " : ""),
+                        .hint = "See its PostgreSQL log."));
         } else if (it->failure.code != ERR_OK) {
-            action_fail(action, ERR_REFUSED,
-                        "%.300s. It streams with its previous settings again, and its PostgreSQL log has the "
-                        "details. Check `replication` and `nodes.replication_host` in the specification",
-                        it->failure.message);
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "replication_trial_failed", .message = it->failure.message,
+                        .detail =
+                            "It streams with its previous settings again, and its PostgreSQL log has the "
+                            "details.",
+                        .hint = "Check `replication` and `nodes.replication_host` in the specification."));
         } else {
             action_return(action);
         }
@@ -325,7 +331,7 @@ void run_trial(struct action *action, int step)
         return;
     case DONE:
         if (it->failure.code != ERR_OK) {
-            action_fail(action, it->failure.code, "%s", it->failure.message);
+            action_report(action, it->failure.code, error_problem(&it->failure));
             return;
         }
         it->proven |= action->command.upstream == it->primary ? NODE_BIT(action->command.node) : 0;

@@ -103,7 +103,7 @@ void want_following(struct action *action, uint32_t upstream, const char *name, 
 void refuse_diverged(struct action *action, const char *why)
 {
     action->result.diverged = true;
-    action_fail(action, ERR_REFUSED, "%s", why);
+    action_report(action, ERR_REFUSED, PROBLEM(.code = "standby_diverged", .message = why));
 }
 
 /* A primary that dies while it writes a record across the end of a segment may leave its standbys with

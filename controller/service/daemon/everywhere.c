@@ -148,6 +148,7 @@ static void add_result(struct round *round, uint32_t controller_id, int code, co
     if (round->code == ERR_OK && code != ERR_OK) {
         round->code = code;
         (void)snprintf(round->result.text, sizeof round->result.text, "%s", result->text);
+        round->result.problem = result->problem;
     }
     /* What happens once is not repeated by those who did it, so who was out of reach is soon asked again.
      * Readers are worth no such haste: all would tell their frontends the same every few seconds. */
