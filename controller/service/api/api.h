@@ -41,6 +41,8 @@ enum api_member_change { API_MEMBER_ADD, API_MEMBER_REMOVE, API_MEMBER_TRANSFER 
 /* @code: enum error_code. @answer says why not. With ERR_OK its message is the answer, and it has a code only if that
  * ends in a warning, which is then its detail. Borrowed for the call. */
 typedef void (*api_reply_cb)(void *ctx, int code, struct problem answer);
+/* The member "warning" for such an @answer with ERR_OK: a problem, or null. */
+json_t *api_show_warning(struct problem answer);
 /* An HTTP status and a body, JSON or text. Borrowed for the call. */
 typedef void (*api_answer_cb)(void *ctx, int status, const char *body);
 

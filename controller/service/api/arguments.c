@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/units.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
 enum {
@@ -84,8 +85,10 @@ static const struct argument_type *find_type(const struct reader *reader, const 
         }
         at += length;
     }
-    (void)error_set(reader->err, ERR_INVALID, "unknown argument \"%.60s\"; this route takes %s", name,
-                    *known == '\0' ? "none" : known);
+    (void)error_report(reader->err, ERR_INVALID,
+                       PROBLEM(.code = REASON_UNKNOWN_ARGUMENT,
+                               .message = PHRASE("unknown argument \"%.60s\"; this route takes %s", name,
+                                                 *known == '\0' ? "none" : known)));
     return NULL;
 }
 

@@ -172,8 +172,9 @@ void check_node(struct exchange *exchange)
     }
     uint32_t slot = record_find(&core->record, exchange->item);
     if (slot == NO_NODE) {
-        answer_error(exchange, ERR_NOT_FOUND, exchange->item, NULL, "%s has no node %s", core->cluster,
-                     exchange->item);
+        answer_problem(exchange, ERR_NOT_FOUND, exchange->item,
+                       PROBLEM(.code = "unknown_node", .subject = exchange->item,
+                               .message = PHRASE("%s has no node %s", core->cluster, exchange->item)));
         return;
     }
     if (!read_limits(exchange, &limits)) {

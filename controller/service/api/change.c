@@ -7,6 +7,7 @@
 
 #include "base/address.h"
 #include "base/units.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 #include "controller/service/config/specification.h"
 
@@ -20,7 +21,7 @@ static void on_request_done(void *ctx, int code, struct problem answer)
     bool is_move = exchange->route->what == REQUEST_SWITCHOVER || exchange->route->what == REQUEST_FAILOVER;
     if (code != ERR_OK) {
         const char *node = *exchange->item != '\0' ? exchange->item : argument(exchange, "to", to, sizeof to);
-        answer_error(exchange, code, *node == '\0' ? NULL : node, answer.hint, "%s", answer.message);
+        answer_problem(exchange, code, *node == '\0' ? NULL : node, answer);
         return;
     }
     if (exchange->route->what == REQUEST_SWITCHOVER && argument_is_true(exchange, "dry_run")) {
@@ -31,9 +32,9 @@ static void on_request_done(void *ctx, int code, struct problem answer)
     json_t *recovery =
         is_move && core != NULL ? json_integer((json_int_t)core->record.recovery.id) : json_null();
     answer_json(exchange, 200,
-                json_pack("{s:o, s:o}", "message",
+                json_pack("{s:o, s:o, s:o}", "message",
                           fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery",
-                          recovery));
+                          recovery, "warning", api_show_warning(answer)));
 }
 
 /* false: answered that there is no such hook or event. */
@@ -56,8 +57,11 @@ static bool take_event(struct exchange *exchange, enum hook_event *ret_event)
         return false;
     }
     if (!source->has_hook(source->data, exchange->cluster, exchange->item, *ret_event)) {
-        answer_error(exchange, ERR_NOT_FOUND, NULL, "Name a hook with run_on: every as NAME@CONTROLLER.",
-                     "the leader has no hook %s for %s of %s", exchange->item, word, exchange->cluster);
+        answer_problem(exchange, ERR_NOT_FOUND, NULL,
+                       PROBLEM(.code = "unknown_hook", .subject = exchange->item,
+                               .message = PHRASE("the leader has no hook %s for %s of %s", exchange->item,
+                                                 word, exchange->cluster),
+                               .hint = "Name a hook with run_on: every as NAME@CONTROLLER."));
         return false;
     }
     return true;
@@ -95,10 +99,14 @@ static bool take_skipped_hooks(struct exchange *exchange, const struct core *cor
     while (rest != NULL && *rest != '\0') {
         const char *name = strsep(&rest, ",");
         if (!is_known_hook(&exchange->api->source, core, name)) {
-            answer_error(
+            answer_problem(
                 exchange, ERR_NOT_FOUND, NULL,
-                "Use a name from hooks in the controller's configuration, or from frontends in the specification.",
-                "cannot skip \"%s\": cluster %s has no hook or frontend of that name", name, core->cluster);
+                PROBLEM(.code = "unknown_hook", .subject = name,
+                        .message =
+                            PHRASE("cannot skip \"%s\": cluster %s has no hook or frontend of that name",
+                                   name, core->cluster),
+                        .hint = "Use a name from hooks in the controller's configuration, or from frontends "
+                                "in the specification."));
             return false;
         }
     }
@@ -197,8 +205,11 @@ static bool meets_condition(struct exchange *exchange, const struct core *core)
          other = other->next_applying) {
         if (strcmp(other->cluster, exchange->cluster) == 0 &&
             (is_conditional(exchange) || is_conditional(other))) {
-            answer_error(exchange, ERR_REFUSED, NULL, "Run the command again.",
-                         "another specification of %s is being applied", exchange->cluster);
+            answer_problem(
+                exchange, ERR_REFUSED, NULL,
+                PROBLEM(.code = REASON_REQUEST_RUNNING,
+                        .message = PHRASE("another specification of %s is being applied", exchange->cluster),
+                        .hint = "Run the command again."));
             return false;
         }
     }
@@ -209,8 +220,11 @@ static bool meets_condition(struct exchange *exchange, const struct core *core)
         free(specification_text(&core->record, actual));
     }
     if (strcmp(expected, actual) != 0) {
-        answer_error(exchange, ERR_REFUSED, NULL, "Read it again, and repeat your change.",
-                     "the specification of %s has changed since it was read", exchange->cluster);
+        answer_problem(exchange, ERR_REFUSED, NULL,
+                       PROBLEM(.code = REASON_SPECIFICATION_CHANGED,
+                               .message = PHRASE("the specification of %s has changed since it was read",
+                                                 exchange->cluster),
+                               .hint = "Read it again, and repeat your change."));
         return false;
     }
     return true;
@@ -295,7 +309,7 @@ static void on_applied(void *ctx, int code, struct problem answer)
     }
     *at = exchange->next_applying;
     if (code != ERR_OK) {
-        answer_error(exchange, code, NULL, answer.hint, "%s", answer.message);
+        answer_problem(exchange, code, NULL, answer);
         return;
     }
     (void)json_object_set_new(exchange->report, "applied", json_true());
@@ -319,13 +333,16 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
         return;
     }
     if (obstacle != NULL) {
-        answer_error(exchange, ERR_REFUSED, *obstacle->node == '\0' ? NULL : obstacle->node,
-                     "Run \"pgregent check -f FILE\" to see all problems and their fixes.", "%s",
-                     obstacle->what);
+        answer_problem(
+            exchange, ERR_REFUSED, *obstacle->node == '\0' ? NULL : obstacle->node,
+            PROBLEM(.code = REASON_CHECK_FAILED, .subject = obstacle->node, .message = obstacle->what,
+                    .hint = "Run \"pgregent check -f FILE\" to see all problems and their fixes."));
         return;
     }
     if (exchange->api->server == NULL) {
-        answer_error(exchange, ERR_CANCELED, NULL, NULL, "this controller is stopping; nothing was changed");
+        answer_problem(exchange, ERR_CANCELED, NULL,
+                       PROBLEM(.code = "controller_stopping",
+                               .message = "this controller is stopping; nothing was changed"));
         return;
     }
     struct request request = {.kind = REQUEST_APPLY, .spec = *exchange->spec};
@@ -363,8 +380,9 @@ void change_specification(struct exchange *exchange)
     }
     if (spec_check(exchange->spec, &err) != ERR_OK) {
         if (!argument_is_true(exchange, "force")) {
-            answer_error(exchange, err.code, NULL, "Change the specification, or apply it with --force.",
-                         "%s", err.message);
+            answer_problem(exchange, err.code, NULL,
+                           PROBLEM(.code = "specification_unsafe", .message = err.message,
+                                   .hint = "Change the specification, or apply it with --force."));
             return;
         }
         (void)snprintf(exchange->spec->settings.forced, sizeof exchange->spec->settings.forced, "%.255s",
@@ -446,8 +464,7 @@ static void on_member_changed(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     if (code != ERR_OK) {
-        answer_error(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, answer.hint, "%s",
-                     answer.message);
+        answer_problem(exchange, code, *exchange->item == '\0' ? NULL : exchange->item, answer);
         return;
     }
     answer_json(

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
 static const char routes_hint[] = "/v1/openapi.json describes the routes and their arguments.";
@@ -108,16 +109,18 @@ static bool is_permitted(struct exchange *exchange)
 {
     enum access access = exchange->route->access;
     if (access != ACCESS_ANYONE && *exchange->call.role == '\0') {
-        answer_error(exchange, ERR_REJECTED, NULL,
-                     "Pass --cert and --key. \"pgregent tls init\" creates client certificates.",
-                     "this requires a client certificate of the group");
+        answer_problem(
+            exchange, ERR_REJECTED, NULL,
+            PROBLEM(.code = "not_permitted", .message = "this requires a client certificate of the group",
+                    .hint = "Pass --cert and --key. \"pgregent tls init\" creates client certificates."));
         return false;
     }
     if (access == ACCESS_OPERATOR && strcmp(exchange->call.role, "operator") != 0) {
-        answer_error(exchange, ERR_REJECTED, NULL,
-                     "Use a certificate with OU=operator, such as operator.crt.",
-                     "this requires the role operator; %s has the role %s", exchange->call.caller,
-                     exchange->call.role);
+        answer_problem(exchange, ERR_REJECTED, NULL,
+                       PROBLEM(.code = "not_permitted",
+                               .message = PHRASE("this requires the role operator; %s has the role %s",
+                                                 exchange->call.caller, exchange->call.role),
+                               .hint = "Use a certificate with OU=operator, such as operator.crt."));
         return false;
     }
     return true;
@@ -131,8 +134,10 @@ static void on_forwarded(void *ctx, int status, const char *body)
     } else if (exchange->route->place == PLACE_PREFERS && exchange->api->server != NULL) {
         exchange->route->handle(exchange);
     } else {
-        answer_error(exchange, ERR_UNKNOWN, NULL, "Run \"pgregent status\" before you try again.",
-                     "the leader did not answer; it may have done what you asked for");
+        answer_problem(exchange, ERR_UNKNOWN, NULL,
+                       PROBLEM(.code = "leader_silent",
+                               .message = "the leader did not answer; it may have done what you asked for",
+                               .hint = "Run \"pgregent status\" before you try again."));
     }
 }
 
@@ -148,8 +153,10 @@ static void dispatch(struct exchange *exchange)
             return;
         }
         if (place == PLACE_LEADER) {
-            answer_error(exchange, ERR_NOT_LEADER, NULL, no_leader_hint,
-                         "there is no leader among the controllers; nothing was changed");
+            answer_problem(exchange, ERR_NOT_LEADER, NULL,
+                           PROBLEM(.code = REASON_NO_LEADER,
+                                   .message = "there is no leader among the controllers; nothing was changed",
+                                   .hint = no_leader_hint));
             return;
         }
     }
@@ -176,7 +183,8 @@ void api_handle(struct api *api, const struct api_call *call, api_answer_cb done
         if (arguments_read(exchange, &err) == ERR_OK) {
             dispatch(exchange);
         } else {
-            answer_error(exchange, err.code, NULL, routes_hint, "%s", err.message);
+            answer_problem(exchange, err.code, NULL,
+                           PROBLEM(.code = err.reason_code, .message = err.message, .hint = routes_hint));
         }
     }
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
 const char no_leader_hint[] =
@@ -73,6 +74,11 @@ static int http_status(int code)
     }
 }
 
+void answer_problem(struct exchange *exchange, int code, const char *node, struct problem problem)
+{
+    answer_json(exchange, http_status(code), show_error(code, node, problem));
+}
+
 void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
                   ...)
 {
@@ -81,9 +87,7 @@ void answer_error(struct exchange *exchange, int code, const char *node, const c
     va_start(args, format);
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    answer_json(exchange, http_status(code),
-                json_pack("{s:s, s:o, s:s?, s:s?}", "code", error_name(code), "message",
-                          fields_encode_text(message, sizeof message), "node", node, "hint", hint));
+    answer_problem(exchange, code, node, PROBLEM(.subject = node, .message = message, .hint = hint));
 }
 
 bool exchange_is_too_early(struct exchange *exchange, const char *of_what)
@@ -92,8 +96,11 @@ bool exchange_is_too_early(struct exchange *exchange, const char *of_what)
     struct raftlog_status status;
     source->raft(source->data, &status);
     if (!status.is_leader) {
-        answer_error(exchange, ERR_NOT_LEADER, NULL, no_leader_hint,
-                     "there is no leader, and this controller does not know %s", of_what);
+        answer_problem(
+            exchange, ERR_NOT_LEADER, NULL,
+            PROBLEM(.code = REASON_NO_LEADER,
+                    .message = PHRASE("there is no leader, and this controller does not know %s", of_what),
+                    .hint = no_leader_hint));
     }
     return !status.is_leader;
 }
@@ -103,8 +110,10 @@ const struct core *exchange_cluster(struct exchange *exchange)
     const struct api_source *source = &exchange->api->source;
     const struct core *core = source->cluster(source->data, exchange->cluster);
     if (core == NULL && !exchange_is_too_early(exchange, exchange->cluster)) {
-        answer_error(exchange, ERR_NOT_FOUND, NULL, "Run \"pgregent status\" to list the clusters.",
-                     "there is no cluster %s", exchange->cluster);
+        answer_problem(exchange, ERR_NOT_FOUND, NULL,
+                       PROBLEM(.code = "unknown_cluster",
+                               .message = PHRASE("there is no cluster %s", exchange->cluster),
+                               .hint = "Run \"pgregent status\" to list the clusters."));
     }
     return core;
 }

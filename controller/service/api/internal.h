@@ -111,7 +111,9 @@ void api_release(struct api *api);
 void answer_text(struct exchange *exchange, int status, const char *text);
 /* Takes over the reference. */
 void answer_json(struct exchange *exchange, int status, json_t *json);
-/* @code decides on the HTTP status. @node and @hint may be NULL: which node it is about, and what to do. */
+/* @code decides on the HTTP status. @node may be NULL: which node it is about. */
+void answer_problem(struct exchange *exchange, int code, const char *node, struct problem problem);
+/* The same for a malformed call, which has no reason code. @hint may be NULL. */
 void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
                   ...) __attribute__((format(printf, 5, 6)));
 
@@ -129,6 +131,9 @@ void exchange_request(struct exchange *exchange, struct request *request, api_re
 void schedule_switchover(struct exchange *exchange, const struct request *switchover, const char *at);
 
 /* --- Pieces of answers. */
+
+/* The body of an answer with an error. */
+json_t *show_error(int code, const char *node, struct problem problem);
 
 /* null where there is nothing to tell. */
 json_t *show_text(const char *text, size_t size);

@@ -10,7 +10,7 @@ static void on_restart_answered(void *ctx, int code, struct problem answer)
     if (code == ERR_OK) {
         answer_text(ctx, 200, answer.message); /* The reconciler answers in JSON. */
     } else {
-        answer_error(ctx, code, NULL, answer.hint, "%s", answer.message);
+        answer_problem(ctx, code, NULL, answer);
     }
 }
 
@@ -31,10 +31,11 @@ static void on_scheduled(void *ctx, int code, struct problem answer)
 {
     if (code == ERR_OK) {
         answer_json(ctx, 200,
-                    json_pack("{s:o, s:n}", "message",
-                              fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery"));
+                    json_pack("{s:o, s:n, s:o}", "message",
+                              fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery",
+                              "warning", api_show_warning(answer)));
     } else {
-        answer_error(ctx, code, NULL, answer.hint, "%s", answer.message);
+        answer_problem(ctx, code, NULL, answer);
     }
 }
 

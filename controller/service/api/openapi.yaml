@@ -657,11 +657,14 @@ components:
 
     Error:
       type: object
-      required: [code, message, node, hint]
+      required: [code, message, node, reason_code, subject, detail, hint]
       properties:
         code: {type: string, description: "A name such as INVALID, REJECTED, NOT_FOUND, REFUSED or NOT_LEADER."}
         message: {type: string}
         node: {$ref: "#/components/schemas/Text"}
+        reason_code: {type: string, nullable: true, description: "The cause, for programs. Null for most malformed requests."}
+        subject: {$ref: "#/components/schemas/Text"}
+        detail: {$ref: "#/components/schemas/Text"}
         hint: {$ref: "#/components/schemas/Text"}
 
     Message:
@@ -676,6 +679,17 @@ components:
       properties:
         message: {type: string}
         recovery: {type: integer, nullable: true, description: The id of the failover or switchover that has started.}
+        warning:
+          type: object
+          nullable: true
+          description: The warning with which the message ends, if it has one.
+          required: [reason_code, subject, message, detail, hint]
+          properties:
+            reason_code: {type: string}
+            subject: {$ref: "#/components/schemas/Text"}
+            message: {type: string}
+            detail: {$ref: "#/components/schemas/Text"}
+            hint: {$ref: "#/components/schemas/Text"}
         candidate: {type: string, description: Only from the dry run of a switchover. The node that would be promoted.}
         problems:
           type: array

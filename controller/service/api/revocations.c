@@ -24,7 +24,7 @@ static void on_saved(void *ctx, int code, struct problem answer)
     if (code == ERR_OK) {
         view_revocations(exchange);
     } else {
-        answer_error(exchange, code, exchange->item, answer.hint, "%s", answer.message);
+        answer_problem(exchange, code, exchange->item, answer);
     }
 }
 
@@ -38,7 +38,10 @@ static bool is_in_use(struct exchange *exchange)
     unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
     for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
         if (strcmp(members[i].name, name) == 0) {
-            answer_error(exchange, ERR_REFUSED, name, "Remove it first.", "%s is still a controller", name);
+            answer_problem(exchange, ERR_REFUSED, name,
+                           PROBLEM(.code = "name_in_use", .subject = name,
+                                   .message = PHRASE("%s is still a controller", name),
+                                   .hint = "Remove it first."));
             return true;
         }
     }
@@ -46,8 +49,10 @@ static bool is_in_use(struct exchange *exchange)
     for (unsigned i = 0; i < n && i < CLUSTERS_SHOWN_MAX; i++) {
         uint32_t slot = record_find(&cores[i]->record, name);
         if (slot != NO_NODE && !cores[i]->record.nodes[slot].leaving) {
-            answer_error(exchange, ERR_REFUSED, name, "Remove it first.", "%s is still a node of %s", name,
-                         cores[i]->cluster);
+            answer_problem(exchange, ERR_REFUSED, name,
+                           PROBLEM(.code = "name_in_use", .subject = name,
+                                   .message = PHRASE("%s is still a node of %s", name, cores[i]->cluster),
+                                   .hint = "Remove it first."));
             return true;
         }
     }
@@ -61,8 +66,11 @@ void change_revoke(struct exchange *exchange)
     if (!revoked_is_name(exchange->item)) {
         answer_error(exchange, ERR_INVALID, NULL, NULL, "expected a host's name of a-z, 0-9, _ and -");
     } else if (earlier_s == 0 && json_object_size(revoked_list()) >= REVOKED_NAMES_MAX) {
-        answer_error(exchange, ERR_REFUSED, NULL, "Replace the CA instead.",
-                     "the certificates of at most %d names can be revoked", REVOKED_NAMES_MAX);
+        answer_problem(exchange, ERR_REFUSED, NULL,
+                       PROBLEM(.code = "limit_reached",
+                               .message = PHRASE("the certificates of at most %d names can be revoked",
+                                                 REVOKED_NAMES_MAX),
+                               .hint = "Replace the CA instead."));
     } else if (!is_in_use(exchange)) {
         /* An invitation dates a certificate just after the last revocation, if its clock says otherwise. */
         source->revoke(source->data, exchange->item, now_s > earlier_s ? now_s : earlier_s + 1, on_saved,

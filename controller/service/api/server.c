@@ -223,9 +223,7 @@ __attribute__((format(printf, 3, 4))) static bool refuse(struct visit *visit, in
     va_start(args, format);
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    json_t *json =
-        json_pack("{s:s, s:s, s:n, s:n}", "code", error_name(status == 403 ? ERR_REJECTED : ERR_INVALID),
-                  "message", message, "node", "hint");
+    json_t *json = show_error(status == 403 ? ERR_REJECTED : ERR_INVALID, NULL, PROBLEM(.message = message));
     char *text = json_dumps(json, JSON_COMPACT);
     visit->is_refused = true;
     on_answer(visit, status, text == NULL ? "" : text);

@@ -1,5 +1,6 @@
 /* Values that several answers contain. */
 #include "base/clock.h"
+#include "base/problem_json.h"
 #include "controller/service/api/internal.h"
 
 json_t *show_text(const char *text, size_t size)
@@ -31,4 +32,24 @@ json_t *show_last_recovery(const struct record *record)
                              : json_pack("{s:I, s:s, s:s, s:b}", "id", (json_int_t)recovery->id, "kind",
                                          recovery_kind_names[recovery->kind], "step",
                                          step_names[recovery->step], "restart", recovery->restarts);
+}
+
+json_t *show_error(int code, const char *node, struct problem problem)
+{
+    json_t *json = json_pack("{s:s, s:s, s:s?}", "code", error_name(code), "message", "", "node", node);
+    json_t *parts = problem_encode(problem);
+    if (json_is_null(json_object_get(parts, "message"))) { /* It is always a string. */
+        (void)json_object_del(parts, "message");
+    }
+    (void)json_object_update(json, parts);
+    json_decref(parts);
+    return json;
+}
+
+json_t *api_show_warning(struct problem answer)
+{
+    if (answer.code == NULL || *answer.code == '\0') {
+        return json_null();
+    }
+    return problem_encode(PROBLEM(.code = answer.code, .subject = answer.subject, .message = answer.detail));
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/feed_internal.h"
 #include "controller/service/api/internal.h"
 
@@ -231,16 +232,23 @@ void stream_subscribe(struct exchange *exchange)
         answer_error(exchange, ERR_INVALID, NULL, "Pass the id of the last event that you received.",
                      "\"%s\" is not an event id", id);
     } else if (raft.leader_id == 0 || api->server == NULL) {
-        answer_error(exchange, ERR_NOT_LEADER, NULL, "Subscribe at another controller, or try again.",
-                     "this controller knows no leader, so it would not hear of events");
+        answer_problem(exchange, ERR_NOT_LEADER, NULL,
+                       PROBLEM(.code = REASON_NO_LEADER,
+                               .message = "this controller knows no leader, so it would not hear of events",
+                               .hint = "Subscribe at another controller, or try again."));
     } else if (*id == '\0' && *subscription->cluster != '\0' &&
                api->source.cluster(api->source.data, subscription->cluster) == NULL) {
         /* One that resumes may have yet to hear that its cluster was forgotten. */
-        answer_error(exchange, ERR_NOT_FOUND, NULL, "Run \"pgregent status\" to list the clusters.",
-                     "there is no cluster %s", subscription->cluster);
+        answer_problem(exchange, ERR_NOT_FOUND, NULL,
+                       PROBLEM(.code = "unknown_cluster",
+                               .message = PHRASE("there is no cluster %s", subscription->cluster),
+                               .hint = "Run \"pgregent status\" to list the clusters."));
     } else if (api->stream.n_subscriptions >= SUBSCRIBERS_MAX) {
-        answer_error(exchange, ERR_UNREACHABLE, NULL, "Subscribe at another controller.",
-                     "this controller already has %d subscribers", SUBSCRIBERS_MAX);
+        answer_problem(
+            exchange, ERR_UNREACHABLE, NULL,
+            PROBLEM(.code = "limit_reached",
+                    .message = PHRASE("this controller already has %d subscribers", SUBSCRIBERS_MAX),
+                    .hint = "Subscribe at another controller."));
     } else {
         if (subscription != &unused) {
             subscription->api = api;

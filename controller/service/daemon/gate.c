@@ -9,6 +9,7 @@
 #include "controller/diagnosis/check/readiness.h"
 #include "controller/reconcilers/restart/forecast.h"
 #include "controller/reconcilers/restart/impact.h"
+#include "controller/service/api/api.h"
 
 struct gate {
     struct gate_options options;
@@ -186,6 +187,7 @@ static void on_decided(void *data, int code, struct problem answer)
     }
     (void)json_object_set_new(gate->answer, "message",
                               fields_encode_text(answer.message, strlen(answer.message) + 1));
+    (void)json_object_set_new(gate->answer, "warning", api_show_warning(answer));
     (void)json_object_set_new(gate->answer, "candidate", json_string(core->record.nodes[target].spec.name));
     forecast_switchover(gate->options.executor, core, target, gate->request.skip_hooks,
                         json_object_get(gate->answer, "problems"), on_forecast, gate);

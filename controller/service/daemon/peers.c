@@ -27,7 +27,8 @@ enum {
 enum { TOO_NEW_STATUS = 409 };
 static const char too_new[] =
     "{\"code\":\"REFUSED\",\"message\":\"the leader runs an older release and cannot read the whole "
-    "request; nothing was done\",\"node\":null,\"hint\":\"finish upgrading the controllers\"}";
+    "request; nothing was done\",\"node\":null,\"reason_code\":\"upgrade_incomplete\",\"subject\":null,"
+    "\"detail\":null,\"hint\":\"finish upgrading the controllers\"}";
 
 struct peers {
     struct peers_options options;
