@@ -28,21 +28,26 @@ struct problem problem_beside(const json_t *object, const char *name)
     return json_is_object(parts) ? problem_decode(parts) : PROBLEM("", "", text_of(object, name), "", "");
 }
 
-void show_readiness(const json_t *answer)
+bool is_limited(const json_t *cluster)
 {
-    const json_t *readiness = json_object_get(answer, "failover_ready");
-    const char *reason = text_of(readiness, "reason");
-    bool is_ready = is_set(readiness, "ready");
+    return strcmp(text_of(json_object_get(cluster, "failover_ready"), "state"), "limited") == 0;
+}
+
+void show_readiness(const json_t *cluster, bool is_brief)
+{
+    const json_t *readiness = json_object_get(cluster, "failover_ready");
     /* One colour for the whole phrase, so that it can be searched for. */
-    say_in(stdout, is_ready ? COLOR_GREEN : COLOR_RED, "can fail over now: %s", is_ready ? "yes" : "no");
-    if (is_ready && strncmp(reason, "yes", strlen("yes")) == 0) {
-        reason += strlen("yes");
-    } else if (*reason != '\0') {
-        say(": ");
+    if (is_set(readiness, "ready")) { /* "yes, unless …" */
+        say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_GREEN, "can fail over now: %s",
+               text_of(readiness, "reason"));
+        say("\n");
+        return;
     }
-    /* The pause is listed as a problem of its own, where the operator's text cannot pass for a hint. */
-    bool is_paused = json_is_object(json_object_get(answer, "pause")) && strstr(reason, "paused") != NULL;
-    say_lines(stdout, is_paused ? "the cluster is paused" : reason);
+    struct problem obstacle = problem_beside(readiness, "reason");
+    say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_RED, "can fail over now: %s",
+           is_limited(cluster) ? "not reliably" : "no");
+    say("%s", *obstacle.message == '\0' ? "" : ": ");
+    say_parts(stdout, is_brief ? PROBLEM(.message = obstacle.message) : obstacle);
 }
 
 void show_problem(FILE *out, const json_t *problem)
@@ -71,6 +76,11 @@ void show_remark(const json_t *answer)
     }
 }
 
+bool is_rewinding(const json_t *node)
+{
+    return strcmp(text_of(json_object_get(node, "progress"), "phase"), "rewinding") == 0;
+}
+
 static void say_size(FILE *out, const char *before, int64_t bytes)
 {
     static const char *const units[] = {"kB", "MB", "GB", "TB"};
@@ -91,7 +101,10 @@ void show_progress(FILE *out, const json_t *node)
     if (!json_is_object(progress)) {
         return;
     }
-    say_in(out, COLOR_NONE, "%s: %s: %s", text_of(node, "name"), text_of(progress, "operation"),
+    /* The agent calls every rejoin a rewind, also one that only starts the server. */
+    const char *operation = text_of(progress, "operation");
+    operation = strcmp(operation, "rewind") == 0 && !is_rewinding(node) ? "rejoin" : operation;
+    say_in(out, COLOR_NONE, "%s: %s: %s", text_of(node, "name"), operation,
            strcmp(phase, "checkpoint") == 0 ? "waiting for a checkpoint on the primary" : phase);
     if (bytes > 0) {
         say_size(out, ", ", bytes);

@@ -215,7 +215,10 @@ void suggest_wait(const struct cli *cli, const char *cluster);
 struct problem problem_beside(const json_t *object, const char *name);
 /* The warning with which the leader has accepted a change, if any. */
 void show_remark(const json_t *answer);
-void show_readiness(const json_t *answer);
+/* A failover would happen, but something may go wrong in it or after it. */
+bool is_limited(const json_t *cluster);
+/* @is_brief: without the detail and the hint of what stands in the way. */
+void show_readiness(const json_t *cluster, bool is_brief);
 void show_problem(FILE *out, const json_t *problem);
 /* The problems that the dry run of a switchover has found. */
 void show_impact(FILE *out, const json_t *dry_run);
@@ -223,6 +226,7 @@ void show_impact(FILE *out, const json_t *dry_run);
 void show_progress(FILE *out, const json_t *node);
 /* discarded.c. @omits_empty: say nothing of a node that had no commits beyond the fork. */
 void show_discarded_writes(const json_t *recovery, bool omits_empty);
+bool is_rewinding(const json_t *node);
 bool controller_is_up(const json_t *controller);
 bool primary_is_up(const json_t *cluster);
 

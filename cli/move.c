@@ -169,7 +169,7 @@ static void report_aftermath(struct cli *cli)
     (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
     client_call(cli, target, NULL, &reply);
     if (reply.exit_code == EXIT_DONE && !is_set(json_object_get(reply.json, "failover_ready"), "ready")) {
-        show_readiness(reply.json);
+        show_readiness(reply.json, false);
     }
     json_array_foreach(json_object_get(reply.json, "nodes"), i, item)
     {

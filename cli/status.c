@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/problem_json.h"
 #include "cli/cli.h"
 
 static bool has(const json_t *object, const char *name)
@@ -56,21 +57,27 @@ static void show_writes(const json_t *cluster)
 
 static void show_protection(const json_t *cluster)
 {
-    const json_t *writes = json_object_get(cluster, "writes");
+    const json_t *writes = json_object_get(cluster, "writes"),
+                 *readiness = json_object_get(cluster, "failover_ready");
     const json_t *acks = json_object_get(writes != NULL ? writes : json_object_get(cluster, "rule"), "acks");
     long long n = json_integer_value(acks);
-    bool is_ready = is_set(json_object_get(cluster, "failover_ready"), "ready");
-    bool is_protected = is_ready && n > 0;
+    bool is_ready = is_set(readiness, "ready");
     say("protected: ");
-    say_in(stdout, is_protected ? COLOR_GREEN : COLOR_RED, "%s", is_protected ? "yes" : "no");
+    if (n > 0 && (is_ready || is_limited(cluster))) {
+        say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_GREEN, "%s",
+               is_ready ? "yes" : "not fully");
+        say(", each commit waits for %lld standby%s%s\n", n, n == 1 ? "" : "s",
+            is_ready ? "" : ", but a failover may have problems");
+        return;
+    }
+    say_in(stdout, COLOR_RED, "no");
     if (!json_is_integer(acks)) {
         say(", pgregent sees no working primary\n");
     } else if (n == 0) {
         say(", commits are asynchronous and can be lost with the primary\n");
-    } else if (is_ready) {
-        say(", each commit waits for %lld standby%s\n", n, n == 1 ? "" : "s");
-    } else {
-        say(", a failed primary would not be replaced (commits are still synchronous)\n");
+    } else { /* Without a state, as in release 0.2.0, a failover may be merely limited. */
+        say(", a failed primary %s not be replaced (commits are still synchronous)\n",
+            has(readiness, "state") ? "would" : "might");
     }
 }
 
@@ -118,6 +125,23 @@ static void show_controller_health(const json_t *cluster, const json_t *controll
     say("\n");
 }
 
+/* Does the list of problems have the one in @object, whose advice then need not be given twice? */
+static bool is_listed(const json_t *cluster, const json_t *object)
+{
+    const struct problem wanted = problem_decode(json_object_get(object, "problem"));
+    const json_t *item;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "problems"), i, item)
+    {
+        const struct problem listed = problem_decode(item);
+        if (*wanted.code != '\0' && strcmp(listed.code, wanted.code) == 0 &&
+            strcmp(listed.subject, wanted.subject) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void show_headlines(struct cli *cli, const json_t *cluster)
 {
     struct reply group = {0};
@@ -126,7 +150,7 @@ static void show_headlines(struct cli *cli, const json_t *cluster)
     }
     show_writes(cluster);
     show_protection(cluster);
-    show_readiness(cluster);
+    show_readiness(cluster, is_listed(cluster, json_object_get(cluster, "failover_ready")));
     show_standby_names(cluster);
     show_controller_health(
         cluster, json_object_get(has(cluster, "controllers") ? cluster : group.json, "controllers"));
@@ -135,21 +159,38 @@ static void show_headlines(struct cli *cli, const json_t *cluster)
 
 /* --- Problems and nodes */
 
-/* Returns how many are more than a notice. */
-static size_t show_problems(const json_t *cluster)
+/* An error keeps its advice, which the cause does not give: that of a blocked failover, for example. */
+static void show_consequence(const json_t *item, bool is_brief)
 {
-    bool has_problems = has(cluster, "problems");
+    const struct problem problem = problem_decode(item);
+    const bool is_error = strcmp(text_of(item, "level"), "error") == 0;
+    say("  - ");
+    if (is_error) {
+        say_in(stdout, COLOR_RED, "error: ");
+    }
+    say_parts_at(stdout, 2, is_brief && !is_error ? PROBLEM(.message = problem.message) : problem);
+}
+
+/* Consequences follow their cause. Returns how many problems are more than a notice. */
+static size_t show_problems(const json_t *cluster, bool is_brief)
+{
+    bool has_problems = has(cluster, "problems"), follows_cause = false;
     const json_t *list = json_object_get(cluster, has_problems ? "problems" : "warnings"), *item;
     size_t i, n_notices = 0;
     say("%s", json_array_size(list) == 0 ? "" : "\n");
     json_array_foreach(list, i, item)
     {
-        if (has_problems) {
+        bool is_consequence = json_is_object(json_object_get(item, "cause"));
+        if (is_consequence) {
+            say("%s", follows_cause ? "  CONSEQUENCES:\n" : "");
+            show_consequence(item, is_brief);
+        } else if (has_problems) {
             show_problem(stdout, item);
-            n_notices += strcmp(text_of(item, "level"), "notice") == 0;
         } else if (json_is_string(item)) {
             say_problem(stdout, "warning", PROBLEM(.message = json_string_value(item)));
         }
+        follows_cause = !is_consequence;
+        n_notices += strcmp(text_of(item, "level"), "notice") == 0;
     }
     return json_array_size(list) - n_notices;
 }
@@ -182,8 +223,8 @@ static const char *describe_state(const json_t *node)
     if (strcmp(duty, "reclone") == 0) {
         return is_running ? "re-cloning" : "needs a re-clone";
     }
-    if (strcmp(duty, "rejoin") == 0) {
-        return is_running ? "rewinding" : "needs a rewind";
+    if (strcmp(duty, "rejoin") == 0) { /* That takes a rewind only if it has diverged. */
+        return !is_running ? "has yet to rejoin" : is_rewinding(node) ? "rewinding" : "rejoining";
     }
     bool streams = is_set(node, "streaming") && is_set(node, "reachable");
     if (json_array_size(json_object_get(node, "pending_restart")) > 0) {
@@ -266,7 +307,7 @@ static int show_status(struct cli *cli)
         if (!is_told) {
             say("%s", i == 0 ? "" : "\n");
             show_headlines(cli, cluster);
-            (void)show_problems(cluster);
+            (void)show_problems(cluster, true);
             show_nodes(json_object_get(cluster, "nodes"));
             if (!has(cluster, "problems")) {
                 show_unfinished_work(cluster);
@@ -308,14 +349,15 @@ int run_status(struct cli *cli)
 
 static void show_activity(const json_t *cluster, const json_t *explanation, size_t n_problems)
 {
-    const char *reason = text_of(explanation, "reason");
-    bool is_repairing = false;
+    const char *reason = text_of(explanation, "reason"), *returning = NULL;
+    struct problem parts = problem_beside(explanation, "reason");
     const json_t *node;
     size_t i;
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
-        is_repairing |= strcmp(text_of(node, "repair"), "running") == 0;
+        returning = strcmp(text_of(node, "repair"), "running") == 0 ? text_of(node, "name") : returning;
     }
+    parts = is_listed(cluster, explanation) ? PROBLEM(.message = parts.message) : parts;
     say("\nwhat pgregent is doing: ");
     if (*text_of(cluster, "leader") == '\0') {
         say("nothing, because it cannot act without a leader\n");
@@ -323,14 +365,14 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
         say("only monitoring, because the cluster is paused\n");
     } else if (*reason != '\0' && !json_is_false(json_object_get(explanation, "waiting"))) {
         say("waiting: ");
-        say_lines(stdout, reason);
+        say_parts(stdout, parts);
     } else if (strcmp(text_of(json_object_get(cluster, "restart"), "state"), "running") == 0) {
         say("restarting the servers one at a time\n");
-    } else if (is_repairing) {
-        say("repairing a node, which rejoins as a standby afterwards\n");
+    } else if (returning != NULL) {
+        say("bringing %s back as a standby\n", returning);
     } else if (*reason != '\0') {
         say("monitoring: ");
-        say_lines(stdout, reason);
+        say_parts(stdout, parts);
     } else if (is_set(cluster, "busy")) {
         say("applying a change to the servers\n");
     } else if (n_problems > 0 || !is_set(json_object_get(cluster, "failover_ready"), "ready")) {
@@ -352,7 +394,7 @@ int run_explain(struct cli *cli)
     if (!print_answer(cli, answer) &&
         (exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0])) == EXIT_DONE) {
         show_headlines(cli, cluster);
-        show_activity(cluster, answer, show_problems(cluster));
+        show_activity(cluster, answer, show_problems(cluster, false));
         say("a forced failover would lose: ");
         say_lines(stdout, text_of(answer, "forced_failover_loses"));
         say("epoch %lld, Raft term %lld\n", (long long)number_of(cluster, "epoch"),

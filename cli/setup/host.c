@@ -360,7 +360,7 @@ static void show_outcome(const struct setup *setup, const json_t *cluster)
         say_hint(stdout, "To survive the loss of any host, it needs three of each.");
     } else if (n_nodes > 1) {
         say("cluster %s ", setup->bundle.cluster);
-        show_readiness(cluster);
+        show_readiness(cluster, false);
     }
 }
 
