@@ -265,7 +265,7 @@ int run_node(struct cli *cli)
     if (verb == NULL) {
         return complain_of(
             EXIT_USAGE,
-            PROBLEM(.message = "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE",
+            PROBLEM(.message = "usage: pgregent node rejoin|reclone|fence|unfence|drain [CLUSTER] NODE",
                     .detail = cli->options[OPTION_UNDO] == NULL ? "" : "Only drain has the option --undo."));
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cluster, node, verb->verb);

@@ -77,6 +77,7 @@ struct cli {
     const char *options[OPTION_NR]; /* NULL: not given; "" for those without a value. */
     const char *arguments[ARGUMENTS_MAX];
     unsigned n_arguments;
+    char only_cluster[64];   /* One of them, if it was left out. */
     char skipped_hooks[256]; /* Every --skip-hook, separated by commas. */
     /* From the options, the environment and ~/.config/pgregent.yaml, in this order. */
     unsigned n_endpoints;

@@ -246,8 +246,9 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
 /* It is cut off, or was removed from the group and has not heard of it: what it shows may be old. */
 static bool knows_no_leader(const struct reply *reply)
 {
-    return reply->exit_code == EXIT_DONE && json_object_get(reply->json, "leader") != NULL &&
-           *text_of(reply->json, "leader") == '\0';
+    const json_t *view = json_is_array(reply->json) ? json_array_get(reply->json, 0) : reply->json;
+    return reply->exit_code == EXIT_DONE && json_object_get(view, "leader") != NULL &&
+           *text_of(view, "leader") == '\0';
 }
 
 static void call_in_turn(struct cli *cli, const char *target, const char *body, stream_cb pass_on, void *data,

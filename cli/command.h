@@ -20,11 +20,16 @@ struct option_use {
     }
 #define OPTIONS(...) ((const struct option_use[]){__VA_ARGS__, {OPTION_NR, NULL}})
 
+/* Does a command line look as if CLUSTER was left out? */
+enum omission { OMISSION_NONE, OMISSION_IN_QUERY, OMISSION_IN_CHANGE };
+
 struct command {
     const char *name; /* "status"; or two words, "node add", which go before "node". NULL ends a table. */
     const char *arguments;
     unsigned least, most;             /* How many arguments follow the name. */
     const struct option_use *options; /* NULL: only those of all commands. */
+    enum omission (*find_omission)(const struct cli *cli); /* NULL: it needs no cluster. */
+    unsigned cluster_index; /* The place of CLUSTER among the arguments. run() finds it there. */
     int (*run)(struct cli *cli);
     const char *summary;
     const char *more;    /* NULL: the summary says it all. */
@@ -35,6 +40,11 @@ struct command {
 
 extern const struct command operation_commands[]; /* commands.c */
 extern const struct command setup_commands[];     /* setup/commands.c */
+
+/* --- cluster_name.c */
+
+/* Puts the only cluster where its name was left out. EXIT_DONE, or another code after a message. */
+int supply_cluster(const struct command *command, struct cli *cli);
 
 /* --- help.c */
 

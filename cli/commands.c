@@ -1,29 +1,72 @@
 /* The commands that operate a cluster. */
+#include <string.h>
+
 #include "cli/command.h"
+
+static enum omission query_without_arguments(const struct cli *cli)
+{
+    return cli->n_arguments == 0 ? OMISSION_IN_QUERY : OMISSION_NONE;
+}
+
+static enum omission change_without_arguments(const struct cli *cli)
+{
+    return cli->n_arguments == 0 ? OMISSION_IN_CHANGE : OMISSION_NONE;
+}
+
+/* Without --wait it shows all clusters. */
+static enum omission omission_in_status(const struct cli *cli)
+{
+    return cli->options[OPTION_WAIT] != NULL ? query_without_arguments(cli) : OMISSION_NONE;
+}
+
+static enum omission omission_in_check(const struct cli *cli)
+{
+    return cli->options[OPTION_FILE] == NULL ? query_without_arguments(cli) : OMISSION_NONE;
+}
+
+static enum omission omission_in_history(const struct cli *cli)
+{
+    const char *word = cli->n_arguments == 0 ? "" : cli->arguments[0];
+    return cli->n_arguments < 2 && word[strspn(word, "0123456789")] == '\0' ? OMISSION_IN_QUERY
+                                                                            : OMISSION_NONE;
+}
+
+static enum omission omission_in_hooks(const struct cli *cli)
+{
+    bool begins_with_verb = (cli->n_arguments == 2 && strcmp(cli->arguments[0], "retry") == 0) ||
+                            (cli->n_arguments == 3 && strcmp(cli->arguments[0], "run") == 0);
+    return begins_with_verb ? OMISSION_IN_CHANGE : query_without_arguments(cli);
+}
+
+static enum omission omission_in_node(const struct cli *cli)
+{
+    return cli->n_arguments == 2 ? OMISSION_IN_CHANGE : OMISSION_NONE;
+}
 
 const struct command operation_commands[] = {
     {.name = "status",
      .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = omission_in_status,
      .options = OPTIONS(USE(WATCH), USE(WAIT)),
      .run = run_status,
      .summary = "show whether the database accepts writes and is protected",
      .more =
-         "Exits with 0 if the leader answers, whatever the state of the cluster.\n"
+         "Without CLUSTER, shows all clusters. Exits with 0 if the leader answers, whatever their state.\n"
          "--wait first follows any failover, rewind, re-clone or change that is under way. It exits with 1 if that\n"
          "fails or stops making progress."},
     {.name = "explain",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = query_without_arguments,
      .run = run_explain,
      .summary = "show what pgregent is doing or waiting for, and why",
      .more =
          "Also shows what each controller observes on each server, and what a forced failover would lose now."},
     {.name = "history",
-     .arguments = "CLUSTER [ID]",
-     .least = 1,
+     .arguments = "[CLUSTER] [ID]",
      .most = 2,
+     .find_omission = omission_in_history,
      .run = run_history,
      .summary = "list failovers and switchovers",
      .more =
@@ -46,9 +89,9 @@ const struct command operation_commands[] = {
              "Prints an address with a secret token, and opens it if the terminal is on a desktop.\n"
              "From another machine, forward the port with ssh -L."},
     {.name = "switchover",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(TO), USE(AT), USE(CANCEL), USE(DEADLINE), USE(DRY_RUN), USE(SKIP_HOOK), USE(WAIT),
                         USE(YES)),
      .run = run_switchover,
@@ -60,9 +103,9 @@ const struct command operation_commands[] = {
          "--at takes local time unless you give a zone. The switchover is checked when it is due, and dropped if it is\n"
          "refused, over a minute late, or the primary has changed."},
     {.name = "restart",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(PENDING), USE(NODE), USE(DRY_RUN),
                         USE_AS(CANCEL, "stop after the node that is being restarted"), USE(YES)),
      .run = run_restart,
@@ -73,9 +116,9 @@ const struct command operation_commands[] = {
          "The leader does the work: if you interrupt the command, run it again to follow the rest.\n"
          "Exits with 1 if a server does not come back. No further server is restarted then."},
     {.name = "stop",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(YES)),
      .run = run_stop,
      .summary = "shut down all servers, without a failover",
@@ -84,18 +127,18 @@ const struct command operation_commands[] = {
          "Asks for confirmation on a terminal. If you interrupt the command, run it again to follow the rest.\n"
          "Exits with 1 if a server could not be stopped."},
     {.name = "start",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .run = run_start,
      .summary = "start the servers that are not running, as after stop",
      .more =
          "Waits until the primary commits, then ends the pause that stop began. An earlier pause is kept.\n"
          "If you interrupt the command, run it again to follow the rest. Exits with 1 if a node is missing."},
     {.name = "failover",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(TO), USE(ACCEPT_DATA_LOSS), USE(WAIT), USE(YES)),
      .run = run_failover,
      .summary = "replace a failed primary",
@@ -105,23 +148,25 @@ const struct command operation_commands[] = {
          "nothing. If that is impossible, --accept-data-loss states the possible loss and proceeds.\n"
          "Asks for confirmation on a terminal. With --accept-data-loss, or if the primary is up, a script needs --yes."},
     {.name = "pause",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(REASON), USE(FOR)),
      .run = run_pause,
      .summary = "suspend failover and repairs, for maintenance",
      .more = "pgregent keeps monitoring the servers, but changes nothing on them."},
     {.name = "resume",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .run = run_resume,
      .summary = "end a pause"},
     {.name = "node",
-     .arguments = "rejoin|reclone|fence|unfence|drain CLUSTER NODE",
-     .least = 3,
+     .arguments = "rejoin|reclone|fence|unfence|drain [CLUSTER] NODE",
+     .least = 2,
      .most = 3,
+     .find_omission = omission_in_node,
+     .cluster_index = 1,
      .options = OPTIONS(USE(UNDO), USE(WAIT), USE(YES)),
      .run = run_node,
      .summary = "repair a standby, or take it out of service",
@@ -134,9 +179,9 @@ const struct command operation_commands[] = {
          "\n"
          "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal."},
     {.name = "hooks",
-     .arguments = "CLUSTER [run NAME EVENT | retry NAME]",
-     .least = 1,
+     .arguments = "[CLUSTER] [run NAME EVENT | retry NAME]",
      .most = 4,
+     .find_omission = omission_in_hooks,
      .options = OPTIONS(USE(WAIT)),
      .run = run_hooks,
      .summary = "list the results of hooks, or run one",
@@ -144,17 +189,18 @@ const struct command operation_commands[] = {
          "run    run a hook for switch, resume, replicas or notify (\"pgregent check\" runs the check hooks)\n"
          "retry  run a failed hook again"},
     {.name = "archive acknowledge",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(YES)),
      .run = run_archive_acknowledge,
      .summary = "stop reporting a gap in the WAL archive",
      .more =
          "Run it after a new base backup, or after closing the gap by hand. Asks for confirmation on a terminal."},
     {.name = "check",
-     .arguments = "CLUSTER | -f FILE",
+     .arguments = "[CLUSTER | -f FILE]",
      .most = 1,
+     .find_omission = omission_in_check,
      .options = OPTIONS(USE(FILE), USE(VERBOSE)),
      .run = run_check,
      .summary = "check the prerequisites, and show how to fix what is missing",
@@ -169,15 +215,15 @@ const struct command operation_commands[] = {
          "Shows the differences, then applies them. The first time, pgregent adopts the running cluster.\n"
          "--force and --take-over ask for confirmation on a terminal."},
     {.name = "spec",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = query_without_arguments,
      .run = run_spec,
      .summary = "print the current specification, in the form that apply reads"},
     {.name = "forget",
-     .arguments = "CLUSTER",
-     .least = 1,
+     .arguments = "[CLUSTER]",
      .most = 1,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(RELEASE), USE(YES)),
      .run = run_forget,
      .summary = "stop managing a cluster",

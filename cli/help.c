@@ -41,11 +41,24 @@ static void show_overview(void)
         show_option(id, NULL);
     }
     (void)printf(
-        "\nThe first six can also be set in ~/.config/pgregent.yaml, or as PGREGENT_ENDPOINTS and so on.\n"
+        "\nThe first six can also be set in the environment or in ~/.config/pgregent.yaml, in this order of priority.\n"
         "Without that file, /etc/pgregent/cli.yaml is used if you may read it.\n"
-        "Set NO_COLOR to turn colors off.\n\n"
-        "Exit codes: 0 done; 1 failed; 2 wrong usage; 3 refused, nothing was changed; 4 no answer from a "
-        "leader.\n");
+        "\nCLUSTER can be left out if the controllers manage only one. A word in its place that is the name of a\n"
+        "cluster always means that cluster.\n"
+        "\nEnvironment:\n"
+        "  PGREGENT_ENDPOINTS  the same as --endpoints\n"
+        "  PGREGENT_CA         the same as --ca\n"
+        "  PGREGENT_CERT       the same as --cert\n"
+        "  PGREGENT_KEY        the same as --key\n"
+        "  PGREGENT_OUTPUT     the same as --output\n"
+        "  PGREGENT_TIMEOUT    the same as --timeout\n"
+        "  NO_COLOR            turns colors off\n"
+        "\nExit codes:\n"
+        "  0  done\n"
+        "  1  failed\n"
+        "  2  wrong usage\n"
+        "  3  refused, and nothing was changed\n"
+        "  4  no answer from a leader; a change may have been made\n");
 }
 
 void show_help(const struct command *command)

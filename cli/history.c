@@ -152,7 +152,7 @@ int run_hooks(struct cli *cli)
     char target[512];
     bool waits = cli->options[OPTION_WAIT] != NULL;
     if (cli->n_arguments != (runs ? 4U : retries ? 3U : 1U) || (waits && !runs && !retries)) {
-        return complain(EXIT_USAGE, "usage: pgregent hooks CLUSTER [run NAME EVENT | retry NAME]");
+        return complain(EXIT_USAGE, "usage: pgregent hooks [CLUSTER] [run NAME EVENT | retry NAME]");
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/hooks", cluster);
     if (runs || retries) {

@@ -212,6 +212,9 @@ int main(int argc, char **argv)
         exit_code = settings_load(&cli);
     }
     if (exit_code == EXIT_DONE) {
+        exit_code = supply_cluster(command, &cli);
+    }
+    if (exit_code == EXIT_DONE) {
         exit_code = command->run(&cli);
     }
     if (exit_code != EXIT_DONE) {

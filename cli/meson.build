@@ -7,8 +7,8 @@ cli_commands = files('answers.c', 'change.c', 'client.c', 'confirm.c', 'discarde
 cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c', 'setup/invite.c',
   'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
 
-pgregent = executable('pgregent', cli_commands, cli_setup, 'commands.c', 'help.c', 'main.c', 'settings.c',
-  'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
+pgregent = executable('pgregent', cli_commands, cli_setup, 'cluster_name.c', 'commands.c', 'help.c', 'main.c',
+  'settings.c', 'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [curl, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
   include_directories: root, install: true)

@@ -152,10 +152,10 @@ static void warn_of_hooks(const struct watch *watch)
     if (*text_of(watch->recovery, "skip_hooks") != '\0') {
         char message[512];
         (void)snprintf(message, sizeof message, "skipped: %s", text_of(watch->recovery, "skip_hooks"));
-        say_problem(stderr, "warning",
-                    PROBLEM(.message = message,
-                            .detail = "What they manage may still point to the old primary.",
-                            .hint = "When it is back, run \"pgregent hooks CLUSTER run NAME switch\"."));
+        say_problem(
+            stderr, "warning",
+            PROBLEM(.message = message, .detail = "What they manage may still point to the old primary.",
+                    .hint = PHRASE("When it is back, run \"pgregent hooks %s run NAME switch\".", cluster)));
     }
 }
 

@@ -10,7 +10,7 @@ int cancel_planned_work(struct cli *cli, const char *command)
     json_t *answer;
     for (enum option_id i = GLOBAL_OPTIONS; i < OPTION_NR; i++) {
         if (cli->options[i] != NULL && i != OPTION_CANCEL && i != OPTION_YES) {
-            return complain(EXIT_USAGE, "usage: pgregent %s CLUSTER --cancel, without other options",
+            return complain(EXIT_USAGE, "usage: pgregent %s [CLUSTER] --cancel, without other options",
                             command);
         }
     }

@@ -83,7 +83,7 @@ int run_check(struct cli *cli)
     char *specification = NULL;
     bool is_of_file = cli->options[OPTION_FILE] != NULL;
     if (is_of_file == (cli->n_arguments == 1)) {
-        return complain(EXIT_USAGE, "usage: pgregent check CLUSTER | -f FILE");
+        return complain(EXIT_USAGE, "usage: pgregent check [CLUSTER | -f FILE]");
     }
     int exit_code = is_of_file ? read_specification(cli, &specification) : EXIT_DONE;
     if (exit_code == EXIT_DONE) {

@@ -329,8 +329,8 @@ static int show_status(struct cli *cli)
 int run_status(struct cli *cli)
 {
     if (cli->options[OPTION_WAIT] != NULL) {
-        if (cli->n_arguments == 0 || cli->options[OPTION_WATCH] != NULL) {
-            return complain(EXIT_USAGE, "usage: pgregent status CLUSTER --wait, without --watch");
+        if (cli->options[OPTION_WATCH] != NULL) {
+            return complain(EXIT_USAGE, "usage: pgregent status [CLUSTER] --wait, without --watch");
         }
         int waited = wait_for_cluster(cli, cli->arguments[0], NULL, GOAL_IDLE);
         int shown = waited == EXIT_DONE || waited == EXIT_FAILED ? show_status(cli) : waited;

@@ -50,7 +50,7 @@ class Help:
     @property
     def verbs(self) -> list[str]:
         """The fixed words that can follow a command, as in "node rejoin|reclone" and "controller list | add NAME"."""
-        forms = [line.partition(f" {self.name} ")[2].strip("[") for line in self.usage]
+        forms = [line.partition(f" {self.name} ")[2].removeprefix("[CLUSTER] ").strip("[") for line in self.usage]
         alternatives = [alternative.strip() for form in forms if re.match("[a-z]", form)
                         for alternative in form.split("|")]
         return list(dict.fromkeys(match[0] for word in alternatives if (match := re.match("[a-z][a-z-]*", word))))

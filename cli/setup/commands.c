@@ -2,6 +2,11 @@
 #include "cli/command.h"
 #include "cli/setup/internal.h"
 
+static enum omission change_with_only_node(const struct cli *cli)
+{
+    return cli->n_arguments == 1 ? OMISSION_IN_CHANGE : OMISSION_NONE;
+}
+
 const struct command setup_commands[] = {
     {.name = "init",
      .arguments = "[CLUSTER]",
@@ -54,9 +59,10 @@ const struct command setup_commands[] = {
          "hosts, on port 7434, until it expires or is replaced. A token or a bundle gives full access to the\n"
          "cluster and its data."},
     {.name = "node add",
-     .arguments = "CLUSTER NODE",
-     .least = 2,
+     .arguments = "[CLUSTER] NODE",
+     .least = 1,
      .most = 2,
+     .find_omission = change_with_only_node,
      .options = OPTIONS(USE_AS(ADDRESS, "the standby's address or host name; required"),
                         USE_AS(PORT, "PostgreSQL's port; default: 5432"), USE(DRY_RUN), USE(WAIT)),
      .run = run_node_add,
@@ -65,9 +71,10 @@ const struct command setup_commands[] = {
          "For a standby that was set up by hand or removed earlier. On a new host, run \"pgregent join\" instead.\n"
          "The rest of the specification stays as it is, even if another operator applies one meanwhile."},
     {.name = "node remove",
-     .arguments = "CLUSTER NODE",
-     .least = 2,
+     .arguments = "[CLUSTER] NODE",
+     .least = 1,
      .most = 2,
+     .find_omission = change_with_only_node,
      .options =
          OPTIONS(USE(KEEP_CONTROLLER),
                  USE_AS(FORCE, "even if the cluster could never fail over, or only certificates are left"),

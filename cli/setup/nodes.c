@@ -57,7 +57,8 @@ int run_node_add(struct cli *cli)
     long port = port_text == NULL ? POSTGRES_PORT : strtol(port_text, &end, 10);
     if (address == NULL || !address_is_host(address) || port < 1 || port > PORT_MOST ||
         (end != NULL && *end != '\0')) {
-        return complain(EXIT_USAGE, "usage: pgregent node add CLUSTER NODE --address HOST [--port 1..65535]");
+        return complain(EXIT_USAGE,
+                        "usage: pgregent node add [CLUSTER] NODE --address HOST [--port 1..65535]");
     }
     const struct spec_change change = {.cluster = cli->arguments[0],
                                        .node = cli->arguments[1],

@@ -89,7 +89,8 @@ while zpty -r shell line; do print -r -- $line; done
 
 COMPLETIONS = [("pgregent swi", {"switchover"}), ("pgregent node re", {"rejoin", "reclone", "remove"}),
                ("pgregent --timeout 5s controller tr", {"transfer"}), ("pgregent resume main --acc", set()),
-               ("pgregent failover main --acc", {"--accept-data-loss"}), ("pgregentd --boot", {"--bootstrap"})]
+               ("pgregent failover main --acc", {"--accept-data-loss"}), ("pgregentd --boot", {"--bootstrap"}),
+               ("pgregent hooks re", {"retry"})]
 
 
 def output(*command):

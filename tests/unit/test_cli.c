@@ -95,13 +95,12 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
     } cases[] = {
         {"", ""},
         {"stats", "there is no command \"stats\""},
-        {"switchover", "usage: pgregent switchover CLUSTER"},
-        {"switchover main pg2", "usage: pgregent switchover CLUSTER"},
+        {"switchover main pg2", "usage: pgregent switchover [CLUSTER]"},
         {"switchover main --reason x", "\"switchover\" has no option --reason"},
         {"switchover main --tow pg2", "--tow"},
         {"switchover Main", "\"Main\" is not a name"},
         {"pause main", "--reason TEXT is missing"},
-        {"node break main pg1", "usage: pgregent node rejoin|reclone|fence|unfence|drain CLUSTER NODE"},
+        {"node break main pg1", "usage: pgregent node rejoin|reclone|fence|unfence|drain [CLUSTER] NODE"},
         {"apply -f /nowhere", "/nowhere: No such file or directory"},
         {"status --output xml", "output: expected text or json, not \"xml\""},
         {"status --timeout 5", "timeout: expected a duration such as 30s, not \"5\""},
@@ -113,7 +112,7 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"controller remove c2 --peer a:1", "only \"controller add\" has"},
         {"node fence main pg2 --undo", "Only drain has"},
         {"hooks main --wait", "usage: pgregent hooks"},
-        {"status --wait", "usage: pgregent status CLUSTER --wait"},
+        {"status main --wait --watch", "usage: pgregent status [CLUSTER] --wait"},
         {"switchover main --to pg2 --to pg3", "--to is given twice"},
         {"switchover main --dry-run --wait", "cannot be combined"},
         {"switchover main --skip-hook a,b", "is not a name"},
@@ -129,7 +128,7 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"restart main --cancel --dry-run", "without other options"},
         {"restart main --node=", "--node needs a name"},
         {"ui --port 70000", "expected a number up to 65535"},
-        {"archive main", "usage: pgregent archive acknowledge CLUSTER"},
+        {"archive main", "usage: pgregent archive acknowledge [CLUSTER]"},
         {"controller add c4", "usage: pgregent controller add NAME --peer HOST:PORT --api HOST:PORT"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -139,7 +138,7 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
     expect_nothing_asked(world);
     pgregent(world, EXIT_DONE, "help");
     pgregent(world, EXIT_DONE, "switchover --help");
-    expect_text(run.out.text, "Usage: pgregent switchover CLUSTER\n");
+    expect_text(run.out.text, "Usage: pgregent switchover [CLUSTER]\n");
 }
 
 static void test_a_refusal_exits_with_3(void **state)
@@ -461,6 +460,104 @@ static void test_status_reads_an_older_controller(void **state)
     expect_text(run.out.text, "warning: paused: x\n");
 }
 
+/* --- Without the name of the cluster */
+
+static void test_a_single_cluster_needs_no_name(void **state)
+{
+    struct world *world = *state;
+    static const char *const queries[] = {"explain", "history", "hooks", "spec", "check", "status --wait"};
+    static const struct {
+        const char *arguments;
+        enum request_kind kind;
+        const char *node;
+    } changes[] = {
+        {"switchover --to pg2", REQUEST_SWITCHOVER, "pg2"},
+        {"failover --yes", REQUEST_FAILOVER, ""},
+        {"pause --reason x", REQUEST_PAUSE, ""},
+        {"resume", REQUEST_RESUME, ""},
+        {"node drain pg3", REQUEST_DRAIN, "pg3"},
+        {"forget", REQUEST_FORGET, ""},
+    };
+    for (size_t i = 0; i < sizeof queries / sizeof queries[0]; i++) {
+        pgregent(world, EXIT_DONE, queries[i]);
+    }
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        pgregent(world, EXIT_DONE, changes[i].arguments);
+        assert_int_equal(world->request.kind, changes[i].kind);
+        assert_string_equal(world->request.node, changes[i].node);
+    }
+    pgregent(world, EXIT_DONE, "hooks run vip switch");
+    assert_int_equal(world->request.event, HOOK_SWITCH);
+    pgregent(world, EXIT_DONE, "hooks retry vip");
+    expect_text(run.out.text, "hook vip has started");
+    pgregent(world, EXIT_DONE, "node remove pg3 --dry-run");
+    expect_text(run.out.text, "would remove the node pg3");
+    world->core.record.n_history = 1;
+    world->core.record.history[0] = (struct recovery){.id = 4, .step = STEP_CLOSED, .epoch = 7};
+    pgregent(world, EXIT_DONE, "history 4");
+    expect_text(run.out.text, "failover 4, epoch 7: closed\n");
+}
+
+static void test_the_name_of_a_cluster_means_that_cluster(void **state)
+{
+    struct world *world = *state;
+    pgregent(world, EXIT_REFUSED, "history other");
+    expect_text(run.err.text, "there is no cluster other");
+    (void)strcpy(world->core.cluster, "pg3"); /* Like one of its nodes. */
+    pgregent(world, EXIT_USAGE, "node reclone pg3");
+    pgregent(world, EXIT_USAGE, "node remove pg3");
+    (void)strcpy(world->core.cluster, "retry");
+    pgregent(world, EXIT_USAGE, "hooks retry vip");
+    expect_nothing_asked(world);
+    (void)strcpy(world->core.cluster, "4");
+    pgregent(world, EXIT_DONE, "history 4");
+    expect_text(run.out.text, "there has been no failover or switchover\n");
+    (void)strcpy(world->core.cluster, "run");
+    pgregent(world, EXIT_DONE, "hooks run retry vip");
+    expect_text(run.out.text, "hook vip has started");
+}
+
+static void test_no_cluster_is_guessed(void **state)
+{
+    struct world *world = *state;
+    static const char *const commands[] = {"explain",
+                                           "history 4",
+                                           "hooks",
+                                           "hooks retry vip",
+                                           "spec",
+                                           "check",
+                                           "status --wait",
+                                           "switchover",
+                                           "failover",
+                                           "resume",
+                                           "restart",
+                                           "stop",
+                                           "start",
+                                           "forget",
+                                           "node drain pg3",
+                                           "node remove pg3",
+                                           "node add pg4 --address a",
+                                           "pause --reason x",
+                                           "archive acknowledge"};
+    world->raft.is_leader = false;
+    world->raft.leader_id = 2;
+    world->leader_status = 200;
+    world->leader_body =
+        "[{\"cluster\": \"main\", \"leader\": \"c2\"}, {\"cluster\": \"shop\", \"leader\": \"c2\"}]";
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        pgregent(world, EXIT_USAGE, commands[i]);
+        expect_text(run.err.text, "pgregent: there are several clusters: main, shop\n");
+    }
+    world->leader_body = "[]";
+    pgregent(world, EXIT_REFUSED, "resume");
+    expect_text(run.err.text, "manages no clusters");
+    world->raft.leader_id = 0;
+    pgregent(world, EXIT_UNKNOWN, "resume");
+    expect_text(run.err.text, "there is no leader, so nothing was changed");
+    pgregent(world, EXIT_DONE, "explain");
+    expect_nothing_asked(world);
+}
+
 /* --- Files */
 
 static void write_file(const struct world *world, const char *name, const char *text, char *ret_path,
@@ -594,6 +691,9 @@ int main(void)
         TEST(test_user_text_cannot_control_the_terminal),
         TEST(test_a_long_operation_starts_and_can_be_waited_for),
         TEST(test_status_reads_an_older_controller),
+        TEST(test_a_single_cluster_needs_no_name),
+        TEST(test_the_name_of_a_cluster_means_that_cluster),
+        TEST(test_no_cluster_is_guessed),
         TEST(test_apply_shows_the_difference_first),
         TEST(test_a_file_at_home_spares_the_options),
         TEST(test_certificates_take_no_controller),
