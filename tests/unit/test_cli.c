@@ -460,6 +460,104 @@ static void test_status_reads_an_older_controller(void **state)
     expect_text(run.out.text, "warning: paused: x\n");
 }
 
+/* --- Problems */
+
+static void answer_as_leader(struct world *world, int status, const char *body)
+{
+    world->raft.is_leader = false;
+    world->raft.leader_id = 2;
+    world->leader_status = status;
+    world->leader_body = body;
+}
+
+static void test_an_error_is_printed_in_its_parts(void **state)
+{
+    struct world *world = *state;
+    answer_as_leader(
+        world, 409,
+        "{\"code\": \"REFUSED\", \"reason_code\": \"x\", \"message\": \"a HINT: b\", \"detail\": \"c\","
+        "\"hint\": \"d\"}");
+    pgregent(world, EXIT_REFUSED, "resume main");
+    assert_string_equal(run.err.text, "pgregent: a HINT: b\n  DETAIL: c\n  HINT: d\n");
+    pgregent(world, EXIT_REFUSED, "resume main --json");
+    expect_text(run.out.text, "\"reason_code\": \"x\"");
+    pgregent(world, EXIT_UNKNOWN, "resume main --json --endpoints 127.0.0.1:1");
+    expect_text(run.out.text, "\"reason_code\": \"no_controller_answers\",\n  \"subject\": \"127.0.0.1:1\"");
+    expect_text(run.err.text, "HINT: No controller answered.");
+    pgregent(world, EXIT_USAGE, "pause main --json");
+    assert_string_equal(run.out.text, "");
+}
+
+static void test_what_an_older_controller_says_is_not_lost(void **state)
+{
+    struct world *world = *state;
+    answer_as_leader(world, 400,
+                     "{\"code\": \"INVALID\", \"message\": \"unknown argument\", \"hint\": null}");
+    pgregent(world, EXIT_REFUSED, "resume main");
+    expect_text(run.err.text, "unknown argument\n  HINT: A controller runs an older release.");
+    answer_as_leader(world, 200, "{\"message\": \"version 9; warning: no primary\", \"recovery\": null}");
+    pgregent(world, EXIT_DONE, "resume main");
+    expect_text(run.err.text, "warning: no primary\n");
+    answer_as_leader(world, 200,
+                     "{\"message\": \"version 9\", \"recovery\": null, \"warning\": {\"message\": \"a\"}}");
+    pgregent(world, EXIT_DONE, "resume main");
+    assert_string_equal(run.err.text, "warning: a\n");
+}
+
+static void test_consequences_stand_briefly_under_their_cause(void **state)
+{
+    struct world *world = *state;
+    answer_as_leader(world, 200,
+                     "{\"leader\": \"c2\", \"controllers\": [], \"problems\": ["
+                     "{\"level\": \"error\", \"message\": \"a\", \"hint\": \"A\", \"cause\": null},"
+                     "{\"level\": \"error\", \"message\": \"b\", \"hint\": \"B\", \"cause\": {}},"
+                     "{\"level\": \"warning\", \"message\": \"c\", \"hint\": \"C\", \"cause\": {}},"
+                     "{\"level\": \"notice\", \"message\": \"d\", \"cause\": null}]}");
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text,
+                "error: a\n  HINT: A\n  CONSEQUENCES:\n  - error: b\n    HINT: B\n  - c\nnotice: d\n");
+    pgregent(world, EXIT_DONE, "explain main");
+    expect_text(run.out.text, "  - c\n    HINT: C\nnotice: d\n");
+}
+
+#define NOT_READY(state)                                                                                                \
+    "{\"leader\": \"c2\", \"controllers\": [], \"writes\": {\"acks\": 1}, \"failover_ready\": {\"ready\": false," state \
+    "}}"
+
+static void test_only_a_blocked_failover_leaves_the_primary_unreplaced(void **state)
+{
+    struct world *world = *state;
+    answer_as_leader(world, 200,
+                     NOT_READY("\"state\": \"blocked\", \"problem\": {\"message\": \"a\", \"hint\": \"A\"}"));
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(
+        run.out.text,
+        "would not be replaced (commits are still synchronous)\ncan fail over now: no: a\n  HINT: A\n");
+    answer_as_leader(world, 200, NOT_READY("\"state\": \"limited\", \"problem\": {\"message\": \"a\"}"));
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text, "but a failover may have problems\ncan fail over now: not reliably: a\n");
+    answer_as_leader(world, 200, NOT_READY("\"reason\": \"a\""));
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text,
+                "might not be replaced (commits are still synchronous)\ncan fail over now: no: a\n");
+}
+
+#define REJOINING(phase)                                                                                     \
+    "{\"leader\": \"c2\", \"controllers\": [], \"nodes\": [{\"name\": \"pg1\", \"duty\": \"rejoin\","        \
+    "\"repair\": \"running\", \"progress\": {\"operation\": \"rewind\", \"phase\": \"" phase "\"}}]}"
+
+static void test_a_rejoin_is_a_rewind_only_while_pg_rewind_runs(void **state)
+{
+    struct world *world = *state;
+    answer_as_leader(world, 200, REJOINING("starting"));
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text, "rejoining\n\npg1: rejoin: starting\n");
+    assert_null(strstr(run.out.text, "rewind"));
+    answer_as_leader(world, 200, REJOINING("rewinding"));
+    pgregent(world, EXIT_DONE, "status main");
+    expect_text(run.out.text, "rewinding\n\npg1: rewind: rewinding\n");
+}
+
 /* --- Without the name of the cluster */
 
 static void test_a_single_cluster_needs_no_name(void **state)
@@ -691,6 +789,11 @@ int main(void)
         TEST(test_user_text_cannot_control_the_terminal),
         TEST(test_a_long_operation_starts_and_can_be_waited_for),
         TEST(test_status_reads_an_older_controller),
+        TEST(test_an_error_is_printed_in_its_parts),
+        TEST(test_what_an_older_controller_says_is_not_lost),
+        TEST(test_consequences_stand_briefly_under_their_cause),
+        TEST(test_only_a_blocked_failover_leaves_the_primary_unreplaced),
+        TEST(test_a_rejoin_is_a_rewind_only_while_pg_rewind_runs),
         TEST(test_a_single_cluster_needs_no_name),
         TEST(test_the_name_of_a_cluster_means_that_cluster),
         TEST(test_no_cluster_is_guessed),
