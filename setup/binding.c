@@ -29,14 +29,11 @@ static bool plan_binding(struct setup *setup)
     }
     if (strstr(yaml, LOGIN_KEY) == NULL || !can_bind(setup, setup->bundle.address, setup->host.port) ||
         !can_bind(setup, setup->primary_host, setup->primary_port)) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "password_exposed",
-                    .message = "A server can ask this controller for its clear password.",
-                    .hint =
-                        "When every node admits " CONTROLLER_ROLE
-                        " by scram-sha-256 over TLS, set postgres.channel_binding to require in " CONTROLLER_FILE
-                        "."));
+        plan_warn(setup,
+                  PROBLEM(.code = "password_exposed",
+                          .message = "A server can ask this controller for its clear password.",
+                          .hint = "When every node admits " CONTROLLER_ROLE " by scram-sha-256 over TLS, set "
+                                  "postgres.channel_binding to require in " CONTROLLER_FILE "."));
         return false;
     }
     plan_add(setup,

@@ -34,16 +34,15 @@ static void warn_of_roles(struct setup *setup, struct session *session)
 {
     const char *roles = session_run(session, EXPOSED_ROLES_SQL);
     if (*roles != '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "access_widened",
-                    .message = text_printf(
-                        "These privileged roles will be able to log in to PostgreSQL from %s with their password: %s.",
-                        setup->bundle.networks, printable(roles)),
-                    .detail = "They are superusers, replication roles, or members of such roles.",
-                    .hint = text_printf(
-                        "To prevent that, first add a line with the method \"reject\" for them to %s.",
-                        setup->host.hba_file)));
+        plan_warn(setup,
+                  PROBLEM(.code = "access_widened",
+                          .message = text_printf("These privileged roles will be able to log in "
+                                                 "to PostgreSQL from %s with their password: %s.",
+                                                 setup->bundle.networks, printable(roles)),
+                          .detail = "They are superusers, replication roles, or members of such roles.",
+                          .hint = text_printf(
+                              "To prevent that, first add a line with the method \"reject\" for them to %s.",
+                              setup->host.hba_file)));
     }
 }
 
@@ -51,12 +50,11 @@ static void warn_of_dormant_rules(struct setup *setup, struct session *session)
 {
     const char *rules = session_run(session, REMOTE_RULES_SQL);
     if (*rules != '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "access_widened",
-                    .message = text_printf(
-                        "PostgreSQL will listen on more addresses, so these rules of %s may admit more clients, superusers included: %s.",
-                        setup->host.hba_file, printable(rules))));
+        plan_warn(setup,
+                  PROBLEM(.code = "access_widened",
+                          .message = text_printf("PostgreSQL will listen on more addresses, so these rules "
+                                                 "of %s may admit more clients, superusers included: %s.",
+                                                 setup->host.hba_file, printable(rules))));
     }
 }
 
@@ -65,14 +63,13 @@ void exposure_warn(struct setup *setup)
     bool admits_all = *setup->bundle.client_method != '\0';
     for (char **network = text_split(setup->bundle.networks, ','); *network != NULL; network++) {
         if (!network_is_private(*network)) {
-            plan_warn(
-                setup,
-                PROBLEM(.code = "access_widened",
-                        .message = text_printf(
-                            "%s is a public subnet, and any host in it will be able to try the password of %s.",
-                            *network, admits_all ? "every role" : "pgregent's roles"),
-                        .hint =
-                            "If others share it, list only your hosts in \"pgregent init --network\", or use a firewall."));
+            plan_warn(setup, PROBLEM(.code = "access_widened",
+                                     .message = text_printf("%s is a public subnet, and any host in it "
+                                                            "will be able to try the password of %s.",
+                                                            *network,
+                                                            admits_all ? "every role" : "pgregent's roles"),
+                                     .hint = "If others share it, list only your hosts in "
+                                             "\"pgregent init --network\", or use a firewall."));
         }
     }
     if (setup->host.fate != DATA_KEPT) {

@@ -264,11 +264,9 @@ static bool plan_pooler(struct leave *leave)
             "RESTART PgBouncer with its own entries and users, and without the read pools NAME" READ_SUFFIX
             ".");
         if (json_object_size(changed) > 0 && leave->outcome != OUTCOME_ALONE) {
-            plan_warn(
-                setup,
-                PROBLEM(.code = "pooler_does_not_follow",
-                        .message =
-                            "PgBouncer's entries keep leading to the present primary, and follow no failover any more."));
+            plan_warn(setup, PROBLEM(.code = "pooler_does_not_follow",
+                                     .message = "PgBouncer's entries keep leading to the present "
+                                                "primary, and follow no failover any more."));
         }
     }
     return true;

@@ -243,9 +243,9 @@ static bool plan_access(struct leave *leave)
         plan_warn(
             &leave->setup,
             PROBLEM(.code = "clients_locked_out",
-                    .message = text_printf(
-                        "Clients from %s that only pgregent's line admits can no longer log in to PostgreSQL.",
-                        leave->setup.bundle.networks),
+                    .message = text_printf("Clients from %s that only pgregent's line "
+                                           "admits can no longer log in to PostgreSQL.",
+                                           leave->setup.bundle.networks),
                     .detail = "That includes your own PgBouncer on a host that has left.",
                     .hint = text_printf("First add lines for them to %s.", leave->setup.host.hba_file)));
     }

@@ -74,9 +74,9 @@ int pooler_survey(struct setup *setup, struct error *err)
             err, ERR_REFUSED,
             PROBLEM(.code = "pooler_unsupported",
                     .message = "the agent could not give PgBouncer its users and databases",
-                    .hint = text_printf(
-                        "Let PgBouncer run as %s, with a unix_socket_dir and without so_reuseport, " SKIP_HINT,
-                        setup->host.owner)));
+                    .hint = text_printf("Let PgBouncer run as %s, with a "
+                                        "unix_socket_dir and without so_reuseport, " SKIP_HINT,
+                                        setup->host.owner)));
     }
     return setup->host.pooler == POOLER_OWN ? takeover_survey(setup, ini, err) : ERR_OK;
 }

@@ -56,13 +56,11 @@ static bool plan_lists(struct setup *setup)
     }
     if (!units_guard_pooler(setup) ||
         (setup_has_done(setup, units_step.name) && strstr(file_text(AGENT_FILE), POOLER_SECTION) == NULL)) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "pooler_unguarded",
-                    .message =
-                        "The agent does not guard PgBouncer, so it cannot keep its users and databases, and the schema " LOOKUP_SCHEMA
-                        " stays.",
-                    .hint = "See docs/pgbouncer.md."));
+        plan_warn(setup,
+                  PROBLEM(.code = "pooler_unguarded",
+                          .message = "The agent does not guard PgBouncer, so it cannot "
+                                     "keep its users and databases, and the schema " LOOKUP_SCHEMA " stays.",
+                          .hint = "See docs/pgbouncer.md."));
         return false;
     }
     bool converts = pooler_is_of_old_release(setup);
@@ -78,21 +76,18 @@ static bool plan_lists(struct setup *setup)
               " is dropped from all databases."
             : "");
     if (*unlistable != '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "pool_name_unsupported",
-                    .message = text_printf("PgBouncer cannot list these databases: %.300s.", unlistable),
-                    .detail =
-                        "They get no read pool, and the entry * serves them, as it does templates and mistyped names."));
+        plan_warn(setup, PROBLEM(.code = "pool_name_unsupported",
+                                 .message = text_printf("PgBouncer cannot list these databases: %.300s.",
+                                                        unlistable),
+                                 .detail = "They get no read pool, and the entry * serves "
+                                           "them, as it does templates and mistyped names."));
     }
     if (*members != '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "clients_locked_out",
-                    .message = text_printf(
-                        "These members of superuser or replication roles will no longer pass PgBouncer: %.300s.",
-                        members),
-                    .detail = "They can connect to PostgreSQL's own port."));
+        plan_warn(setup, PROBLEM(.code = "clients_locked_out",
+                                 .message = text_printf("These members of superuser or replication "
+                                                        "roles will no longer pass PgBouncer: %.300s.",
+                                                        members),
+                                 .detail = "They can connect to PostgreSQL's own port."));
     }
     return true;
 }
@@ -114,7 +109,8 @@ static int await_lists(const struct setup *setup, struct error *err)
                 PROBLEM(.code = "pool_lists_stale",
                         .message = text_printf("the agent has not written the roles to %.100s", path),
                         .detail =
-                            "See \"journalctl -u pgregent-agent\". If this server is a standby that lags, run \"pgregent init\" or \"pgregent join\" on the primary's host first."));
+                            "See \"journalctl -u pgregent-agent\". If this server is a standby that lags, "
+                            "run \"pgregent init\" or \"pgregent join\" on the primary's host first."));
         }
     }
 }

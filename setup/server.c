@@ -206,14 +206,13 @@ int server_locate(struct setup *setup, int version, struct error *err)
         rv = use_plain_directory(setup, version, err);
     } else {
         const char *major = version == 0 ? "VERSION" : text_printf("%d", version);
-        rv = error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "server_not_found",
-                    .message = text_printf("found no PostgreSQL%s%s cluster in " DEBIAN_CONFIG,
-                                           version == 0 ? "" : " ", version == 0 ? "" : major),
-                    .hint = text_printf(
-                        "Install postgresql-%s, run \"pg_createcluster --start %s main\", or name a data directory with --data-dir.",
-                        major, major)));
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "server_not_found",
+                                  .message = text_printf("found no PostgreSQL%s%s cluster in " DEBIAN_CONFIG,
+                                                         version == 0 ? "" : " ", version == 0 ? "" : major),
+                                  .hint = text_printf("Install postgresql-%s, run \"pg_createcluster --start "
+                                                      "%s main\", or name a data directory with --data-dir.",
+                                                      major, major)));
     }
     setup->host.owner = setup->postgres.name;
     setup->host.service = setup->wishes.service != NULL ? setup->wishes.service : setup->host.service;
@@ -265,14 +264,14 @@ struct session session_open(const struct setup *setup, const char *database, str
     struct session session = {.conn = PQconnectdb(conninfo), .err = err};
     act_as(&root_account);
     if (PQstatus(session.conn) != CONNECTION_OK) {
-        session.code = error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "local_query_failed",
-                    .message = text_printf("could not log in to PostgreSQL: %.300s",
-                                           text_trim(PQerrorMessage(session.conn))),
-                    .hint = text_printf(
-                        "pgregent logs in over the Unix socket as %s. Set PGUSER or PGPASSWORD if it needs them.",
-                        setup->postgres.name)));
+        session.code =
+            error_report(err, ERR_REFUSED,
+                         PROBLEM(.code = "local_query_failed",
+                                 .message = text_printf("could not log in to PostgreSQL: %.300s",
+                                                        text_trim(PQerrorMessage(session.conn))),
+                                 .hint = text_printf("pgregent logs in over the Unix socket as %s. "
+                                                     "Set PGUSER or PGPASSWORD if it needs them.",
+                                                     setup->postgres.name)));
     }
     return session;
 }

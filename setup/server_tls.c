@@ -65,12 +65,11 @@ static bool outlasts_setup(const struct setup *setup, const char *path)
 static int check_given(const struct setup *setup, struct pair pair, struct error *err)
 {
     if (setup->bundle.verifies) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "server_certificate_unusable",
-                    .message =
-                        "the servers of this cluster have certificates from pgregent's CA, and accept no others",
-                    .hint = "Leave out --server-cert and --server-key."));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "server_certificate_unusable",
+                                    .message = "the servers of this cluster have certificates "
+                                               "from pgregent's CA, and accept no others",
+                                    .hint = "Leave out --server-cert and --server-key."));
     }
     if (!outlasts_setup(setup, pair.cert) || !outlasts_setup(setup, pair.key)) {
         return error_report(
@@ -85,12 +84,11 @@ static int check_given(const struct setup *setup, struct pair pair, struct error
     act_as(&root_account);
     return flaw == NULL
                ? ERR_OK
-               : error_report(
-                     err, ERR_REFUSED,
-                     PROBLEM(.code = "server_certificate_unusable", .message = flaw,
-                             .hint = text_printf(
-                                 "PostgreSQL needs a valid certificate that %s can read, and its key with that owner and mode 0600.",
-                                 setup->postgres.name)));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "server_certificate_unusable", .message = flaw,
+                                      .hint = text_printf("PostgreSQL needs a valid certificate that %s can "
+                                                          "read, and its key with that owner and mode 0600.",
+                                                          setup->postgres.name)));
 }
 
 static bool names_address(X509 *certificate, const char *address)
@@ -111,21 +109,18 @@ static void compare_with_primary(struct setup *setup, const char *path, PGconn *
     X509 *theirs = ssl == NULL ? NULL : SSL_get0_peer_certificate(ssl);
     if (own != NULL && theirs != NULL) {
         if (X509_NAME_cmp(X509_get_issuer_name(own), X509_get_issuer_name(theirs)) != 0) {
-            plan_warn(
-                setup,
-                PROBLEM(.code = "server_certificate_differs",
-                        .message =
-                            text_printf("The certificate %s has another issuer than the primary's.", path),
-                        .detail =
-                            "After a failover to this host, clients with sslmode=verify-ca or verify-full fail unless they trust both."));
+            plan_warn(setup,
+                      PROBLEM(.code = "server_certificate_differs",
+                              .message = text_printf(
+                                  "The certificate %s has another issuer than the primary's.", path),
+                              .detail = "After a failover to this host, clients with sslmode=verify-ca "
+                                        "or verify-full fail unless they trust both."));
         } else if (names_address(theirs, setup->primary_host) && !names_address(own, setup->bundle.address)) {
-            plan_warn(
-                setup,
-                PROBLEM(.code = "server_certificate_differs",
-                        .message =
-                            text_printf("The certificate %s does not name %s.", path, setup->bundle.address),
-                        .detail =
-                            "After a failover to this host, clients with sslmode=verify-full fail if they connect by address."));
+            plan_warn(setup, PROBLEM(.code = "server_certificate_differs",
+                                     .message = text_printf("The certificate %s does not name %s.", path,
+                                                            setup->bundle.address),
+                                     .detail = "After a failover to this host, clients with "
+                                               "sslmode=verify-full fail if they connect by address."));
         }
     }
     X509_free(own);
@@ -188,8 +183,8 @@ int server_tls_survey(struct setup *setup, PGconn *primary, struct error *err)
         plan_warn(
             setup,
             PROBLEM(.code = "server_certificate_differs",
-                    .message =
-                        "The cluster has a certificate of your own, but this server gets one from pgregent's CA.",
+                    .message = "The cluster has a certificate of your own, "
+                               "but this server gets one from pgregent's CA.",
                     .detail = "After a failover to it, clients with sslmode=verify-ca or verify-full fail.",
                     .hint = "Pass --server-cert and --server-key."));
     } else if (pair.cert != NULL && primary != NULL) {

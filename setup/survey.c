@@ -104,7 +104,9 @@ static void check_running_server(struct setup *setup, struct session *session)
                       .hint = "Pause and stop it first, as in docs/patroni.md."));
     refuse_if(
         session,
-        "NOT current_setting('fsync')::bool OR EXISTS (SELECT FROM (SELECT setting FROM pg_file_settings WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1) AS last WHERE lower(setting) NOT IN ('on', 'true', 'yes', '1', 'remote_apply'))",
+        "NOT current_setting('fsync')::bool OR EXISTS (SELECT FROM (SELECT setting FROM pg_file_settings"
+        " WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1) AS last"
+        " WHERE lower(setting) NOT IN ('on', 'true', 'yes', '1', 'remote_apply'))",
         PROBLEM(.code = "server_unsupported",
                 .message =
                     "fsync or synchronous_commit is not on, so a failover could lose acknowledged commits",
@@ -114,12 +116,12 @@ static void check_running_server(struct setup *setup, struct session *session)
         PROBLEM(.code = "server_unsupported",
                 .message = "allow_alter_system is off, so the controllers could not reconfigure this server",
                 .hint = "Turn it on and reload."));
-    refuse_if(
-        session,
-        "EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL) OR NOT EXISTS (SELECT FROM pg_file_settings WHERE applied)",
-        PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
-                .message = "PostgreSQL's configuration files have an error, so it would not restart",
-                .hint = "Look at the column \"error\" of pg_file_settings and pg_hba_file_rules."));
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL)"
+              " OR NOT EXISTS (SELECT FROM pg_file_settings WHERE applied)",
+              PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
+                      .message = "PostgreSQL's configuration files have an error, so it would not restart",
+                      .hint = "Look at the column \"error\" of pg_file_settings and pg_hba_file_rules."));
     refuse_if(
         session,
         "current_setting('server_version_num')::int < 140000 AND current_setting('restore_command') <> ''",
@@ -135,12 +137,10 @@ static void check_running_server(struct setup *setup, struct session *session)
         host->has_archive = *session_setting(session, "restore_command") != '\0';
     }
     if (*host->service == '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "unit_unverified",
-                    .message =
-                        "No systemd unit is known for PostgreSQL, so pgregent uses pg_ctl, and nothing starts it at boot.",
-                    .hint = "If it has a unit, name it with --service."));
+        plan_warn(setup, PROBLEM(.code = "unit_unverified",
+                                 .message = "No systemd unit is known for PostgreSQL, so pgregent "
+                                            "uses pg_ctl, and nothing starts it at boot.",
+                                 .hint = "If it has a unit, name it with --service."));
     }
 }
 
@@ -199,8 +199,8 @@ static void describe_cluster(struct setup *setup, struct session *session)
             PROBLEM(.code = "server_certificate_unverified",
                     .message = text_printf("The server keeps its certificate %s.",
                                            session_setting(session, "ssl_cert_file")),
-                    .detail =
-                        "pgregent encrypts its connections to the servers, but does not verify their certificates.",
+                    .detail = "pgregent encrypts its connections to the "
+                              "servers, but does not verify their certificates.",
                     .hint = "Give each other host one of yours, with \"pgregent join --server-cert\"."));
     }
     bundle->endpoints = host_and_port(bundle->address, API_PORT);
@@ -294,7 +294,8 @@ static int try_primary(const struct setup *setup, const char *ca_file, PGconn **
                     .hint =
                         network_covers(setup->bundle.networks, setup->bundle.address)
                             ? "Check that it is up, and that no firewall blocks its port."
-                            : "This host is outside the network of \"pgregent init\". Copy pgregent's lines in pg_hba.conf for this host's network, on every node, and reload."));
+                            : "This host is outside the network of \"pgregent init\". Copy pgregent's "
+                              "lines in pg_hba.conf for this host's network, on every node, and reload."));
     }
     return rv;
 }

@@ -121,21 +121,21 @@ void takeover_choose(struct setup *setup, const char *const *standbys, bool had_
         plan_warn(
             setup,
             PROBLEM(.code = "pooler_does_not_follow",
-                    .message = text_printf(
-                        "PgBouncer's entries %.200s keep leading to this host's server, as a balancer that checks port %d expects.",
-                        text_list_keys(local), HEALTH_PORT),
+                    .message = text_printf("PgBouncer's entries %.200s keep leading to this host's "
+                                           "server, as a balancer that checks port %d expects.",
+                                           text_list_keys(local), HEALTH_PORT),
                     .hint =
                         "If clients write through them without such a balancer, pass --pgbouncer-follows."));
     }
     if (is_one_of_several && (host->is_founder ? !host->keeps_local_pools : host->keeps_local_pools)) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "pooler_entries_redirected",
-                    .message =
-                        "The first host's PgBouncer follows the primary, so reads that a balancer sends there reach the primary even when that host is a standby.",
-                    .hint = host->is_founder
-                                ? "If each PgBouncer must lead to its own server, pass --no-pgbouncer."
-                                : ""));
+        plan_warn(setup,
+                  PROBLEM(.code = "pooler_entries_redirected",
+                          .message =
+                              "The first host's PgBouncer follows the primary, so reads that a balancer "
+                              "sends there reach the primary even when that host is a standby.",
+                          .hint = host->is_founder
+                                      ? "If each PgBouncer must lead to its own server, pass --no-pgbouncer."
+                                      : ""));
     }
 }
 
@@ -146,22 +146,20 @@ static int check_verification(const struct setup *setup, const char *ini, struct
 {
     const char *mode = json_text_at(ini_section(ini, "pgbouncer"), "server_tls_sslmode");
     if (setup->bundle.verifies && text_starts_with(mode, "verify-")) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "pooler_unsupported",
-                    .message = text_printf(
-                        "PgBouncer has server_tls_sslmode = %.20s, but the servers get certificates from pgregent's CA",
-                        mode),
-                    .hint = "Set it to require until this host is set up, " SKIP_HINT));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "pooler_unsupported",
+                                    .message = text_printf("PgBouncer has server_tls_sslmode = %.20s, but "
+                                                           "the servers get certificates from pgregent's CA",
+                                                           mode),
+                                    .hint = "Set it to require until this host is set up, " SKIP_HINT));
     }
     return strcmp(mode, "verify-full") != 0
                ? ERR_OK
-               : error_report(
-                     err, ERR_REFUSED,
-                     PROBLEM(.code = "pooler_unsupported",
-                             .message =
-                                 "PgBouncer has server_tls_sslmode = verify-full, but its entries would name the servers by their addresses",
-                             .hint = "Set it to verify-ca, " SKIP_HINT));
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "pooler_unsupported",
+                                      .message = "PgBouncer has server_tls_sslmode = verify-full, but "
+                                                 "its entries would name the servers by their addresses",
+                                      .hint = "Set it to verify-ca, " SKIP_HINT));
 }
 
 /* The hook logs in with a password from auth_file, over TCP if PgBouncer listens on an address. */
@@ -176,19 +174,17 @@ static int check_console(struct setup *setup, const char *ini, struct error *err
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "pooler_unsupported",
-                    .message = text_printf(
-                        "PgBouncer has %s = %.20s, so pgregent could not log in to its console with a password",
-                        needs_certificate ? "client_tls_sslmode" : "auth_type",
-                        needs_certificate ? mode : type),
+                    .message = text_printf("PgBouncer has %s = %.20s, so pgregent could "
+                                           "not log in to its console with a password",
+                                           needs_certificate ? "client_tls_sslmode" : "auth_type",
+                                           needs_certificate ? mode : type),
                     .hint = "Change that setting, " SKIP_HINT));
     }
     if (strcmp(type, "hba") == 0) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "pooler_login_failed",
-                    .message =
-                        "PgBouncer's auth_hba_file must admit the console's new user to the database pgbouncer, from this host and by scram-sha-256.",
-                    .detail = "Otherwise this command stops there, until you add that line."));
+        plan_warn(setup, PROBLEM(.code = "pooler_login_failed",
+                                 .message = "PgBouncer's auth_hba_file must admit the console's new user to "
+                                            "the database pgbouncer, from this host and by scram-sha-256.",
+                                 .detail = "Otherwise this command stops there, until you add that line."));
     }
     return ERR_OK;
 }
@@ -213,14 +209,12 @@ int takeover_survey(struct setup *setup, const char *ini, struct error *err)
     json_object_foreach(moved, name, value)
     {
         if (entry_is_read_pool(name, json_string_value(value))) {
-            plan_warn(
-                setup,
-                PROBLEM(.code = "pooler_entries_redirected",
-                        .message = text_printf(
-                            "PgBouncer's entry %.64s will lead to the standbys, because its name ends in " READ_SUFFIX
-                            ".",
-                            name),
-                        .hint = "If its clients write, rename it first."));
+            plan_warn(setup, PROBLEM(.code = "pooler_entries_redirected",
+                                     .message = text_printf(
+                                         "PgBouncer's entry %.64s will lead to "
+                                         "the standbys, because its name ends in " READ_SUFFIX ".",
+                                         name),
+                                     .hint = "If its clients write, rename it first."));
         }
         (void)find_destination(setup, json_text_at(entries, name), &source);
         if (source != NULL && setup->host.fate == DATA_KEPT) { /* Other data has no clients to keep. */

@@ -242,13 +242,11 @@ int takeover_check_logins(struct setup *setup, const char *ini, json_t *sources,
         }
     }
     if (json_object_size(it.admitted) > 0) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "access_widened",
-                    .message = text_printf(
-                        "pg_hba.conf has kept these roles from logging in through PgBouncer, but admits them from %s: %.300s.",
-                        setup->bundle.address, text_list_keys(it.admitted)),
-                    .hint = "To keep them out, first add a line that rejects them."));
+        plan_warn(setup, PROBLEM(.code = "access_widened",
+                                 .message = text_printf("pg_hba.conf has kept these roles from logging in "
+                                                        "through PgBouncer, but admits them from %s: %.300s.",
+                                                        setup->bundle.address, text_list_keys(it.admitted)),
+                                 .hint = "To keep them out, first add a line that rejects them."));
     }
     return rv;
 }

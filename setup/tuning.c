@@ -155,9 +155,9 @@ static void tune_wal_retention(struct setup *setup, struct session *session)
         plan_warn(
             setup,
             PROBLEM(.code = "slot_limit_conflict",
-                    .message = text_printf(
-                        "A replication slot retains %ld MB of WAL, so max_slot_wal_keep_size stays unlimited.",
-                        disk.retained_mb),
+                    .message = text_printf("A replication slot retains %ld MB of WAL, "
+                                           "so max_slot_wal_keep_size stays unlimited.",
+                                           disk.retained_mb),
                     .hint =
                         "Set it once that consumer has caught up; until then standbys may get no slots."));
         return;
@@ -165,13 +165,12 @@ static void tune_wal_retention(struct setup *setup, struct session *session)
     set(setup, "max_slot_wal_keep_size", retention_format(fitting.slot_mb));
     const char *slots = session_run(session, "SELECT string_agg(slot_name, ', ') FROM pg_replication_slots");
     if (*slots != '\0') {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "slot_limit_conflict",
-                    .message = text_printf(
-                        "max_slot_wal_keep_size = %s, half of the room on the disk, also invalidates these slots if they fall that far behind: %s.",
-                        retention_format(fitting.slot_mb), slots),
-                    .hint = "Set another limit first to keep it."));
+        plan_warn(setup, PROBLEM(.code = "slot_limit_conflict",
+                                 .message = text_printf(
+                                     "max_slot_wal_keep_size = %s, half of the room on the disk, "
+                                     "also invalidates these slots if they fall that far behind: %s.",
+                                     retention_format(fitting.slot_mb), slots),
+                                 .hint = "Set another limit first to keep it."));
     }
 }
 
@@ -183,15 +182,14 @@ static void warn_of_crowding(struct setup *setup, struct session *session)
                NULL, 10);
     if (consumers > 0 && json_object_get(setup->host.settings, "max_wal_senders") == NULL &&
         session_number(session, "max_wal_senders") < WAL_SENDERS_LEAST + consumers) {
-        plan_warn(
-            setup,
-            PROBLEM(.code = "too_few_wal_senders",
-                    .message =
-                        text_printf("Three nodes need up to %d WAL senders, and your logical slots %ld more.",
-                                    WAL_SENDERS_LEAST, consumers),
-                    .hint = text_printf(
-                        "Raise max_wal_senders to %ld on every node, standbys first, or a consumer may be refused.",
-                        WAL_SENDERS + consumers)));
+        plan_warn(setup,
+                  PROBLEM(.code = "too_few_wal_senders",
+                          .message = text_printf(
+                              "Three nodes need up to %d WAL senders, and your logical slots %ld more.",
+                              WAL_SENDERS_LEAST, consumers),
+                          .hint = text_printf("Raise max_wal_senders to %ld on every node, "
+                                              "standbys first, or a consumer may be refused.",
+                                              WAL_SENDERS + consumers)));
     }
 }
 

@@ -211,10 +211,10 @@ static void begin_update(const PGresult *result)
         }
     }
     if (n_skipped > pools.n_skipped) {
-        log_warning(
-            "pools.skipped",
-            "count=%u name=%s msg=\"PgBouncer cannot list the name of this role or database; see docs/pgbouncer.md\"",
-            n_skipped, skipped);
+        log_warning("pools.skipped",
+                    "count=%u name=%s msg=\"PgBouncer cannot list the name "
+                    "of this role or database; see docs/pgbouncer.md\"",
+                    n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
     (void)uv_queue_work(pools.agent->loop, &pools.update.work, update_files, on_updated);

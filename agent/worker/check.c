@@ -118,13 +118,11 @@ static void check_wal_room(struct job *job)
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         const char *value = server_show(job, limits[i], &program);
         if (value != NULL && strtol(value, NULL, 10) > room_mb) {
-            job_warn(
-                job,
-                PROBLEM(.code = "wal_limit_exceeds_disk",
-                        .message = TEXT(
-                            "%s is %s MB, but pg_wal has room for only %ld MB, so retained WAL could fill the disk",
-                            limits[i], value, room_mb),
-                        .hint = "Lower it, or enlarge the disk."));
+            job_warn(job, PROBLEM(.code = "wal_limit_exceeds_disk",
+                                  .message = TEXT("%s is %s MB, but pg_wal has room for only "
+                                                  "%ld MB, so retained WAL could fill the disk",
+                                                  limits[i], value, room_mb),
+                                  .hint = "Lower it, or enlarge the disk."));
         }
     }
 }

@@ -162,19 +162,16 @@ static bool has_old_data(const struct job *job)
 
 static _Noreturn void refuse_for_space(struct job *job, const struct copy *copy)
 {
-    job_refuse(
-        job,
-        PROBLEM(.code = "no_disk_space",
-                .message =
-                    PHRASE("not enough disk space for the clone (%s%llu MB free)",
-                           copy->needed_bytes == 0
-                               ? ""
-                               : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
-                           (unsigned long long)copy->free_bytes >> 20),
-                .hint =
-                    has_old_data(job)
-                        ? "Free some, or set clone.on_low_space: discard in agent.yaml. The old data was kept."
-                        : "Free some."));
+    job_refuse(job, PROBLEM(.code = "no_disk_space",
+                            .message = PHRASE(
+                                "not enough disk space for the clone (%s%llu MB free)",
+                                copy->needed_bytes == 0
+                                    ? ""
+                                    : TEXT("%llu MB needed, ", (unsigned long long)copy->needed_bytes >> 20),
+                                (unsigned long long)copy->free_bytes >> 20),
+                            .hint = has_old_data(job) ? "Free some, or set clone.on_low_space: discard "
+                                                        "in agent.yaml. The old data was kept."
+                                                      : "Free some."));
 }
 
 /* A backup that did not lead to a working standby would be restored again and again. */
