@@ -2,6 +2,9 @@
 #ifndef CLUSTER_REASONS_H
 #define CLUSTER_REASONS_H
 
+/* In the log of `pgregentd --bootstrap`, which an interrupted `init` runs again. raftlog/bootstrap.c gives it. */
+#define REASON_ALREADY_INITIALIZED "already_initialized"
+
 /* A finding of an agent's `check`, which bars a restart. It outranks the other warnings of the same answer. */
 #define REASON_SERVER_WOULD_NOT_START "server_would_not_start"
 

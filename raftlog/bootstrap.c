@@ -100,8 +100,11 @@ int bootstrap_open(const struct raftlog_options *options, struct store **ret_sto
     bool blank = ret_vote->term == 0;
     bool create = true;
     if (options->bootstrap && !blank) {
-        rv = error_set(err, ERR_REFUSED, "%s is already initialized: start pgregentd without --bootstrap",
-                       options->directory);
+        rv = error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "already_initialized",
+                    .message = PHRASE("%s is already initialized: start pgregentd without --bootstrap",
+                                      options->directory)));
     } else if (options->bootstrap) {
         ret_vote->id = 0;
         rv = found(options, ret_vote, ret_history, err);

@@ -1,6 +1,7 @@
 /* The steps that configure and start the agent and the controller, and this host's part of the specification. */
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "setup/console.h"
 #include "setup/install_paths.h"
 #include "setup/pooler_ini.h"
@@ -158,7 +159,7 @@ static int bootstrap(const struct account *user, struct error *err)
     rv = rv == ERR_OK
              ? account_run(user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--bootstrap"), &output, err)
              : rv;
-    return strstr(output, "is already initialized") != NULL ? ERR_OK : rv;
+    return strstr(output, " reason_code=" REASON_ALREADY_INITIALIZED " ") != NULL ? ERR_OK : rv;
 }
 
 static int run_controller_step(struct setup *setup, struct error *err)

@@ -90,6 +90,8 @@ def test_group_forms_with_a_company_ca_and_trusts_only_its_intermediate(director
             for option in ("--check-config", "--bootstrap"):
                 done = run(directory, "pgregentd", "--config", file, option)
                 assert done.returncode == 0, done.stderr
+            again = run(directory, "pgregentd", "--config", file, "--bootstrap")  # As after an interrupted `init`.
+            assert again.returncode == 1 and " reason_code=already_initialized " in again.stderr
             daemons.append(subprocess.Popen([PROGRAMS["pgregentd"], "--config", file]))
         # This needs an operator, a leader, and a link from the leader to another controller.
         wait_for(lambda: run(directory, "pgregent", "controller", "transfer").returncode == 0, "a transfer")

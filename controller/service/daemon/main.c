@@ -127,7 +127,8 @@ int main(int argc, char **argv)
     (void)uv_loop_init(&loop);
     watch_signals(&daemon, signals);
     if (daemon_start(&daemon, options.bootstrap != 0, options.recover != 0, &err) != ERR_OK) {
-        log_error("daemon.refused", "message=\"%s\" msg=\"the controller could not start\"", err.message);
+        log_error("daemon.refused", "reason_code=%s message=\"%s\" msg=\"the controller could not start\"",
+                  err.reason_code, err.message);
         _exit(daemon.clusters.is_outdated ? EXIT_REFUSED
                                           : 1); /* Nothing was done yet; the kernel closes what is open. */
     }
