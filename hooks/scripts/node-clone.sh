@@ -17,7 +17,18 @@ choose_place() { # LINK [LOCATION]
 # pg_basebackup makes the links last, so a run that was cut off may have left only the list of these directories. Once
 # the clone has been moved to its place, they are in use, and the list means nothing.
 remove_clone() {
-    [[ ! -e $node_beside/clone || ! -e $node_beside/places ]] || xargs -rd '\n' rm -rf <"$node_beside/places"
+    local place link
+    if [[ -e $node_beside/clone && -e $node_beside/places ]]; then
+        while IFS= read -r place; do
+            # A line that a crash cut short names a directory of others.
+            [[ ${place##*/} == pgregent-clone.* ]] || continue
+            # An operator who repaired the node by hand may have given the place to the present server.
+            for link in "$node_data"/pg_{wal,tblspc/*}; do
+                [[ ! $link -ef $place ]] || continue 2
+            done
+            rm -rf "$place"
+        done <"$node_beside/places"
+    fi
     rm -rf "$node_beside/clone" "$node_beside/places"
 }
 

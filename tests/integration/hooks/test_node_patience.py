@@ -9,7 +9,8 @@ import pytest
 
 from lab import postgres
 from lab.hosts import wait_for
-from node_ways import Connection, act, agent_only, both_in_ci, fixture_way, is_agent, prepare_agent  # noqa: F401
+from node_ways import (Connection, act, agent_only, both_in_ci, fixture_way, is_agent, prepare_agent,  # noqa: F401
+                       ssh_only, work_directory)
 from test_node import assert_follows, disks, diverge, link_programs, promote, replace, spread
 
 
@@ -179,3 +180,22 @@ def test_the_agent_tells_when_a_recovery_last_made_progress(servers, lab):
     (gates / segment).touch()
     wait_for(lambda: idle_s() < time.monotonic() - begin, "the agent has seen it move", every=0.1)
     wait_for(lambda: idle_s() > 0.5, "and wait again", every=0.1)
+
+
+@ssh_only
+def test_the_remains_of_a_clone_are_removed_and_nothing_else(servers):
+    pg1, pg2, _ = servers
+    spread(servers)
+    pg1.kill()
+    promote(pg2)
+    assert act(pg1, "reclone", 2, pg2) == 0
+    in_use, abandoned = (pg1.data / "pg_wal").resolve(), disks(pg1) / "a/pgregent-clone.unused"
+    kept = [in_use / "kept", disks(pg1) / "b/kept"]
+    for directory in abandoned, work_directory(pg1) / "clone", *kept:
+        directory.mkdir()
+        postgres.give(directory)
+    places = work_directory(pg1) / "places"
+    places.write_text(f"{abandoned}\n{in_use}\n{disks(pg1)}/b")  # A crash has cut the last line short.
+    postgres.give(places)
+    assert act(pg1, "reclone", 3, pg2) == 0
+    assert not abandoned.exists() and all(directory.exists() for directory in kept)
