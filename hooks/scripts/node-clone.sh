@@ -9,6 +9,8 @@ choose_place() { # LINK [LOCATION]
     [[ $place == /* ]] || place=$(readlink -m "$node_place/$1")
     place=${place%/pgregent-clone.*}
     [[ -w $place ]] || try_later "$PGREGENT_NODE_NAME cannot write to '$place': is its disk mounted?"
+    [[ $(readlink -m "$place")/ != "$(readlink -m "$node_data")"/* ]] || # It would be removed with the old data.
+        give_up "$PGREGENT_NODE_NAME: $1 leads to $place, which is inside the data directory. Move it out"
     place=$(mktemp -u "$place/pgregent-clone.XXXXXX")
     echo "$place" >>"$node_beside/places"
     sync "$node_beside/places"

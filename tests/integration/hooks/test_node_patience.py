@@ -199,3 +199,13 @@ def test_the_remains_of_a_clone_are_removed_and_nothing_else(servers):
     postgres.give(places)
     assert act(pg1, "reclone", 3, pg2) == 0
     assert not abandoned.exists() and all(directory.exists() for directory in kept)
+
+
+def test_a_clone_is_not_put_into_the_directory_that_it_replaces(servers, capsys):
+    pg1, pg2, _ = servers
+    pg1.kill()
+    promote(pg2)
+    (pg1.data / "pg_wal").rename(pg1.data / "wal")
+    (pg1.data / "pg_wal").symlink_to("wal")
+    assert act(pg1, "reclone", 2, pg2) == 2 and "inside the data directory" in capsys.readouterr().out
+    assert list((pg1.data / "pg_wal").glob("0*"))
