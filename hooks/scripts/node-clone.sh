@@ -36,7 +36,7 @@ remove_clone() {
 
 clone() {
     # shellcheck disable=SC2034 # identify_primary sets them.
-    local timeline position source place spaces oid location options=()
+    local timeline position source place spaces oid location options=() relations is_checked=true
     # What has lost its pg_control is no server any more, and needs no protection from us.
     [[ ! -e $node_place/global/pg_control ]] || identify_primary
     remove_clone
@@ -47,7 +47,8 @@ clone() {
         options=(--waldir "$place")
     fi
     set_source
-    require_data_on_primary || : # rewind.user is needed only for tablespaces.
+    relations=$(list_relations "$node_place")
+    require_data_on_primary || is_checked='' # rewind.user is needed only for tablespaces, or if the copy lacks some.
     spaces=$(ask_primary "$source" "SELECT oid, pg_tablespace_location(oid) FROM pg_tablespace
         WHERE pg_tablespace_location(oid) LIKE '/%'") || [[ -z $(ls "$node_place/pg_tblspc") ]] ||
         try_later "$PGREGENT_NODE_NAME cannot list the tablespaces of $PGREGENT_PRIMARY_NAME. Check rewind.user and pg_hba.conf"
@@ -59,6 +60,7 @@ clone() {
     with_password '' "$node_bin/pg_basebackup" --dbname "$(reach_primary application_name=pgregent_clone)" --no-password \
         --pgdata "$node_beside/clone" "${options[@]}" --checkpoint "${PGREGENT_CHECKPOINT:-fast}" --no-sync \
         --progress # Ends it when nobody listens any more.
+    (require_data_in_clone "$relations" "$is_checked") || { remove_clone; exit 1; }
     remove_future_prepared "$node_beside/clone" ||
         try_later "$PGREGENT_NODE_NAME: cannot read the checkpoint record of the base backup"
 }

@@ -22,10 +22,53 @@ list_data() {
         grep -x '[0-9A-Za-z_/]*' | paste -sd ,
 }
 
+# The first file of each relation in DIRECTORY.
+list_relations() { # DIRECTORY
+    (cd "$1" && find base/[0-9]* pg_tblspc/*/"PG_${node_version}_"*/[0-9]* -maxdepth 1 -type f 2>/dev/null) |
+        grep -xE '[0-9A-Za-z_/]*/[0-9]+' | sort || : # It may have none.
+}
+
+list_directories() { # FILES
+    sed -n 's|/[0-9]*$||p' <<<"$1" | sort -u
+}
+
+# Does COMMAND fail for a reason that, unlike a connection limit, will not pass?
+is_denied() { # OPTIONS COMMAND
+    [[ $(ask_primary "$1" "$2" 2>&1 >/dev/null) == *@(pg_hba.conf|password|authentication|permission denied|does not exist)* ]]
+}
+
+keep_data() { # WHAT
+    try_later "$PGREGENT_NODE_NAME keeps its data, because $PGREGENT_PRIMARY_NAME lacks $1. Mount or restore it there, or drop it"
+}
+
+wait_for_catalog() {
+    try_later "$PGREGENT_NODE_NAME keeps its data until rewind.user can ask $PGREGENT_PRIMARY_NAME whether missing files" \
+        "were dropped"
+}
+
+# Exits if the primary's catalog lists one of FILES, and fails if it cannot be asked. Only a database's own catalog knows
+# its relations, so those of a database that denies rewind.user are taken for dropped.
+require_dropped() { # FILES
+    local directory database login listed file
+    for directory in $(list_directories "$1"); do
+        database=$(ask_primary "$source" "SELECT datname FROM pg_database WHERE oid = ${directory##*/}
+            AND datallowconn AND datconnlimit <> -2 AND has_database_privilege(oid, 'CONNECT')") || return 1
+        [[ -n $database ]] || continue
+        login=${database//\\/\\\\}
+        login="$source dbname='${login//\'/\\\'}'"
+        # A base backup leaves out unlogged tables.
+        if ! listed=$(ask_primary "$login" "SELECT pg_relation_filepath(oid) FROM pg_class WHERE relpersistence = 'p'"); then
+            is_denied "$login" SELECT || return 1
+        elif file=$(grep -Fx -m 1 -f <(echo "$1") <<<"$listed"); then
+            keep_data "relation file $file of database \"$database\""
+        fi
+    done
+}
+
 # Fails if the primary cannot be asked. PostgreSQL runs without a tablespace that is not mounted, and its programs take
 # missing files for dropped ones.
 require_data_on_primary() {
-    local lacked
+    local lacked own theirs
     lacked=$(ask_primary "$source" "
         WITH missing AS (SELECT path FROM unnest('{$(list_data)}'::text[]) AS path, pg_stat_file(path, true)
                          WHERE size IS NULL)
@@ -35,8 +78,25 @@ require_data_on_primary() {
         WHERE datconnlimit <> -2 AND path LIKE
             CASE dattablespace WHEN 1663 THEN 'base/' ELSE 'pg_tblspc/' || dattablespace || '/%/' END || oid || '/%'
         LIMIT 1") || return 1
-    [[ -z $lacked ]] || try_later "$PGREGENT_NODE_NAME keeps its data, because $PGREGENT_PRIMARY_NAME lacks $lacked." \
-        "Mount or restore it there, or drop it"
+    [[ -z $lacked ]] || keep_data "$lacked"
+    own=$(list_relations "$node_place")
+    theirs=$(ask_primary "$source" "SELECT path || '/' || name
+        FROM unnest('{$(list_directories "$own" | paste -sd ,)}'::text[]) AS path, pg_ls_dir(path, true, false) AS name") ||
+        return 1
+    require_dropped "$(comm -23 <(echo "$own") <(sort <<<"$theirs"))"
+}
+
+# pg_basebackup reports no error for what the primary has lost meanwhile. RELATIONS are the node's from before the copy.
+require_data_in_clone() { # RELATIONS WAS_PRIMARY_CHECKED
+    local missing directory
+    missing=$(comm -23 <(echo "$1") <(list_relations "$node_beside/clone"))
+    if [[ -z $missing ]] || { require_data_on_primary && require_dropped "$missing"; } || [[ -n $2 ]]; then
+        return 0
+    fi
+    for directory in $(list_directories "$missing"); do
+        [[ -d $node_beside/clone/$directory ]] || wait_for_catalog
+    done
+    is_denied "$source" "SELECT pg_stat_file('base', true), pg_ls_dir('base', true, false)" || wait_for_catalog
 }
 
 # pg_rewind would find that out part-way, and leave unusable files. It does not fetch the ones that are left out here.

@@ -155,7 +155,7 @@ rewind() {
     ((node_version >= 16 || checkpoint == timeline)) ||
         try_later "$PGREGENT_NODE_NAME: waiting for $PGREGENT_PRIMARY_NAME to complete its first checkpoint as the primary"
     require_readable_primary
-    require_data_on_primary || try_later "$PGREGENT_NODE_NAME cannot list the databases of $PGREGENT_PRIMARY_NAME"
+    require_data_on_primary || wait_for_catalog
     [[ $(read_control "$node_data" 'Database cluster state') == 'shut down' ]] || finish_recovery
     local command=(with_password "$source" "$node_bin/pg_rewind" --source-server "$(reach_primary "$source")")
     # After its plan, a dry run only fetches the files. The closed pipe ends it.

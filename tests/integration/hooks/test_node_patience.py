@@ -113,12 +113,12 @@ def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers,
     with unmounted(disks(pg1) / "b"):
         waits("Mount its disk")
         assert not pg1.pids(), "an old primary that waits must not keep its clients"
-    if is_agent():
-        with away(pg2.data / pg2.value("SELECT pg_relation_filepath('in_a')")):
-            waits('pg2 lacks relation "in_a"', both)
-        pg2.sql("ALTER DATABASE other CONNECTION LIMIT 0")
-        with of_root(pg1.data / other / "99999", 0o644):
-            waits("whether missing files were dropped", both)
+    file = pg2.value("SELECT pg_relation_filepath('in_a')")
+    with away(pg2.data / file):
+        waits('pg2 lacks relation "in_a"' if is_agent() else f"pg2 lacks relation file {file}", both)
+    pg2.sql("ALTER DATABASE other CONNECTION LIMIT 0")
+    with of_root(pg1.data / other / "99999", 0o644):
+        waits("whether missing files were dropped", both)
     for statement in "DROP TABLE dropped, in_b", "DROP DATABASE other", "CHECKPOINT", "DROP TABLESPACE b":
         pg2.sql(statement)
     assert act(pg1, "rejoin", 2, pg2) == 0
@@ -209,3 +209,23 @@ def test_a_clone_is_not_put_into_the_directory_that_it_replaces(servers, capsys)
     (pg1.data / "pg_wal").symlink_to("wal")
     assert act(pg1, "reclone", 2, pg2) == 2 and "inside the data directory" in capsys.readouterr().out
     assert list((pg1.data / "pg_wal").glob("0*"))
+
+
+@ssh_only
+def test_ssh_node_installs_no_copy_that_lacks_data(servers, lab, waits):
+    pg1, pg2, _ = servers
+    name = "it's a\\b"
+    pg1.sql(f'CREATE DATABASE "{name}"')
+    directory = pg1.value("SELECT 'base/' || max(oid::int) FROM pg_database")
+    pg1.kill()
+    promote(pg2)
+    programs = link_programs(lab)
+    replace(programs, "pg_basebackup",
+            f'{postgres.program("pg_basebackup")} "$@" && rm -r {work_directory(pg1)}/clone/{directory}')
+    waits(f'of database "{name}"', ["reclone"], PGREGENT_NODE_BIN_DIR=programs)
+    waits("whether missing files were dropped", ["reclone"], PGREGENT_NODE_BIN_DIR=programs,
+          PGREGENT_REWIND_USER="nobody")
+    assert not (work_directory(pg1) / "clone").exists()
+    (pg1.data / directory / "99999").touch()  # As if the primary had dropped a table.
+    assert act(pg1, "reclone", 2, pg2, PGREGENT_REWIND_USER="nobody") == 0
+    assert_follows(pg1, pg2, 2)
