@@ -54,7 +54,7 @@ static bool are_named_texts(json_t *object)
     json_t *value;
     json_object_foreach(object, name, value)
     {
-        if (!json_is_string(value) || !islower((unsigned char)*name) || text_starts_with(name, "include") ||
+        if (!json_is_string(value) || !islower((unsigned char)*name) || starts_with(name, "include") ||
             name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_.-")] != '\0') {
             return false;
         }

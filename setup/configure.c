@@ -75,7 +75,7 @@ static bool refers_to_files(const char *rules)
 {
     for (char **line = text_split(rules, '\n'); *line != NULL; line++) {
         (*line)[strcspn(*line, "#")] = '\0';
-        if (text_starts_with(text_trim(*line), "include") || strstr(*line, " @") != NULL ||
+        if (starts_with(text_trim(*line), "include") || strstr(*line, " @") != NULL ||
             strstr(*line, "\t@") != NULL) {
             return true;
         }

@@ -41,9 +41,8 @@ static char **find_user_line(char **lines, const char *user)
     char **found = NULL;
     bool is_agents = false;
     for (; *lines != NULL; lines++) {
-        is_agents =
-            text_starts_with(*lines, USERS_BEGIN) || (is_agents && !text_starts_with(*lines, USERS_END));
-        if (!is_agents && text_starts_with(*lines, text_printf("\"%s\" \"", user))) {
+        is_agents = starts_with(*lines, USERS_BEGIN) || (is_agents && !starts_with(*lines, USERS_END));
+        if (!is_agents && starts_with(*lines, text_printf("\"%s\" \"", user))) {
             found = lines;
         }
     }

@@ -111,7 +111,7 @@ bool hba_has_option(const json_t *rule, const char *start)
 {
     const json_t *options = json_object_get(rule, "options");
     size_t i = 0;
-    while (i < json_array_size(options) && !text_starts_with(text_at(options, i), start)) {
+    while (i < json_array_size(options) && !starts_with(text_at(options, i), start)) {
         i++;
     }
     return i < json_array_size(options);

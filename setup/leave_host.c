@@ -173,7 +173,7 @@ static int run_services(struct leave *leave, struct error *err)
     (void)leave;
     for (char **name = list_directory(UNIT_DIR); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf(UNIT_DIR "/%s/pgregent.conf", *name), *text;
-        if (file_get(path, &text, NULL) == ERR_OK && text_starts_with(text, "# Written by pgregent")) {
+        if (file_get(path, &text, NULL) == ERR_OK && starts_with(text, "# Written by pgregent")) {
             rv = remove_file(path, err);
             (void)rmdir(path_parent(path));
         }
@@ -227,7 +227,7 @@ static int clear_home(const char *home, struct error *err)
     int rv = ERR_OK;
     for (char **name = list_directory(home); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf("%s/%s", home, *name);
-        if (!text_starts_with(*name, "left") && strcmp(*name, "lost+found") != 0 &&
+        if (!starts_with(*name, "left") && strcmp(*name, "lost+found") != 0 &&
             ((mkdir(target, 0700) != 0 && errno != EEXIST) ||
              rename(path, text_printf("%s/%s", target, *name)) != 0)) {
             rv = path_error(err, "move", path);

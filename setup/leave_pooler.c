@@ -50,11 +50,11 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
 {
     const char *certificate = json_string_value(json_object_get(settings, "client_tls_cert_file"));
     const char *ca = json_string_value(json_object_get(settings, "server_tls_ca_file"));
-    if (ca == NULL || text_starts_with(ca, ETC_DIR "/")) {
+    if (ca == NULL || starts_with(ca, ETC_DIR "/")) {
         (void)json_object_del(settings, "server_tls_ca_file");
         put(settings, "server_tls_sslmode", "prefer");
     }
-    if (certificate == NULL || !text_starts_with(certificate, ETC_DIR "/")) {
+    if (certificate == NULL || !starts_with(certificate, ETC_DIR "/")) {
         return ERR_OK;
     }
     put(settings, "client_tls_cert_file", STANDALONE ".crt");

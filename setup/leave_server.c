@@ -66,7 +66,7 @@ bool leave_knows_other_nodes(const struct leave *leave)
     act_as(&leave->setup.postgres);
     for (char **slot = list_directory(data_file(leave, "pg_replslot")); slot != NULL && *slot != NULL;
          slot++) {
-        knows |= text_starts_with(*slot, "pgregent_");
+        knows |= starts_with(*slot, "pgregent_");
     }
     act_as(&root_account);
     return knows;
@@ -159,7 +159,7 @@ static int undo_auto_file(const struct leave *leave, struct error *err)
 static bool is_usable(const struct leave *leave, const char *setting)
 {
     const char *path = file_setting(leave, setting);
-    return !text_starts_with(path, ETC_DIR "/") &&
+    return !starts_with(path, ETC_DIR "/") &&
            is_readable(leave, *path == '/' ? path : data_file(leave, path));
 }
 

@@ -53,7 +53,7 @@ static const char *md5_format(const char *role, const char *password)
 
 enum secret login_classify(const char *role, const char *held, const char *stored)
 {
-    bool is_md5 = text_starts_with(stored, "md5") && strlen(stored) == MD5_TEXT_LENGTH;
+    bool is_md5 = starts_with(stored, "md5") && strlen(stored) == MD5_TEXT_LENGTH;
     if (*held == '\0' || *stored == '\0') {
         return SECRET_NONE;
     }

@@ -50,7 +50,7 @@ const char *ini_setting(const char *text, const char *key, const char *fallback)
 bool ini_has_include(const char *text)
 {
     char **line = text_split(text, '\n');
-    while (*line != NULL && !text_starts_with(text_trim(*line), "%include")) {
+    while (*line != NULL && !starts_with(text_trim(*line), "%include")) {
         line++;
     }
     return *line != NULL;
@@ -153,7 +153,7 @@ const char *ini_restore(const char *text)
     text_begin(&restored);
     for (char **line = text_split(block_remove(block_remove(text, "settings"), "pools"), '\n'); *line != NULL;
          line++) {
-        text_add(&restored, "%s\n", *line + (text_starts_with(*line, REPLACED) ? strlen(REPLACED) : 0));
+        text_add(&restored, "%s\n", *line + (starts_with(*line, REPLACED) ? strlen(REPLACED) : 0));
     }
     return text_end(&restored);
 }

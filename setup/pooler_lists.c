@@ -158,7 +158,7 @@ static int remove_lookup(const struct setup *setup, struct error *err)
     struct text text;
     text_begin(&text);
     for (char **line = text_split(users, '\n'); *line != NULL; line++) {
-        if (!text_starts_with(*line, "\"" LOOKUP_ROLE "\" ")) {
+        if (!starts_with(*line, "\"" LOOKUP_ROLE "\" ")) {
             text_add(&text, "%s\n", *line);
         }
     }

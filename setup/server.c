@@ -182,8 +182,7 @@ int server_check_files(const struct setup *setup, struct error *err)
     const char *const paths[] = {host->config_file, host->hba_file, host->ident_file};
     int rv = ERR_OK;
     for (size_t i = 0; i < sizeof paths / sizeof paths[0] && rv == ERR_OK; i++) {
-        bool is_copied =
-            host->fate != DATA_KEPT && text_starts_with(paths[i], text_printf("%s/", host->data_dir));
+        bool is_copied = host->fate != DATA_KEPT && starts_with(paths[i], text_printf("%s/", host->data_dir));
         bool edits = host->fate != DATA_KEPT || paths[i] != host->ident_file;
         rv = is_copied ? ERR_OK : file_check_as(&setup->postgres, paths[i], edits, err);
     }
@@ -221,7 +220,7 @@ int server_locate(struct setup *setup, int version, struct error *err)
 
 bool server_find_successor(const struct setup *setup, struct setup *ret_setup)
 {
-    if (server_is_running(setup) || !text_starts_with(setup->host.config_file, DEBIAN_CONFIG "/")) {
+    if (server_is_running(setup) || !starts_with(setup->host.config_file, DEBIAN_CONFIG "/")) {
         return false;
     }
     const char *name = strrchr(path_parent(setup->host.config_file), '/') + 1;
@@ -280,7 +279,7 @@ static const char *find_log(const struct setup *setup)
 {
     const char *service = setup->host.service;
     return *service == '\0' ? text_printf("%s/server.log", setup->host.data_dir)
-           : text_starts_with(service, "postgresql@")
+           : starts_with(service, "postgresql@")
                ? text_printf("/var/log/postgresql/postgresql-%s.log", strchr(service, '@') + 1)
                : text_printf("\"journalctl -u %s\"", service);
 }

@@ -59,7 +59,7 @@ static const char *find_flaw(const struct setup *setup, struct pair pair)
 static bool outlasts_setup(const struct setup *setup, const char *path)
 {
     return setup->host.fate == DATA_KEPT ||
-           (*path == '/' && !text_starts_with(path, text_printf("%s/", setup->host.data_dir)));
+           (*path == '/' && !starts_with(path, text_printf("%s/", setup->host.data_dir)));
 }
 
 static int check_given(const struct setup *setup, struct pair pair, struct error *err)

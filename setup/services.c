@@ -64,7 +64,7 @@ static const char *agent_configuration(const struct setup *setup)
     text_add(&text, "health: {listen: %s, tls: false}\n", quote_yaml(host_and_port(any, HEALTH_PORT)));
     text_add(&text, "postgres:\n  data_dir: %s\n  bin_dir: %s\n", quote_yaml(host->data_dir),
              quote_yaml(host->bin_dir));
-    if (!text_starts_with(host->config_file, text_printf("%s/", host->data_dir))) {
+    if (!starts_with(host->config_file, text_printf("%s/", host->data_dir))) {
         text_add(&text, "  config_file: %s\n", quote_yaml(host->config_file));
     }
     if (*host->service != '\0') {

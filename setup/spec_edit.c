@@ -18,7 +18,7 @@ static char **find_items(char **lines, const char *list)
 
 static bool is_item(const char *line)
 {
-    return line != NULL && text_starts_with(line, ITEM);
+    return line != NULL && starts_with(line, ITEM);
 }
 
 static char **find_item(char **lines, const char *list, const char *name)
@@ -26,7 +26,7 @@ static char **find_item(char **lines, const char *list, const char *name)
     const char *plain = text_printf(ITEM "{name: %s,", name),
                *quoted = text_printf(ITEM "{name: \"%s\",", name);
     for (char **line = find_items(lines, list); is_item(*line); line++) {
-        if (text_starts_with(*line, plain) || text_starts_with(*line, quoted)) {
+        if (starts_with(*line, plain) || starts_with(*line, quoted)) {
             return line;
         }
     }

@@ -145,7 +145,7 @@ void takeover_choose(struct setup *setup, const char *const *standbys, bool had_
 static int check_verification(const struct setup *setup, const char *ini, struct error *err)
 {
     const char *mode = json_text_at(ini_section(ini, "pgbouncer"), "server_tls_sslmode");
-    if (setup->bundle.verifies && text_starts_with(mode, "verify-")) {
+    if (setup->bundle.verifies && starts_with(mode, "verify-")) {
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "pooler_unsupported",
                                     .message = text_printf("PgBouncer has server_tls_sslmode = %.20s, but "
@@ -168,8 +168,7 @@ static int check_console(struct setup *setup, const char *ini, struct error *err
     json_t *settings = ini_section(ini, "pgbouncer");
     const char *type = json_text_at(settings, "auth_type"),
                *mode = json_text_at(settings, "client_tls_sslmode");
-    bool needs_certificate =
-        text_starts_with(mode, "verify-") && *json_text_at(settings, "listen_addr") != '\0';
+    bool needs_certificate = starts_with(mode, "verify-") && *json_text_at(settings, "listen_addr") != '\0';
     if (needs_certificate || text_lists("cert,pam,ldap", type)) {
         return error_report(
             err, ERR_REFUSED,

@@ -104,11 +104,6 @@ char *text_trim(const char *text)
     return keep_memory(strndup(text, length));
 }
 
-bool text_starts_with(const char *text, const char *start)
-{
-    return strncmp(text, start, strlen(start)) == 0;
-}
-
 const char *text_replace(const char *text, const char *part, const char *replacement)
 {
     const char *found = strstr(text, part);
@@ -139,7 +134,7 @@ const char *text_list_keys(json_t *object)
 
 bool text_is_name(const char *text)
 {
-    return *text != '\0' && strlen(text) < NAME_SIZE && !text_starts_with(text, "pgregent") &&
+    return *text != '\0' && strlen(text) < NAME_SIZE && !starts_with(text, "pgregent") &&
            text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789_-")] == '\0';
 }
 

@@ -1,10 +1,13 @@
-/* Strings for a command that runs once. They live until the process ends, so callers never free them. */
+/* Strings for a command that runs once. They live until the process ends, so callers never free them.
+ * Unlike those of TEXT(), they have no limit, and a function can return them. */
 #ifndef SETUP_TEXT_H
 #define SETUP_TEXT_H
 
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdio.h>
+
+#include "base/text.h"
 
 char *text_printf(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Takes over what malloc() returned; NULL ends the process. */
@@ -27,7 +30,6 @@ char *text_end(struct text *text);
 /* The pieces between separators, ended by NULL. A separator at the end starts no piece. */
 char **text_split(const char *text, char separator);
 char *text_trim(const char *text);
-bool text_starts_with(const char *text, const char *start);
 /* With @replacement for the first @part, if it has one. */
 const char *text_replace(const char *text, const char *part, const char *replacement);
 /* Whether @word is an item of a comma-separated @list. */

@@ -25,7 +25,7 @@ bool setting_is_local(const char *name)
                       "ssl_key_file,primary_conninfo,primary_slot_name,promote_trigger_file,"
                       "recovery_min_apply_delay",
                       name) ||
-           text_starts_with(name, "recovery_target");
+           starts_with(name, "recovery_target");
 }
 
 static json_t *read_pairs(const char **pairs)
@@ -220,7 +220,7 @@ void tune_running_server(struct setup *setup, struct session *session)
 void tune_clone(struct setup *setup, struct session *session)
 {
     struct host *host = &setup->host;
-    bool has_own_files = !text_starts_with(host->config_file, text_printf("%s/", host->data_dir));
+    bool has_own_files = !starts_with(host->config_file, text_printf("%s/", host->data_dir));
     json_t *own = session != NULL && has_own_files ? portable_settings(session) : NULL, *value;
     const char *name;
     json_object_foreach(setup->bundle.settings, name, value)

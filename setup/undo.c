@@ -95,7 +95,7 @@ static bool is_own_setting(const char *line, const void *data)
 
 const char *undo_settings(const char *text, const json_t *written, bool is_copy)
 {
-    bool uses_our_certificate = text_starts_with(setting_find(text, "ssl_cert_file"), TLS_DIR "/");
+    bool uses_our_certificate = starts_with(setting_find(text, "ssl_cert_file"), TLS_DIR "/");
     return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy, uses_our_certificate});
 }
 
@@ -161,8 +161,8 @@ static bool is_own_rule(const char *line, const void *data)
 static bool is_client_rule(const char *line, const void *networks)
 {
     return is_own_rule(line, NULL) ||
-           (text_starts_with(line, "hostssl all all ") &&
-            text_lists("md5,scram-sha-256", field_of(line, 4)) && *field_of(line, 5) == '\0' &&
+           (starts_with(line, "hostssl all all ") && text_lists("md5,scram-sha-256", field_of(line, 4)) &&
+            *field_of(line, 5) == '\0' &&
             (*(const char *)networks == '\0' || text_lists(networks, field_of(line, 3))));
 }
 
@@ -254,7 +254,7 @@ const char *ini_assign(const char *text, const char *section, json_t *values)
     text_begin(&edited);
     for (char **line = text_split(text, '\n'); *line != NULL; line++) {
         const char *trimmed = text_trim(*line);
-        is_inside = *trimmed == '[' ? text_starts_with(trimmed, heading) : is_inside;
+        is_inside = *trimmed == '[' ? starts_with(trimmed, heading) : is_inside;
         key = json_object_iter_key(json_object_iter(ini_section(*line, "databases")));
         value = is_inside && key != NULL ? json_object_get(values, key) : NULL;
         if (value != NULL && !json_equal(value, json_object_get(present, key))) {

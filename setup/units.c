@@ -25,7 +25,7 @@ const char *unit_stop_commands(const char *unit_text)
         size_t length = strlen(text);
         if (continues) {
             commands = copies ? text_printf("%s%s\n", commands, *line) : commands;
-        } else if (text_starts_with(text, "# /")) {
+        } else if (starts_with(text, "# /")) {
             is_ours = strstr(text, ".d/" DROP_IN_NAME) != NULL;
         } else if (*text == '[') {
             is_service = strcmp(text, "[Service]") == 0;

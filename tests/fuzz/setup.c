@@ -53,7 +53,7 @@ static void check_ini(const char *text)
     }
     json_object_foreach(entries, name, value)
     {
-        assert(text_starts_with(entry_reroute(json_string_value(value), "h", 1), "host=h port=1"));
+        assert(starts_with(entry_reroute(json_string_value(value), "h", 1), "host=h port=1"));
     }
     json_t *missing = pools_missing(entries, (const char *const[]){"app", NULL}, NULL);
     json_object_foreach(missing, name, value)
@@ -96,7 +96,7 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
     assert(hba_find_missing(text, text) == NULL);
     assert(!scram_accepts(text_printf("SCRAM-SHA-256$1:%s", text), "secret"));
     const char *commands = unit_stop_commands(text), *guarded = controller_file_guard_hook(text);
-    assert(*commands == '\0' || text_starts_with(commands, "ExecStop="));
+    assert(*commands == '\0' || starts_with(commands, "ExecStop="));
     assert(strcmp(controller_file_guard_hook(guarded), guarded) == 0);
     keep_nothing();
 }
