@@ -2,7 +2,6 @@
 #include "agent/files.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -12,87 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/memory.h"
-
-/* --- Lists */
-
-void names_add(struct names *names, const char *name)
-{
-    char **list = realloc(names->list, (names->n + 2) * sizeof *list);
-    assert(list != NULL);
-    list[names->n++] = allocate_copy(name, strlen(name) + 1);
-    list[names->n] = NULL;
-    names->list = list;
-}
-
-bool names_have(const struct names *names, const char *name)
-{
-    for (size_t i = 0; i < names->n; i++) {
-        if (strcmp(names->list[i], name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void names_release(struct names *names)
-{
-    for (size_t i = 0; i < names->n; i++) {
-        free(names->list[i]);
-    }
-    free(names->list);
-    *names = (struct names){0};
-}
-
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
-
-bool directory_list(const char *directory, struct names *ret_names)
-{
-    *ret_names = (struct names){0};
-    DIR *stream = opendir(directory);
-    if (stream == NULL) {
-        return false;
-    }
-    const struct dirent *entry;
-    while (errno = 0, (entry = readdir(stream)) != NULL) {
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
-            names_add(ret_names, entry->d_name);
-        }
-    }
-    int error = errno;
-    (void)closedir(stream);
-    if (error != 0) {
-        names_release(ret_names);
-    } else if (ret_names->n > 0) {
-        qsort(ret_names->list, ret_names->n, sizeof *ret_names->list, compare_names);
-    }
-    errno = error;
-    return error == 0;
-}
-
 /* --- Paths */
-
-bool path_exists(const char *path)
-{
-    struct stat status;
-    return lstat(path, &status) == 0;
-}
-
-bool path_is_link(const char *path)
-{
-    struct stat status;
-    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
-}
-
-bool path_is_same(const char *a, const char *b)
-{
-    struct stat one, other;
-    return stat(a, &one) == 0 && stat(b, &other) == 0 && one.st_dev == other.st_dev &&
-           one.st_ino == other.st_ino;
-}
 
 char *path_normalize(char *path)
 {
@@ -126,16 +45,6 @@ bool link_read(const char *directory, const char *name, char ret_target[PATH_MAX
 }
 
 /* --- Reading and writing */
-
-static bool close_keeping_errno(int fd, bool is_good)
-{
-    int error = errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    errno = error;
-    return is_good;
-}
 
 long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t size)
 {
@@ -174,19 +83,6 @@ const char *last_lines(const char *text, unsigned n)
     return text + at;
 }
 
-static bool write_all(int fd, const char *text)
-{
-    for (size_t left = strlen(text); left > 0;) {
-        ssize_t written = write(fd, text, left);
-        if (written < 0) {
-            return false;
-        }
-        text += written;
-        left -= (size_t)written;
-    }
-    return true;
-}
-
 bool file_replace(const char *path, const char *text, bool is_durable)
 {
     struct stat old;
@@ -196,12 +92,6 @@ bool file_replace(const char *path, const char *text, bool is_durable)
                       write_all(fd, text) && (!is_durable || fsync(fd) == 0);
     return close_keeping_errno(fd, is_written) && rename(temporary, path) == 0 &&
            (!is_durable || path_sync(dirname(TEXT("%s", path))));
-}
-
-bool path_sync(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    return close_keeping_errno(fd, fd >= 0 && fsync(fd) == 0);
 }
 
 bool file_system_sync(const char *path)

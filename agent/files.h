@@ -1,4 +1,4 @@
-/* Blocking work on files and paths. A function that returns false has set errno. */
+/* Blocking work on the files of the user that the agent runs as. A function that returns false has set errno. */
 #ifndef AGENT_FILES_H
 #define AGENT_FILES_H
 
@@ -7,24 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/filesystem.h"
 #include "base/text.h"
-
-/* A list of strings that it owns. All zeroes is an empty one. */
-struct names {
-    size_t n;
-    char **list; /* Ends with NULL, unless n is 0. */
-};
-
-void names_add(struct names *names, const char *name);
-bool names_have(const struct names *names, const char *name);
-void names_release(struct names *names);
-
-/* The entries of @directory, sorted. After an error the list is empty. */
-bool directory_list(const char *directory, struct names *ret_names);
-
-bool path_exists(const char *path); /* A dangling link does. */
-bool path_is_link(const char *path);
-bool path_is_same(const char *a, const char *b); /* Both lead to one file. */
 
 /* Removes ".", ".." and repeated slashes from an absolute path, without following links. */
 char *path_normalize(char *path);
@@ -45,7 +29,6 @@ const char *last_lines(const char *text, unsigned n);
 /* Replaces the content in one step, and keeps the mode. With @is_durable it is on disk afterwards. */
 bool file_replace(const char *path, const char *text, bool is_durable);
 
-bool path_sync(const char *path);
 bool file_system_sync(const char *path); /* Much faster than syncing a data directory file by file. */
 
 /* Does not follow links. A path that does not exist is no error. */

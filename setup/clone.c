@@ -69,7 +69,7 @@ static int copy_aside(const struct setup *setup, struct error *err)
 {
     const char *draft = text_printf("%s.pgregent-new", setup->host.aside);
     int rv = ERR_OK;
-    if (!path_is_there(setup->host.aside)) {
+    if (!path_exists(setup->host.aside)) {
         rv = directory_make_for(&setup->postgres, draft, err);
         rv = rv == ERR_OK ? handle_entries(setup, draft, err) : rv;
         rv = rv == ERR_OK ? account_run(&setup->postgres, ARGUMENTS("sync", "-f", draft), NULL, err) : rv;
@@ -90,9 +90,9 @@ static int run_aside(struct setup *setup, struct error *err)
     bool stays =
         account_run(&setup->postgres, ARGUMENTS("mountpoint", "-q", host->data_dir), NULL, NULL) == ERR_OK ||
         readlink(host->data_dir, (char[1]){0}, 1) > 0;
-    return stays                        ? copy_aside(setup, err)
-           : path_is_there(host->aside) ? ERR_OK
-                                        : rename_directory(setup, host->data_dir, host->aside, err);
+    return stays                      ? copy_aside(setup, err)
+           : path_exists(host->aside) ? ERR_OK
+                                      : rename_directory(setup, host->data_dir, host->aside, err);
 }
 
 const struct step aside_step = {"aside", plan_aside, run_aside, false};
@@ -164,7 +164,7 @@ static bool plan_unpack(struct setup *setup)
 static int move_up(const struct setup *setup, const char *name, struct error *err)
 {
     const char *from = text_printf("%s/%s", staging_of(setup), name);
-    return !path_is_there(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
+    return !path_exists(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
                ? ERR_OK
                : path_error(err, "rename", from);
 }

@@ -25,7 +25,7 @@ static void remove_flat_directory(const char *path)
 static int make_ca(const char *directory, struct error *err)
 {
     const char *draft = text_printf("%s.pgregent-new", directory);
-    if (path_is_there(directory)) {
+    if (path_exists(directory)) {
         return ERR_OK;
     }
     remove_flat_directory(draft);

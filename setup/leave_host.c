@@ -28,7 +28,7 @@ static int load_from_traces(struct leave *leave, struct error *err)
     if (server_locate(setup, 0, NULL) == ERR_OK) {
         (void)file_get_as(&setup->postgres, setup->host.config_file, &text, NULL);
     }
-    if (strstr(text, "# BEGIN pgregent settings\n") == NULL && !path_is_there(LEAVE_FILE)) {
+    if (strstr(text, "# BEGIN pgregent settings\n") == NULL && !path_exists(LEAVE_FILE)) {
         return error_report(
             err, ERR_NOT_FOUND,
             PROBLEM(.code = "host_not_set_up",
@@ -78,7 +78,7 @@ int leave_load(struct leave *leave, bool *ret_is_begun, struct error *err)
 
 int leave_save(const struct leave *leave, struct error *err)
 {
-    int rv = path_is_there(ETC_DIR) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
+    int rv = path_exists(ETC_DIR) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
     return rv == ERR_OK ? file_put(LEAVE_FILE,
                                    text_printf("{\"outcome\": %d, \"pooler\": %d}\n", (int)leave->outcome,
                                                leave->setup.host.pooler),
@@ -91,7 +91,7 @@ int leave_copy_certificate(const struct leave *leave, const char *stem, struct e
     const struct account *postgres = &leave->setup.postgres;
     const char *source = TLS_DIR, *text;
     int rv = ERR_OK;
-    if (!path_is_there(TLS_DIR "/server.key")) { /* Clients that only require TLS accept any. */
+    if (!path_exists(TLS_DIR "/server.key")) { /* Clients that only require TLS accept any. */
         source = ETC_DIR "/replacement";
         rv = certificates_make_ca(source, NULL, err);
         rv = rv == ERR_OK ? certificates_issue(source, "server", NULL, TLS_ROLE_NONE, err) : rv;
@@ -192,7 +192,7 @@ const struct leave_step leave_services_step = {"services", plan_services, run_se
 static const char *free_name(const char *path)
 {
     const char *name = path;
-    for (int n = 2; path_is_there(name); n++) {
+    for (int n = 2; path_exists(name); n++) {
         name = text_printf("%s.%d", path, n);
     }
     return name;
@@ -206,7 +206,7 @@ static bool plan_files(struct leave *leave)
              "Move " ETC_DIR " to %s, and what is in " CONTROLLER_HOME " and " AGENT_HOME
              " to a directory \"left\" in each.",
              target);
-    if (leave->outcome != OUTCOME_ALONE && path_is_there(CA_DIR "/ca.key")) {
+    if (leave->outcome != OUTCOME_ALONE && path_exists(CA_DIR "/ca.key")) {
         plan_warn(setup, PROBLEM(.code = "ca_leaves", .message = "This host has the CA.",
                                  .hint = text_printf("No host can join until you move %s/ca to " CA_DIR
                                                      " on one that stays, and run \"pgregent invite\" there.",

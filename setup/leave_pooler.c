@@ -238,8 +238,8 @@ static int restart_with_users(const struct leave *leave, bool is_alone, struct e
 /* The routes are the first thing that set-up writes, and the last that this step removes. */
 static bool has_pooler(const struct leave *leave)
 {
-    return leave->setup.host.pooler != POOLER_NONE && path_is_there(path_parent(POOLER_ROUTES)) &&
-           path_is_there(POOLER_INI) && program_find("pgbouncer") != NULL;
+    return leave->setup.host.pooler != POOLER_NONE && path_exists(path_parent(POOLER_ROUTES)) &&
+           path_exists(POOLER_INI) && program_find("pgbouncer") != NULL;
 }
 
 static bool plan_pooler(struct leave *leave)
@@ -285,7 +285,7 @@ static int run_pooler(struct leave *leave, struct error *err)
     int rv = file_get(POOLER_INI, &ini, err);
     rv = rv != ERR_OK ? rv : is_alone ? write_standalone_ini(leave, ini, err) : restore_ini(leave, ini, err);
     rv = rv == ERR_OK ? restart_with_users(leave, is_alone, err) : rv;
-    if (rv == ERR_OK && path_is_there(POOLER_RULES) && strstr(file_text(POOLER_INI), POOLER_RULES) == NULL) {
+    if (rv == ERR_OK && path_exists(POOLER_RULES) && strstr(file_text(POOLER_INI), POOLER_RULES) == NULL) {
         rv = move_away(POOLER_RULES, ETC_DIR "/pgbouncer_hba.conf", err);
     }
     return rv == ERR_OK ? move_away(path_parent(POOLER_ROUTES), ETC_DIR "/pgbouncer", err) : rv;

@@ -78,7 +78,7 @@ int setup_save(const struct setup *setup, struct error *err)
     if (state == NULL) {
         return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
     }
-    int rv = path_is_there(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
+    int rv = path_exists(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
     return rv == ERR_OK
                ? file_put(STATE_FILE, keep_memory(json_dumps(state, JSON_INDENT(1))), 0, 0, 0600, err)
                : rv;

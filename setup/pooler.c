@@ -41,7 +41,7 @@ int pooler_survey(struct setup *setup, struct error *err)
     if (setup->wishes.skips_pooler || !setup->host.is_controller || *setup->bundle.client_method == '\0') {
         return ERR_OK;
     }
-    if (program_find("pgbouncer") == NULL || !path_is_there(POOLER_INI)) {
+    if (program_find("pgbouncer") == NULL || !path_exists(POOLER_INI)) {
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "program_missing", .message = "PgBouncer is not installed",
                                     .hint = "Install it, " SKIP_HINT));

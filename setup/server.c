@@ -39,13 +39,6 @@ static const char *process_file(const struct setup *setup, const char *name)
     return text_printf("/proc/%ld/%s", strtol(read_lock(setup, LOCK_PID), NULL, 10), name);
 }
 
-static bool is_same_file(const char *a, const char *b)
-{
-    struct stat first, second;
-    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
-           first.st_ino == second.st_ino;
-}
-
 bool server_has_data(const struct setup *setup)
 {
     act_as(path_is_fixed_by_root(setup->host.data_dir) ? &root_account : &setup->postgres);
@@ -57,7 +50,7 @@ bool server_has_data(const struct setup *setup)
 /* After a reboot, another process may have the pid. */
 bool server_is_running(const struct setup *setup)
 {
-    return is_same_file(process_file(setup, "cwd"), setup->host.data_dir);
+    return path_is_same(process_file(setup, "cwd"), setup->host.data_dir);
 }
 
 bool server_is_in_service(const struct setup *setup)
@@ -100,11 +93,11 @@ static bool consider_cluster(struct setup *setup, const char *version, const cha
     host->bin_dir = text_printf("/usr/lib/postgresql/%s/bin", version);
     host->service = text_printf("postgresql@%s-%s", version, name);
     const char *wanted = setup->wishes.data_dir;
-    return path_is_there(host->config_file) &&
+    return path_exists(host->config_file) &&
            account_owning(path_parent(host->config_file), &setup->postgres) &&
            (setup->postgres.uid != 0 || account_find("postgres", &setup->postgres)) &&
            server_ask_setting(setup, "data_directory", &host->data_dir, NULL) == ERR_OK &&
-           (wanted == NULL || strcmp(wanted, host->data_dir) == 0 || is_same_file(wanted, host->data_dir));
+           (wanted == NULL || strcmp(wanted, host->data_dir) == 0 || path_is_same(wanted, host->data_dir));
 }
 
 static unsigned find_debian_clusters(struct setup *setup, int version)
@@ -147,7 +140,7 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
     }
     if (server_is_running(setup) && readlink(process_file(setup, "exe"), program, sizeof program - 1) > 0) {
         host->bin_dir = path_parent(program);
-    } else if (!path_is_there(host->bin_dir)) {
+    } else if (!path_exists(host->bin_dir)) {
         host->bin_dir = text_printf("/usr/pgsql-%d/bin", version);
     }
     if (version != 0 && program_find(server_program(setup, "pg_basebackup")) == NULL) {

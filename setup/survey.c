@@ -30,7 +30,7 @@ int survey_is_bare(struct error *err)
     static const char *const paths[] = {CONTROLLER_FILE, AGENT_FILE, CONTROLLER_PASSFILE, CLI_FILE, TLS_DIR,
                                         CA_DIR,          RAFT_DIR};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (path_is_there(paths[i])) {
+        if (path_exists(paths[i])) {
             return error_report(
                 err, ERR_REFUSED,
                 PROBLEM(.code = "host_already_set_up",
@@ -39,7 +39,7 @@ int survey_is_bare(struct error *err)
                                 " and " RAFT_DIR " away."));
         }
     }
-    return path_is_there("/run/systemd/system")
+    return path_exists("/run/systemd/system")
                ? ERR_OK
                : error_report(err, ERR_REFUSED,
                               PROBLEM(.code = "host_unsupported", .message = "this host does not run systemd",
@@ -329,7 +329,7 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
         tune_clone(setup, &session);
     } else if (!is_related) {
         session.code = refuse_data(setup, "holds the data of another cluster", "", err);
-    } else if (path_is_there(LEFT_DIR) &&
+    } else if (path_exists(LEFT_DIR) &&
                session_holds(&session, "pg_is_in_recovery() AND current_setting('primary_conninfo') = ''")) {
         setup->host.fate = DATA_REPLACED; /* As `leave` has left it. */
         tune_clone(setup, NULL);
@@ -384,7 +384,7 @@ static int survey_data(struct setup *setup, struct error *err)
     }
     if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
         host->aside = text_printf("%s.before-pgregent", host->data_dir);
-        for (int n = 2; path_is_there(host->aside); n++) {
+        for (int n = 2; path_exists(host->aside); n++) {
             host->aside = text_printf("%s.before-pgregent.%d", host->data_dir, n);
         }
     }

@@ -1,7 +1,6 @@
 #define _GNU_SOURCE /* NOLINT: for memfd_create(). */
 #include "setup/system.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
@@ -131,12 +130,6 @@ const char *path_parent(const char *path)
     return dirname(text_printf("%s", path));
 }
 
-bool path_is_there(const char *path)
-{
-    struct stat status;
-    return lstat(path, &status) == 0;
-}
-
 int path_error(struct error *err, const char *verb, const char *path)
 {
     return error_set(err, ERR_IO, "could not %s %s: %s", verb, path, strerror(errno));
@@ -144,30 +137,20 @@ int path_error(struct error *err, const char *verb, const char *path)
 
 char **list_directory(const char *path)
 {
-    struct dirent **entries;
-    int n = scandir(path, &entries, NULL, alphasort), used = 0;
-    if (n < 0) {
+    struct names names;
+    if (!directory_list(path, &names)) {
         return NULL;
     }
-    char **names = keep_memory(calloc((size_t)n + 1, sizeof *names));
-    for (int i = 0; i < n; i++) {
-        if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0) {
-            names[used++] = text_printf("%s", entries[i]->d_name);
-        }
-        free(entries[i]);
+    for (size_t i = 0; i < names.n; i++) {
+        (void)keep_memory(names.list[i]);
     }
-    free(entries);
-    return names;
+    return keep_memory(names.n > 0 ? names.list : calloc(1, sizeof *names.list));
 }
 
+/* "/." makes sure that it is a directory: opening a pipe would block. */
 int directory_sync(const char *path, struct error *err)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rv = fd >= 0 && fsync(fd) == 0 ? ERR_OK : path_error(err, "sync", path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rv;
+    return path_sync(text_printf("%s/.", path)) ? ERR_OK : path_error(err, "sync", path);
 }
 
 /* A user other than root keeps what it cannot give away: it owns the directory, so that grants nothing. */
@@ -260,19 +243,6 @@ const char *file_text(const char *path)
     return text;
 }
 
-static bool write_all(int fd, const char *text)
-{
-    for (size_t left = strlen(text); left > 0;) {
-        ssize_t n = write(fd, text, left);
-        if (n <= 0) {
-            return false;
-        }
-        text += n;
-        left -= (size_t)n;
-    }
-    return true;
-}
-
 /* As the current user. */
 static int replace(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err)
 {
@@ -358,8 +328,7 @@ int file_edit_as(const struct account *user, const char *path, const char *text,
             rv = path_error(err, "read", path);
         } else {
             mode_t mode = status.st_mode & 0777;
-            rv = path_is_there(backup) ? ERR_OK
-                                       : replace(backup, old, status.st_uid, status.st_gid, mode, err);
+            rv = path_exists(backup) ? ERR_OK : replace(backup, old, status.st_uid, status.st_gid, mode, err);
             act_for(user, target);
             rv = rv == ERR_OK ? replace(target, text, status.st_uid, status.st_gid, mode, err) : rv;
         }

@@ -11,6 +11,7 @@
 #include <sys/types.h>
 
 #include "base/error.h"
+#include "base/filesystem.h"
 
 struct account {
     const char *name, *home;
@@ -34,7 +35,6 @@ void act_for(const struct account *user, const char *path);
 bool path_is_fixed_by_root(const char *path);
 
 const char *path_parent(const char *path);
-bool path_is_there(const char *path);
 /* The names in a directory, ended by NULL; NULL if it cannot be read. */
 char **list_directory(const char *path);
 int directory_make(const char *path, uid_t uid, gid_t gid, mode_t mode, struct error *err);
@@ -59,8 +59,6 @@ int file_edit_as(const struct account *user, const char *path, const char *text,
 int file_check_as(const struct account *user, const char *path, bool edits, struct error *err);
 /* A path under which this process alone can read @text; nothing reaches a disk. NULL on failure. */
 const char *file_in_memory(const char *text);
-
-#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 /* Runs a program with a clean environment and waits for it. It dies with this process. Its output goes to
  * @ret_output, which may be NULL, and its end into the error. */

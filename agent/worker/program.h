@@ -4,8 +4,6 @@
 
 #include "agent/worker/job.h"
 
-#define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
-
 enum { PROGRAM_STOPPED = -1 };
 
 struct program {

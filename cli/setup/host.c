@@ -203,7 +203,7 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
     int rv;
     if (is_token) {
         rv = fetch_bundle(cli, &token, &text, err);
-    } else if (cli->n_arguments == 1 && path_is_there(given)) {
+    } else if (cli->n_arguments == 1 && path_exists(given)) {
         char *content;
         size_t length;
         rv = file_read(given, &content, &length, err);
@@ -305,7 +305,7 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
     if (rv != ERR_OK) {
         return rv;
     }
-    if (path_is_there(LEAVE_FILE)) {
+    if (path_exists(LEAVE_FILE)) {
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "leave_unfinished",
                                     .message = "this host has not finished leaving",

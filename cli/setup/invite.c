@@ -208,7 +208,7 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
                                       path, owner.name),
                     .hint = "Write it to a directory of your own."));
     }
-    if (path_is_there(path)) {
+    if (path_exists(path)) {
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.message = PHRASE("%s exists", path), .hint = "Remove it, or name another file."));
@@ -234,7 +234,7 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
 {
     struct setup setup;
     json_t *answer = keep_json(json_pack("{s:b}", "revoked", 1));
-    if (!path_is_there(CA_DIR "/ca.key")) {
+    if (!path_exists(CA_DIR "/ca.key")) {
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
                                     .hint =

@@ -66,7 +66,7 @@ static void ask_controllers(struct cli *cli, struct leave *leave, struct survey 
     json_t *cluster;
     size_t i;
     *survey = (struct survey){0};
-    if (!leave->has_state || !path_is_there(TLS_DIR "/operator.key")) {
+    if (!leave->has_state || !path_exists(TLS_DIR "/operator.key")) {
         (void)error_set(&survey->trouble, ERR_UNKNOWN, "this host has no certificate for them");
         return;
     }
@@ -435,7 +435,7 @@ static void show_outcome(const struct leave *leave, size_t n_warned)
 
 static int report_nothing(const struct cli *cli, const struct error *why)
 {
-    if (path_is_there(AGENT_FILE) || path_is_there(CONTROLLER_FILE)) {
+    if (path_exists(AGENT_FILE) || path_exists(CONTROLLER_FILE)) {
         return complain_of(EXIT_REFUSED,
                            PROBLEM(why->reason_code, why->subject, why->message, why->detail,
                                    .hint = "To undo a set-up by hand, see docs/without-pgregent.md."));

@@ -74,7 +74,7 @@ static void test_chosen_path_gives_no_file_of_roots(void **state)
     assert_int_equal(file_edit_as(&user, at("roots/new"), "changed", NULL), ERR_IO);
     assert_string_equal(content("roots/secret"), "secret");
     assert_string_equal(content("roots/public"), "public");
-    assert_false(path_is_there(at("roots/new")) || path_is_there(at("roots/public.before-pgregent")));
+    assert_false(path_exists(at("roots/new")) || path_exists(at("roots/public.before-pgregent")));
 }
 
 static void test_link_of_the_user_leads_root_nowhere(void **state)

@@ -1,0 +1,86 @@
+#include "base/filesystem.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+bool directory_list(const char *directory, struct names *ret_names)
+{
+    *ret_names = (struct names){0};
+    DIR *stream = opendir(directory);
+    if (stream == NULL) {
+        return false;
+    }
+    const struct dirent *entry;
+    while (errno = 0, (entry = readdir(stream)) != NULL) {
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            names_add(ret_names, entry->d_name);
+        }
+    }
+    int error = errno;
+    (void)closedir(stream);
+    if (error != 0) {
+        names_release(ret_names);
+    } else if (ret_names->n > 0) {
+        qsort(ret_names->list, ret_names->n, sizeof *ret_names->list, compare_names);
+    }
+    errno = error;
+    return error == 0;
+}
+
+bool path_exists(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0;
+}
+
+bool path_is_link(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) == 0 && S_ISLNK(status.st_mode);
+}
+
+bool path_is_same(const char *a, const char *b)
+{
+    struct stat one, other;
+    return stat(a, &one) == 0 && stat(b, &other) == 0 && one.st_dev == other.st_dev &&
+           one.st_ino == other.st_ino;
+}
+
+bool path_sync(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    return close_keeping_errno(fd, fd >= 0 && fsync(fd) == 0);
+}
+
+bool write_all(int fd, const char *text)
+{
+    for (size_t left = strlen(text); left > 0;) {
+        ssize_t n = write(fd, text, left);
+        if (n <= 0) {
+            return false;
+        }
+        text += n;
+        left -= (size_t)n;
+    }
+    return true;
+}
+
+bool close_keeping_errno(int fd, bool is_good)
+{
+    int error = errno;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    errno = error;
+    return is_good;
+}
