@@ -8,5 +8,5 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'hba.c', 'login.c', 'server_tls.c', 'takeover_logins.c',
-  include_directories: root, dependencies: [net_dep, pq])
-setup_dep = declare_dependency(link_with: setup, dependencies: [net_dep, pq])
+  include_directories: root, dependencies: pg_dep)
+setup_dep = declare_dependency(link_with: setup, dependencies: pg_dep)

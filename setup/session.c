@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/pg_blocking.h"
 #include "setup/server.h"
 
 int session_close(struct session *session)
@@ -19,14 +20,12 @@ __attribute__((format(printf, 2, 0))) static const char **query(struct session *
     text_begin(&sql);
     (void)vfprintf(sql.stream, format, args);
     const char *statements = text_end(&sql);
-    PGresult *result = session->code == ERR_OK ? PQexec(session->conn, statements) : NULL;
-    if (session->code == ERR_OK && PQresultStatus(result) != PGRES_TUPLES_OK &&
-        PQresultStatus(result) != PGRES_COMMAND_OK) {
-        /* Only the primary message: the rest can quote the statement. */
-        const char *reason = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
-        session->code =
-            error_set(session->err, ERR_REJECTED, "PostgreSQL, in database %s: %s", PQdb(session->conn),
-                      reason != NULL ? reason : text_trim(PQerrorMessage(session->conn)));
+    struct error why;
+    PGresult *result =
+        session->code == ERR_OK ? pg_blocking_run(session->conn, statements, NULL, NULL, &why) : NULL;
+    if (session->code == ERR_OK && result == NULL) {
+        session->code = error_set(session->err, why.code, "PostgreSQL, in database %s: %s",
+                                  PQdb(session->conn), why.message);
     }
     const char **values = keep_memory(calloc((size_t)PQntuples(result) + 1, sizeof *values));
     for (int row = 0; row < PQntuples(result); row++) {

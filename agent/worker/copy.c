@@ -13,6 +13,7 @@
 #include "agent/worker/wal.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/pg_blocking.h"
 
 enum {
     LOOK_EVERY_MS = 1000,
@@ -171,7 +172,7 @@ static const char *find_cause(const char *output)
     }
     const char *server = error != NULL ? strstr(error, "ERROR: ") : NULL;
     return server != NULL  ? server
-           : error != NULL ? primary_skip_address(error + strlen("error: "))
+           : error != NULL ? pg_skip_address(error + strlen("error: "))
                            : last_lines(output, 1);
 }
 

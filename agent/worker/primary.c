@@ -1,7 +1,6 @@
 #include "agent/worker/primary.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +10,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
+#include "base/pg_blocking.h"
 
 /* What follows this in a primary_conninfo was never proven to work. */
 #define TRIAL_MARK " fallback_application_name='pgregent_trial'"
@@ -45,20 +45,15 @@ const char *login_format(const struct pg_conninfo *login, const char *name, char
     return pg_conninfo_get(login, "password");
 }
 
-static bool await_answer(PGconn *connection, uint64_t deadline_ms)
-{
-    uint64_t until = clock_now_ms() + ANSWER_MS;
-    while (PQconsumeInput(connection) == 1 && PQisBusy(connection) == 1 &&
-           (clock_now_ms() < until || (clock_now_ms() < deadline_ms && !job_is_abandoned()))) {
-        (void)poll(&(struct pollfd){.fd = PQsocket(connection), .events = POLLIN}, 1, 1000);
-    }
-    return PQisBusy(connection) == 0;
-}
+struct patience {
+    uint64_t least_ms, deadline_ms; /* clock_now_ms() */
+};
 
-const char *primary_skip_address(const char *message)
+static bool keeps_waiting(void *data)
 {
-    const char *cause = starts_with(message, "connection to server") ? strstr(message, " failed: ") : NULL;
-    return cause != NULL ? cause + strlen(" failed: ") : message;
+    const struct patience *patience = data;
+    return clock_now_ms() < patience->least_ms ||
+           (clock_now_ms() < patience->deadline_ms && !job_is_abandoned());
 }
 
 /* NULL: see primary->error. It gets ANSWER_MS even beyond @deadline_ms. @ret_version may be NULL. */
@@ -70,17 +65,11 @@ static PGresult *query(struct primary *primary, const struct pg_conninfo *login,
     PGconn *connection =
         PQconnectdbParams((const char *[]){"dbname", "password", "replication", NULL},
                           (const char *[]){text, password, is_replication ? "true" : NULL, NULL}, 1);
-    PGresult *result = PQstatus(connection) == CONNECTION_OK && PQsendQuery(connection, sql) == 1 &&
-                               await_answer(connection, deadline_ms)
-                           ? PQgetResult(connection)
-                           : NULL;
-    if (PQresultStatus(result) != PGRES_TUPLES_OK) {
-        const char *why = *PQerrorMessage(connection) != '\0'
-                              ? primary_skip_address(PQerrorMessage(connection))
-                              : "no answer";
-        (void)text_format(primary->error, sizeof primary->error, "%.*s", (int)strcspn(why, "\n"), why);
-        PQclear(result);
-        result = NULL;
+    struct patience patience = {clock_now_ms() + ANSWER_MS, deadline_ms};
+    struct error err;
+    PGresult *result = pg_blocking_run(connection, sql, keeps_waiting, &patience, &err);
+    if (result == NULL) {
+        (void)text_format(primary->error, sizeof primary->error, "%s", err.message);
     }
     if (ret_version != NULL) {
         *ret_version = PQserverVersion(connection);

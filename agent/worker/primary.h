@@ -43,9 +43,6 @@ char *primary_history(struct job *job, struct primary *primary);
  * on another one than the cluster's? */
 bool primary_has_other_timeline(const struct job *job, uint32_t timeline, uint64_t rule_number);
 
-/* An error of libpq without the address at its start, which would leave no room in a status line for the cause. */
-const char *primary_skip_address(const char *message);
-
 /* @login for a command line: without the password, which is returned or NULL. @name may be NULL. */
 const char *login_format(const struct pg_conninfo *login, const char *name,
                          char ret_text[CONNINFO_TEXT_SIZE]);

@@ -25,6 +25,7 @@
 #include "agent/worker/wal.h"
 #include "base/clock.h"
 #include "base/memory.h"
+#include "base/pg_blocking.h"
 
 #define NEEDS_CLONE ": it needs a clone"
 
@@ -268,7 +269,7 @@ static _Noreturn void wait_or_ask_for_clone(struct job *job, const char *output)
         job_ask_for_clone(job, "cannot be rewound, so it needs a clone: %s", last_lines(output, 2));
     }
     job_try_later(job, PROBLEM(.code = "rewind_failed",
-                               .message = TEXT("pg_rewind cannot begin: %s", primary_skip_address(error))));
+                               .message = TEXT("pg_rewind cannot begin: %s", pg_skip_address(error))));
 }
 
 /* A dry run, while the files are still in place. */
