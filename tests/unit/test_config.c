@@ -70,7 +70,7 @@ static void test_config_reads_hooks(void **state)
         load(LEAST "hooks:\n"
                    "  - name: pgbouncer\n"
                    "    command: /bin/true\n"
-                   "    events: [pause, switch]\n"
+                   "    events: [hold, pause, switch]\n"
                    "    run_on: every\n"
                    "    clusters: [main, other]\n"
                    "    retry: {initial: 1s}\n"
@@ -83,7 +83,7 @@ static void test_config_reads_hooks(void **state)
     assert_int_equal(config.n_hooks, 2);
     const struct hook_config *hook = &config.hooks[0];
     assert_string_equal(hook->command, "/bin/true");
-    assert_int_equal(hook->events, 1u << HOOK_PAUSE | 1u << HOOK_SWITCH);
+    assert_int_equal(hook->events, 1u << HOOK_HOLD | 1u << HOOK_PAUSE | 1u << HOOK_SWITCH);
     assert_int_equal(hook->run_on, RUN_ON_EVERY);
     assert_int_equal(hook->timeout_ms, 5000);
     assert_int_equal(hook->retry_initial_ms, 1000);
@@ -134,7 +134,7 @@ static void test_config_names_line_key_and_what_was_expected(void **state)
         {LEAST "hooks:\n  - {name: a, command: /bin/true}\n", ":8: hooks.events: missing, expected a list"},
         {LEAST "hooks:\n  - {name: a, command: /bin/true, events: [none]}\n",
          ":8: hooks.events: expected one of check, veto, fence, pause, resume, switch, replicas, demote, "
-         "start, rejoin, reclone, notify, not \"none\""},
+         "start, rejoin, reclone, notify, hold, not \"none\""},
         {LEAST "hooks:\n  - {name: a, command: /bin/true, events: [switch], env: {A: {b: c}}}\n",
          ":8: hooks.env: A: expected text, with its name less than 511 bytes"},
         {LEAST "hooks:\n  - {name: a, command: /bin/true, events: [switch]}\n"
