@@ -196,6 +196,7 @@ static void acknowledge(void *ctx)
 static bool take_request(void *self, const struct core *core, const struct request *request,
                          reconciler_reply_cb done, void *ctx)
 {
+    (void)core;
     if (request->kind != REQUEST_ACKNOWLEDGE_GAP) {
         return false;
     }

@@ -171,6 +171,7 @@ static void release_waiters(struct watch *watch, bool releases_all)
 static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
 {
     struct watch *watch = self;
+    (void)core;
     if (!watch->is_active) {
         done(ctx);
         return;
