@@ -309,23 +309,6 @@ void executor_check_in_epoch(struct executor *executor, const struct spec *spec,
     executor_enter(action);
 }
 
-nodeset recheck_nodes(const struct core *core)
-{
-    nodeset nodes = 0;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct node *node = &core->record.nodes[i];
-        struct node_status status;
-        if (node->spec.name[0] == '\0' || node->leaving) {
-            continue;
-        }
-        core_node_status(core, i, &status);
-        bool is_in_service =
-            i == core->record.primary || (!node->drained && !node->fenced && node->duty == DUTY_NONE);
-        nodes |= is_in_service && status.verdict == VERDICT_UP ? NODE_BIT(i) : 0;
-    }
-    return nodes;
-}
-
 static struct action *new_recheck(struct executor *executor, const struct core *core, routine run,
                                   uint64_t deadline_ms, executor_check_cb cb, void *data)
 {

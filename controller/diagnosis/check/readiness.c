@@ -99,6 +99,23 @@ static bool judge_quorum(const struct readiness_input *input, struct readiness *
 
 /* --- Nodes */
 
+nodeset recheck_nodes(const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node *node = &core->record.nodes[i];
+        struct node_status status;
+        if (node->spec.name[0] == '\0' || node->leaving) {
+            continue;
+        }
+        core_node_status(core, i, &status);
+        bool is_in_service =
+            i == core->record.primary || (!node->drained && !node->fenced && node->duty == DUTY_NONE);
+        nodes |= is_in_service && status.verdict == VERDICT_UP ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
 static nodeset node_of(const struct core *core, const struct finding *finding)
 {
     uint32_t node = record_find(&core->record, finding->node);
