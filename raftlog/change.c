@@ -9,6 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
+
+static const struct problem not_leader = {.code = "not_leader", .message = "not the leader"};
+
 static int submit(struct change *change, struct consensus *consensus, const struct group *group,
                   enum change_step step, struct error *err)
 {
@@ -17,9 +21,12 @@ static int submit(struct change *change, struct consensus *consensus, const stru
     int rv = consensus_submit(consensus, HISTORY_MEMBERS, bytes, length, &change->index, &change->term);
     free(bytes);
     if (rv != ERR_OK) {
-        return error_set(err, rv,
-                         rv == ERR_REFUSED ? "another membership change is not committed yet; try again"
-                                           : "not the leader");
+        return error_report(err, rv,
+                            rv == ERR_REFUSED
+                                ? PROBLEM(.code = REASON_REQUEST_RUNNING,
+                                          .message = "another membership change is not committed yet",
+                                          .hint = "Try again.")
+                                : not_leader);
     }
     change->step = step;
     return ERR_OK;
@@ -39,23 +46,30 @@ int change_add(struct change *change, struct consensus *consensus, const struct 
     struct consensus_state state;
     consensus_state(consensus, &state);
     if (!state.leader) {
-        return error_set(err, ERR_NOT_LEADER, "not the leader");
+        return error_report(err, ERR_NOT_LEADER, not_leader);
     }
     for (unsigned i = 0; i < group.n; i++) {
         const struct raftlog_member *other = &group.members[i].member;
         if (other->id != member->id && strcmp(other->name, member->name) == 0) {
-            return error_set(
+            return error_report(
                 err, ERR_REFUSED,
-                "%s is a member but has lost its data_dir: remove it first with \"pgregent controller remove %s\"",
-                member->name, member->name);
+                PROBLEM(.code = "name_in_use", .subject = member->name,
+                        .message = PHRASE("%s is a member but has lost its data_dir", member->name),
+                        .hint =
+                            PHRASE("Remove it first with \"pgregent controller remove %s\".", member->name)));
         }
     }
     if (known != NULL && known->voter) {
-        return error_set(err, ERR_REFUSED, "%s is already a member", member->name);
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "already_member", .subject = member->name,
+                                    .message = PHRASE("%s is already a member", member->name)));
     }
     if (group.n == RAFTLOG_MEMBERS_MAX) {
-        return error_set(err, ERR_REFUSED,
-                         "the group already has the maximum of %u members; remove one first", group.n);
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "limit_reached",
+                    .message = PHRASE("the group already has the maximum of %u members", group.n),
+                    .hint = "Remove one first."));
     }
     change->id = member->id;
     if (known != NULL) {
@@ -74,10 +88,12 @@ int change_remove(struct change *change, struct consensus *consensus, uint32_t i
     struct consensus_state state;
     consensus_state(consensus, &state);
     if (!state.leader) {
-        return error_set(err, ERR_NOT_LEADER, "not the leader");
+        return error_report(err, ERR_NOT_LEADER, not_leader);
     }
     if (group_find(now, id) == NULL) {
-        return error_set(err, ERR_REFUSED, "there is no such controller; see \"pgregent controller list\"");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "unknown_controller", .message = "there is no such controller",
+                                    .hint = "See \"pgregent controller list\"."));
     }
     unsigned voters = 0, answering = 0;
     for (unsigned i = 0; i < now->n; i++) {
@@ -89,16 +105,21 @@ int change_remove(struct change *change, struct consensus *consensus, uint32_t i
         }
     }
     if (answering <= voters / 2) { /* It would never be committed, and nothing after it either. */
-        return error_set(
+        return error_report(
             err, ERR_REFUSED,
-            "the group would lose its quorum: of the %u remaining controllers, only %u can be reached; start the others first",
-            voters, answering);
+            PROBLEM(.code = "quorum_at_risk",
+                    .message =
+                        PHRASE("the group would lose its quorum: of the %u remaining controllers, only %u "
+                               "can be reached",
+                               voters, answering),
+                    .hint = "Start the others first."));
     }
     /* libraft would let the last one lead in the very same term. */
     if (voters == 1 && id == state.leader_id) {
-        return error_set(
-            err, ERR_REFUSED,
-            "cannot remove the leader of two controllers; run \"pgregent controller transfer\" first");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "controller_is_leader",
+                                    .message = "cannot remove the leader of two controllers",
+                                    .hint = "Run \"pgregent controller transfer\" first."));
     }
     change->id = id;
     return submit(change, consensus, &group, CHANGE_REMOVING, err);
@@ -109,18 +130,23 @@ int change_transfer(struct change *change, struct consensus *consensus, uint32_t
     struct consensus_state state;
     consensus_state(consensus, &state);
     if (state.leader && id == 0) { /* To libraft that would be an error like a broken log. */
-        return error_set(err, ERR_REFUSED,
-                         "no other controller can take over now; see \"pgregent controller list\"");
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "no_successor",
+                                    .message = "no other controller can take over now",
+                                    .hint = "See \"pgregent controller list\"."));
     }
     if (state.leader && id == state.leader_id) {
-        return error_set(err, ERR_REFUSED, "that controller is already the leader");
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "controller_is_leader", .message = "that controller is already the leader"));
     }
     int rv = state.leader ? consensus_transfer(consensus, id) : ERR_NOT_LEADER;
     if (rv != ERR_OK) {
-        return error_set(err, rv,
-                         rv == ERR_REFUSED
-                             ? "that controller is not a voting member; see \"pgregent controller list\""
-                             : "not the leader");
+        return error_report(err, rv,
+                            rv == ERR_REFUSED ? PROBLEM(.code = "no_successor",
+                                                        .message = "that controller is not a voting member",
+                                                        .hint = "See \"pgregent controller list\".")
+                                              : not_leader);
     }
     consensus_state(consensus, &state);
     *change =
@@ -134,8 +160,10 @@ static bool transfer_has_ended(const struct change *change, const struct consens
 {
     if (state->term == change->term && state->leader) {
         if (!state->transferring) {
-            (void)error_set(ret_error, ERR_TIMEOUT,
-                            "the other controller did not take over in time; check that it is running");
+            (void)error_report(ret_error, ERR_TIMEOUT,
+                               PROBLEM(.code = "no_successor",
+                                       .message = "the other controller did not take over in time",
+                                       .hint = "Check that it is running."));
         }
         return !state->transferring;
     }
@@ -143,16 +171,19 @@ static bool transfer_has_ended(const struct change *change, const struct consens
         return true;
     }
     if (state->leader_id != change->id && state->leader_id != 0) {
-        (void)error_set(ret_error, ERR_UNKNOWN,
-                        "a different controller was elected; see \"pgregent controller list\"");
+        (void)error_report(ret_error, ERR_UNKNOWN,
+                           PROBLEM(.code = "leader_changed", .message = "a different controller was elected",
+                                   .hint = "See \"pgregent controller list\"."));
         return true;
     }
     if (consensus_awaits_successor(consensus)) {
         return false;
     }
-    (void)error_set(ret_error, ERR_UNKNOWN,
-                    "this controller gave up leadership, but has not heard from a successor; see \"pgregent "
-                    "controller list\"");
+    (void)error_report(
+        ret_error, ERR_UNKNOWN,
+        PROBLEM(.code = "leader_changed",
+                .message = "this controller gave up leadership, but has not heard from a successor",
+                .hint = "See \"pgregent controller list\"."));
     return true;
 }
 
@@ -191,9 +222,10 @@ bool change_tick(struct change *change, struct consensus *consensus, struct erro
                 }
                 break;
             case CATCH_UP_FAILED:
-                (void)error_set(
-                    ret_error, ERR_TIMEOUT,
-                    "the new controller did not catch up with the Raft log; check its log, then add it again");
+                (void)error_report(ret_error, ERR_TIMEOUT,
+                                   PROBLEM(.code = "controller_behind",
+                                           .message = "the new controller did not catch up with the Raft log",
+                                           .hint = "Check its log, then add it again."));
                 break;
             }
             change->step = CHANGE_NONE;
@@ -218,8 +250,8 @@ bool change_tick(struct change *change, struct consensus *consensus, struct erro
         return false;
     }
     change->step = CHANGE_NONE;
-    (void)error_set(
-        ret_error, ERR_UNKNOWN,
-        "the leader changed during the operation; check the outcome with \"pgregent controller list\"");
+    (void)error_report(ret_error, ERR_UNKNOWN,
+                       PROBLEM(.code = "leader_changed", .message = "the leader changed during the operation",
+                               .hint = "Check the outcome with \"pgregent controller list\"."));
     return true;
 }
