@@ -31,6 +31,8 @@
 #define REASON_SWITCHOVER_BLOCKED "switchover_blocked"
 /* No subject. */
 #define REASON_CLUSTER_PAUSED "cluster_paused"
+/* A step that has failed without a code of its own, as after an error from PostgreSQL. */
+#define REASON_STEP_FAILED "step_failed"
 
 /* --- Why a controller does not see a node as up. */
 

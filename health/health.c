@@ -208,13 +208,14 @@ static void judge(struct watched *node, bool answered)
     if (verdict != observation->verdict) {
         /* Most suspicions end within seconds, in one verdict or the other. */
         bool is_passing = verdict == VERDICT_SUSPECT && observation->verdict != VERDICT_UNKNOWN;
-        log_line(is_passing              ? LOG_LEVEL_DEBUG
-                 : verdict == VERDICT_UP ? LOG_LEVEL_INFO
-                                         : LOG_LEVEL_WARNING,
-                 "node.verdict",
-                 "cluster=%s node=%s verdict=%s message=\"%s\" msg=\"this controller sees %s as %s\"",
-                 observation->cluster, observation->node, verdict_names[verdict], observation->message,
-                 observation->node, verdict_names[verdict]);
+        log_line(
+            is_passing              ? LOG_LEVEL_DEBUG
+            : verdict == VERDICT_UP ? LOG_LEVEL_INFO
+                                    : LOG_LEVEL_WARNING,
+            "node.verdict",
+            "cluster=%s node=%s verdict=%s reason_code=%s message=\"%s\" msg=\"this controller sees %s as %s\"",
+            observation->cluster, observation->node, verdict_names[verdict], *code == '\0' ? "-" : code,
+            observation->message, observation->node, verdict_names[verdict]);
         observation->verdict = verdict;
         raise_alert(node->cluster);
         answered = true;

@@ -175,6 +175,9 @@ struct result {
     struct kept_problem problem;                         /* The parts of that text, if it has a code. */
 };
 
+/* The reason code of a @result that has failed. */
+const char *result_code(const struct result *result);
+
 enum { FREEZE_QUICK_MS = 3000 };
 
 /* How well a standby could take part in a recovery (controller/fitness). It guides choices, and no proof rests on it.

@@ -128,6 +128,11 @@ const struct task *task_hooks(struct core *core, struct commands *out, enum hook
     return &core->hooks[event];
 }
 
+const char *result_code(const struct result *result)
+{
+    return result->problem.code[0] != '\0' ? result->problem.code : REASON_STEP_FAILED;
+}
+
 /* A task that keeps failing keeps its slot. */
 static void keep_failure(struct core *core, struct task *task, const struct kept_problem *problem)
 {
@@ -153,8 +158,7 @@ struct problem core_task_failure(const struct core *core, const struct task *tas
     if (task->failure_slot != 0 && core->failures[task->failure_slot - 1].task == number) {
         failure = problem_borrow(&core->failures[task->failure_slot - 1].problem);
     } else {
-        failure =
-            PROBLEM(.code = "step_failed", .subject = "", .message = task->text, .detail = "", .hint = "");
+        failure.code = REASON_STEP_FAILED;
     }
     if (failure.subject[0] == '\0' && node < NODES_MAX) {
         failure.subject = view_name(core, node);

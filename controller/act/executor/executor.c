@@ -179,9 +179,11 @@ static void conclude_attendance(struct action *action, int code)
     /* Whoever needs the session tries again, and says what is wrong. But that a server obeys more than this
      * record knows should not wait for the next failover. */
     if (code == ERR_DEPOSED) {
-        log_warning("command.failed", "cluster=%s node=%s error=%s message=\"%s\" msg=\"cannot manage %s: %s\"",
+        log_warning("command.failed",
+                    "cluster=%s node=%s error=%s reason_code=%s message=\"%s\" msg=\"cannot manage %s: %s\"",
                     action->record.settings.cluster, action->spec->name, error_name(code),
-                    action->result.text, action->spec->name, action->result.text);
+                    result_code(&action->result), action->result.text, action->spec->name,
+                    action->result.text);
     }
     executor_leave(action);
 }

@@ -70,8 +70,8 @@ static void on_command_done(void *data, const char *cluster, uint64_t id, int co
         !daemon->membership.is_leader) { /* The leader's story has the others. */
         log_warning(
             "command.failed",
-            "cluster=%s id=%llu error=%s message=\"%s\" msg=\"a hook or command failed on this controller\"",
-            cluster, (unsigned long long)id, error_name(code), result->text);
+            "cluster=%s id=%llu error=%s reason_code=%s message=\"%s\" msg=\"a hook or command failed on this controller\"",
+            cluster, (unsigned long long)id, error_name(code), result_code(result), result->text);
     }
     if (!everywhere_done(daemon->everywhere, cluster, id, code, result) && core != NULL) {
         clusters_feed(&daemon->clusters, core,

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/units.h"
+#include "cluster/reasons.h"
 
 enum {
     /* An older entry is being replayed after a restart, and is not news. */
@@ -53,6 +54,21 @@ tell(const struct core *core, enum log_level level, const char *event, uint32_t 
         log_line(level, event, "cluster=%s node=%s msg=\"%s\"", core->cluster, name_of(core, node), sentence);
     } else {
         log_line(level, event, "cluster=%s msg=\"%s\"", core->cluster, sentence);
+    }
+}
+
+/* The same for a problem, whose message is the sentence. */
+static void warn(const struct core *core, const char *event, uint32_t node, struct problem problem)
+{
+    char sentence[SENTENCE_SIZE];
+    const char *subject = problem.subject == NULL || *problem.subject == '\0' ? "-" : problem.subject;
+    (void)problem_join(problem, sentence, sizeof sentence);
+    if (node < NODES_MAX) {
+        log_warning(event, "cluster=%s node=%s reason_code=%s subject=%s msg=\"%s\"", core->cluster,
+                    name_of(core, node), problem.code, subject, sentence);
+    } else {
+        log_warning(event, "cluster=%s reason_code=%s subject=%s msg=\"%s\"", core->cluster, problem.code,
+                    subject, sentence);
     }
 }
 
@@ -227,15 +243,19 @@ static void tell_rule(struct story *story, const struct core *core, const struct
                        "too few synchronous standbys are available (missing: %s) and on_shortage is degrade",
                        missing == 0 ? "none" : names_of(core, missing, names));
     }
+    const char *primary = name_of(core, entry->rule.primary);
     story->is_degraded = acks < wanted;
     if (acks == 0) {
-        tell(core, LOG_LEVEL_WARNING, "replication.degraded", entry->rule.primary,
-             "commits on %s now count as asynchronous, so a failover could lose them: %s",
-             name_of(core, entry->rule.primary), why);
+        warn(core, "replication.degraded", entry->rule.primary,
+             PROBLEM(.code = "replication_asynchronous", .subject = primary,
+                     .message =
+                         TEXT("commits on %s now count as asynchronous, so a failover could lose them: %s",
+                              primary, why)));
     } else if (acks < wanted) {
-        tell(core, LOG_LEVEL_WARNING, "replication.degraded", entry->rule.primary,
-             "commits on %s now wait for only %u of the %u required standbys: %s",
-             name_of(core, entry->rule.primary), acks, wanted, why);
+        warn(core, "replication.degraded", entry->rule.primary,
+             PROBLEM(.code = "replication_degraded", .subject = primary,
+                     .message = TEXT("commits on %s now wait for only %u of the %u required standbys: %s",
+                                     primary, acks, wanted, why)));
     }
 }
 
@@ -275,9 +295,11 @@ static void tell_duty(struct story *story, const struct core *core, const struct
     const enum hook_event repair = story->repairs[node];
     if (entry->duty != DUTY_NONE) {
         bool is_clone = entry->duty == DUTY_RECLONE;
-        tell(core, LOG_LEVEL_WARNING, is_clone ? "clone.needed" : "rewind.needed", node, "%s must be %s: %s",
-             name_of(core, node), is_clone ? "re-cloned" : "rewound",
-             entry->text[0] != '\0' ? entry->text : "an operator asked for it");
+        warn(core, is_clone ? "clone.needed" : "rewind.needed", node,
+             PROBLEM(.code = "repair_needed", .subject = name_of(core, node),
+                     .message =
+                         PHRASE("%s must be %s: %s", name_of(core, node), is_clone ? "re-cloned" : "rewound",
+                                entry->text[0] != '\0' ? entry->text : "an operator asked for it")));
     } else if (repair == HOOK_NONE || story->tasks[COMMAND_REJOIN][node].has_failed) {
         tell(core, LOG_LEVEL_INFO, "standby.rejoined", node, "%s has rejoined as a standby",
              name_of(core, node));
@@ -414,8 +436,9 @@ static void tell_result(struct story_task *task, const struct core *core, const 
     bool is_news = !is_expected && (task->warned_ms == 0 || core->now_ms - task->warned_ms >= REPEAT_MS);
     task->warned_ms = is_news ? core->now_ms : task->warned_ms;
     log_line(is_news ? LOG_LEVEL_WARNING : LOG_LEVEL_DEBUG, "command.failed",
-             "cluster=%s id=%llu error=%s message=\"%s\" msg=\"could not %s %s\"", core->cluster,
-             (unsigned long long)event->id, error_name(event->code), event->result->text, action, object);
+             "cluster=%s id=%llu error=%s reason_code=%s message=\"%s\" msg=\"could not %s %s\"",
+             core->cluster, (unsigned long long)event->id, error_name(event->code),
+             result_code(event->result), event->result->text, action, object);
 }
 
 static void tell_switched(const struct core *core, const struct result *result)
@@ -485,8 +508,10 @@ static void watch_standbys(struct story *story, const struct core *core)
                  node->spec.name, name_of(core, record_acting_primary(record)));
         } else if (!was_down && is_down(core, i)) {
             story->down |= NODE_BIT(i);
-            tell(core, LOG_LEVEL_WARNING, "standby.down", i, "standby %s is %s; check PostgreSQL on %s",
-                 node->spec.name, verdict_names[status.verdict], node->spec.host);
+            warn(core, "standby.down", i,
+                 PROBLEM(.code = "standby_down", .subject = node->spec.name,
+                         .message = PHRASE("standby %s is %s; check PostgreSQL on %s", node->spec.name,
+                                           verdict_names[status.verdict], node->spec.host)));
         }
     }
 }
@@ -511,11 +536,12 @@ static void watch_waiting(struct story *story, const struct core *core)
     story->waiting_due_ms = core->now_ms + REPEAT_MS;
     bool is_switchover = is_unsettled && recovery->kind == RECOVERY_SWITCHOVER;
     if (is_blocked) {
-        tell(core, LOG_LEVEL_WARNING, is_switchover ? "switchover.blocked" : "failover.blocked",
-             record->primary, "%s from primary %s is blocked: %s", is_switchover ? "switchover" : "failover",
-             name_of(core, record->primary), core_reason_cause(core));
+        struct problem cause = core_obstacle(core);
+        cause.message = PHRASE("%s from primary %s is blocked: %s", is_switchover ? "switchover" : "failover",
+                               name_of(core, record->primary), cause.message);
+        warn(core, is_switchover ? "switchover.blocked" : "failover.blocked", record->primary, cause);
     } else {
-        tell(core, LOG_LEVEL_WARNING, "cluster.waiting", NO_NODE, "%s", core->reason);
+        warn(core, "cluster.waiting", NO_NODE, core_reason(core));
     }
 }
 
@@ -578,7 +604,8 @@ void story_quorum(struct quorum_story *story, const struct raftlog_status *statu
     }
     log_warning(
         "raft.no_quorum",
-        "msg=\"this controller has no quorum and cannot fail over; PostgreSQL keeps running as it is. %s%s\"",
+        "reason_code=%s msg=\"this controller has no quorum and cannot fail over; PostgreSQL keeps running as it is. %s%s\"",
+        REASON_NO_QUORUM,
         names[0] == '\0' ? "Check the network and the load on the controllers"
                          : "Start or reconnect these controllers: ",
         names);
