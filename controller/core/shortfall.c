@@ -89,11 +89,15 @@ static void explain_node(struct core *core, uint32_t node)
                            .message = PHRASE("%s is fenced by an operator", name),
                            .hint = PHRASE("Run \"pgregent node unfence %s %s\".", core->cluster, name));
     } else if (it->duty != DUTY_NONE) {
-        bool is_running = core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING;
-        (void)wait_because(core, .code = "repair_needed", .subject = name,
-                           .message = PHRASE("%s %s %s%s%.170s", name, is_running ? "is being" : "has to be",
-                                             it->duty == DUTY_RECLONE ? "re-cloned" : "rewound",
-                                             colon_before(it->duty_why), it->duty_why));
+        const bool is_running =
+            core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING && !core_host_is_silent(core, node);
+        /* A node that has not diverged rejoins without a rewind. */
+        const char *state = it->duty == DUTY_RECLONE
+                                ? (is_running ? "is being re-cloned" : "has to be re-cloned")
+                                : (is_running ? "is rejoining as a standby" : "has yet to rejoin");
+        (void)wait_because(
+            core, .code = "repair_needed", .subject = name,
+            .message = PHRASE("%s %s%s%.170s", name, state, colon_before(it->duty_why), it->duty_why));
     } else if (verdict == VERDICT_DOWN && (core->replaying & NODE_BIT(node)) != 0) {
         (void)wait_because(
             core, .code = REASON_SERVER_STARTING, .subject = name,

@@ -66,6 +66,16 @@ nodeset core_candidates(const struct core *core)
     return candidates;
 }
 
+bool core_host_is_silent(const struct core *core, uint32_t node)
+{
+    unsigned count = 0;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        count += opinion != NULL && strcmp(opinion->reason_code, REASON_NO_ANSWER) == 0;
+    }
+    return count > core->n_controllers / 2;
+}
+
 bool core_is_left_to_operator(const struct core *core)
 {
     return core->record.paused || view_usurper(core) != NO_NODE;

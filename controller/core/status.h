@@ -10,6 +10,9 @@ nodeset core_candidates(const struct core *core);
 /* Like core_failover_ready(), if the standbys in @unusable could not take part. */
 bool core_failover_ready_without(const struct core *core, nodeset unusable, char *ret_why, size_t size);
 
+/* Does a majority of the controllers get no answer from the host of @node, not even a refusal? */
+bool core_host_is_silent(const struct core *core, uint32_t node);
+
 /* Is the cluster paused, or was a node promoted outside pgregent? Then nothing changes servers or frontends. */
 bool core_is_left_to_operator(const struct core *core);
 

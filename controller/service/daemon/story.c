@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/units.h"
 #include "cluster/reasons.h"
+#include "controller/core/status.h"
 
 enum {
     /* An older entry is being replayed after a restart, and is not news. */
@@ -275,18 +276,21 @@ static void tell_proven(struct story *story, const struct core *core)
 
 /* --- Rewinds and clones. */
 
-static void tell_repair_started(struct story *story, const struct core *core, const struct command *command)
+/* The attempts go on while the node's host is off, and start nothing there. */
+static void watch_repairs(struct story *story, const struct core *core)
 {
-    const uint32_t node = command->node;
-    story->repair_since_ms[node] = core->now_ms;
-    if (story->repairs[node] == command->hook) {
-        return; /* Another attempt. */
+    for (uint32_t node = 0; node < NODES_MAX; node++) {
+        const enum task_state state = core->tasks[COMMAND_REJOIN][node].state;
+        if (story->attempts[node] == story->repairs[node] ||
+            (state != TASK_DONE && (state != TASK_RUNNING || core_host_is_silent(core, node)))) {
+            continue;
+        }
+        story->repairs[node] = story->attempts[node];
+        bool is_clone = story->repairs[node] == HOOK_RECLONE;
+        tell(core, LOG_LEVEL_INFO, is_clone ? "clone.started" : "rewind.started", node,
+             "%s %s from primary %s so that it can be a standby again", is_clone ? "re-cloning" : "rewinding",
+             name_of(core, node), name_of(core, record_acting_primary(&core->record)));
     }
-    story->repairs[node] = command->hook;
-    bool is_clone = command->hook == HOOK_RECLONE;
-    tell(core, LOG_LEVEL_INFO, is_clone ? "clone.started" : "rewind.started", node,
-         "%s %s from primary %s so that it can be a standby again", is_clone ? "re-cloning" : "rewinding",
-         name_of(core, node), name_of(core, command->upstream));
 }
 
 static void tell_duty(struct story *story, const struct core *core, const struct entry *entry)
@@ -309,7 +313,7 @@ static void tell_duty(struct story *story, const struct core *core, const struct
              repair == HOOK_RECLONE ? "clone" : "rewind",
              (double)(core->now_ms - story->repair_since_ms[node]) / 1000);
     }
-    story->repairs[node] = HOOK_NONE;
+    story->repairs[node] = story->attempts[node] = HOOK_NONE;
     story->down |= NODE_BIT(node); /* Until it is seen streaming. */
 }
 
@@ -482,7 +486,8 @@ static void note_command(struct story *story, const struct core *core, const str
         story->tasks[command->kind][command->node < NODES_MAX ? command->node : NODES_MAX].id = command->id;
     }
     if (command->kind == COMMAND_REJOIN) {
-        tell_repair_started(story, core, command);
+        story->attempts[command->node] = command->hook;
+        story->repair_since_ms[command->node] = core->now_ms;
     }
 }
 
@@ -576,6 +581,7 @@ void story_step(struct story *story, const struct core *core, const struct event
     for (unsigned i = 0; i < commands->n; i++) {
         note_command(story, core, &commands->list[i]);
     }
+    watch_repairs(story, core);
 }
 
 void story_quorum(struct quorum_story *story, const struct raftlog_status *status, uint64_t now_ms,

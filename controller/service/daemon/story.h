@@ -28,6 +28,7 @@ struct story {
     bool is_degraded;      /* A warning said that commits wait for too few standbys. */
 
     enum hook_event repairs[NODES_MAX];  /* The rewind or clone that was logged as started. */
+    enum hook_event attempts[NODES_MAX]; /* The one that was attempted last. */
     uint64_t repair_since_ms[NODES_MAX]; /* When its newest attempt started. */
     nodeset down;                        /* Nodes that were logged as down, or as replaced. */
     uint32_t waiting_row;                /* Of the core's reason for waiting; 0: none. */
