@@ -149,7 +149,7 @@ static struct problem find_handicap(const struct core *core, uint32_t node)
         return PROBLEM(.code = "login_refused", .message = "refuses the controllers' connections");
     }
     if (view_latest(core, node)->observation.settings_damaged) {
-        return PROBLEM(.code = "configuration_error",
+        return PROBLEM(.code = "settings_damaged",
                        .message = "has an error in its configuration files (see pg_file_settings)");
     }
     return PROBLEM(.message = NULL);

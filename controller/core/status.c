@@ -155,7 +155,7 @@ bool core_failover_readiness(const struct core *core, nodeset unusable, struct k
     } useless[] = {
         {unheard, .code = "login_refused", "", " cannot be asked: queries time out or are refused",
          "Run \"pgregent explain\"."},
-        {damaged, .code = "configuration_error", "the configuration files of ",
+        {damaged, .code = "settings_damaged", "the configuration files of ",
          " have an error, so a failover could not change settings", "See pg_file_settings there."},
         {put_back, .code = "node_restored", "",
          " may not hold what it has acknowledged, as after a restore from a backup",

@@ -153,7 +153,7 @@ static void check_stamp(struct action *action)
     struct stamp *stamp = &action->notes->stamp;
     if (!setting->is_set) {
         action_report(action, ERR_REFUSED,
-                      PROBLEM(.code = "stamp_invalid", .message = "pgregent.stamp is not set",
+                      PROBLEM(.code = "stamp_not_declared", .message = "pgregent.stamp is not set",
                               .hint = "Add pgregent.stamp = 'none' to its postgresql.conf and reload."));
     } else if (!stamp_parse(setting->value, stamp)) {
         action_report(
@@ -163,7 +163,7 @@ static void check_stamp(struct action *action)
                     .hint = "Restore its previous value."));
     } else if (is_foreign(action, stamp) || is_of_another_cluster(action, stamp)) {
         action_report(action, ERR_REFUSED,
-                      PROBLEM(.code = REASON_WRONG_SERVER,
+                      PROBLEM(.code = "foreign_stamp",
                               .message = PHRASE("it belongs to cluster %s of controller group %s",
                                                 stamp->cluster, stamp->group),
                               .hint = "Check its address in the specification."));
@@ -234,7 +234,7 @@ void run_claim(struct action *action, int step)
         if (!settings_read(action, action->notes->settings)) {
             action_report(
                 action, ERR_REFUSED,
-                PROBLEM(.code = "configuration_error",
+                PROBLEM(.code = "settings_damaged",
                         .message = PHRASE("it cannot reload its configuration until you fix this error: %s",
                                           find_damage(action))));
         } else {

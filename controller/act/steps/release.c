@@ -36,7 +36,7 @@ void run_release(struct action *action, int step)
             action_call(action, run_unfreeze_archive, SLOTS);
         } else { /* A release would remove the evidence. */
             action_report(action, ERR_REFUSED,
-                          PROBLEM(.code = "node_restored",
+                          PROBLEM(.code = "stamp_outdated",
                                   .message =
                                       "its stamp is from before the primary's timeline, so it may have been "
                                       "restored from a backup",
