@@ -9,6 +9,7 @@
 
 #include "base/error.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/reasons.h"
 #include "controller/core/hold.h"
 
 static int run_hook(struct world *w, const struct command *command, struct result *ret_result)
@@ -59,6 +60,7 @@ static int carry_out(struct world *w, const struct command *command, struct resu
     struct server *server = command->node < w->n_servers ? &w->servers[command->node] : NULL;
     if (command->kind == w->failing || (server != NULL && server->is_deaf)) {
         (void)snprintf(ret_result->text, sizeof ret_result->text, "it refuses");
+        ret_result->problem = w->failure;
         return ERR_REFUSED;
     }
     if (server != NULL && !server->alive && command->kind != COMMAND_REJOIN &&
@@ -177,6 +179,20 @@ static void expect_lossless_first(const char *text)
     }
 }
 
+/* Likewise: it has a code, and no part hides in another. */
+static void expect_parts(struct problem problem)
+{
+    const char *const texts[] = {problem.message, problem.detail, problem.hint};
+    if (problem.message[0] != '\0' && problem.code[0] == '\0') {
+        fail_msg("\"%s\" has no code", problem.message);
+    }
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        if (strstr(texts[i], "HINT:") != NULL || strstr(texts[i], "DETAIL:") != NULL) {
+            fail_msg("\"%s\" has a label", texts[i]);
+        }
+    }
+}
+
 static void obey(struct world *w, const struct commands *commands)
 {
     for (unsigned i = 0; i < commands->n; i++) {
@@ -185,6 +201,10 @@ static void obey(struct world *w, const struct commands *commands)
         w->last[command.kind] = command;
         if (command.kind == COMMAND_REPLY) {
             expect_lossless_first(command.text);
+            problem_keep(&w->answer, commands_answer(commands, &commands->list[i]));
+            if (command.code != ERR_OK) {
+                expect_parts(problem_borrow(&w->answer));
+            }
             w->reply_code = command.code;
             (void)snprintf(w->reply, sizeof w->reply, "%s", command.text);
             continue;
@@ -211,6 +231,7 @@ void feed(struct world *w, const struct event *event)
     struct commands commands;
     core_step(&w->core, event, w->now_ms, &commands);
     expect_lossless_first(w->core.reason);
+    expect_parts(core_reason(&w->core));
     obey(w, &commands);
 }
 
@@ -244,6 +265,10 @@ static void observe(struct world *w)
                 .receiver_has_slot = s->has_slot};
             (void)snprintf(o.node, sizeof o.node, "pg%u", i + 1);
             (void)snprintf(o.message, sizeof o.message, "connection refused");
+            if (!is_reached) {
+                (void)snprintf(o.reason_code, sizeof o.reason_code, "%s",
+                               s->is_off ? REASON_NO_ANSWER : REASON_CONNECTION_REFUSED);
+            }
             (void)snprintf(o.sync_names, sizeof o.sync_names, "%s", s->list);
             (void)snprintf(o.receiver_name, sizeof o.receiver_name, "%s", s->name);
             (void)snprintf(o.stamp, sizeof o.stamp, "%s", s->stamp);

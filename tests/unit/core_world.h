@@ -11,6 +11,7 @@ enum { NODES = 3, SERVERS_MAX = 5 }; /* Of the_spec(), and of any world. */
 
 struct server {
     bool alive;
+    bool is_off;     /* Of one that is not alive: the controllers report that its host is silent. */
     bool is_stopped; /* By a hook, which can start it again. */
     bool is_cut;     /* From the controllers, and from nobody else. */
     bool is_deaf;    /* It answers, and refuses every command. */
@@ -56,6 +57,8 @@ struct world {
     char told[1024]; /* By the `notify` hooks, one line each. */
     int reply_code;
     char reply[TEXT_SIZE];
+    struct kept_problem answer;  /* The parts of that. */
+    struct kept_problem failure; /* What failing commands report besides their text. */
     bool counts_holders;       /* A marker needs as many standbys as its rule says. */
     struct survey survey;      /* Its numbers. */
     enum command_kind stuck;   /* Commands of this kind never end. */

@@ -506,12 +506,40 @@ static void test_unclear_arguments_are_refused(void **state)
     assert_int_equal(world->request.kind, REQUEST_NONE);
 }
 
+static void test_the_parts_of_an_answer_stay_apart(void **state)
+{
+    struct world *world = *state;
+    struct reply reply;
+    world->delays = true;
+    start_call(world, "operator", "POST " CLUSTER "/switchover?to=pg2", NULL, &reply);
+    world->done(world->ctx, ERR_REFUSED,
+                PROBLEM("node_down", "pg3", "pg3 is down", "It is needed.", "Start it."));
+    world->done = NULL;
+    json_t *expected = json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s}", "code", "REFUSED", "node", "pg2",
+                                 "reason_code", "node_down", "subject", "pg3", "message", "pg3 is down",
+                                 "detail", "It is needed.", "hint", "Start it.");
+    assert_int_equal(reply.status, 409);
+    assert_true(json_equal(reply.json, expected));
+    json_decref(expected);
+    forget(&reply);
+
+    start_call(world, "operator", "POST " CLUSTER "/resume", NULL, &reply);
+    world->done(world->ctx, ERR_OK,
+                PROBLEM("failed_recently", "pg2", "version 7; warning: pg2 failed", "pg2 failed", NULL));
+    world->done = NULL;
+    const json_t *warning = json_object_get(reply.json, "warning");
+    assert_string_equal(json_string_value(json_object_get(warning, "reason_code")), "failed_recently");
+    assert_string_equal(json_string_value(json_object_get(warning, "message")), "pg2 failed");
+    forget(&reply);
+}
+
 static void test_a_specification_may_come_with_arguments(void **state)
 {
     struct world *world = *state;
 #define IN_JSON "\"specification\": \"cluster: main\\nnodes: [{name: pg1, host: a}, {name: pg2, host: b}]\""
     expect(world, "operator", "POST /v1/apply", "{" IN_JSON ", \"dry_run\": true}", 200, "\"applied\":false");
-    expect(world, "operator", "POST /v1/apply", "{" IN_JSON ", \"dry\": true}", 400, "unknown argument");
+    expect(world, "operator", "POST /v1/apply", "{" IN_JSON ", \"dry\": true}", 400,
+           "\"reason_code\":\"unknown_argument\"");
     expect(world, "operator", "POST /v1/apply", "{\"cluster\": \"main\", \"dry_run\": true}", 400, "dry_run");
     assert_int_equal(world->request.kind, REQUEST_NONE);
     expect(world, "operator", "POST /v1/apply", "{" IN_JSON "}", 200, "\"applied\":true");
@@ -630,13 +658,13 @@ static void test_a_conditional_apply_loses_no_other(void **state)
 
     world->delays = true;
     start_call(world, "operator", request, text, &reply);
-    expect(world, "operator", "POST /v1/apply", text, 409, "is being applied");
+    expect(world, "operator", "POST /v1/apply", text, 409, "\"reason_code\":\"request_running\"");
     world_reply(world);
     assert_int_equal(reply.status, 200);
     forget(&reply);
 
     world->core.record.nodes[PG2].spec.port++;
-    expect(world, "operator", request, text, 409, "has changed since it was read");
+    expect(world, "operator", request, text, 409, "\"reason_code\":\"specification_changed\"");
 }
 
 static void test_planned_work_reaches_the_core_in_its_words(void **state)
@@ -802,6 +830,7 @@ int main(void)
         TEST(test_a_refusal_says_why_and_where),
         TEST(test_arguments_in_a_body_are_honoured),
         TEST(test_unclear_arguments_are_refused),
+        TEST(test_the_parts_of_an_answer_stay_apart),
         TEST(test_a_specification_may_come_with_arguments),
         TEST(test_a_follower_forwards_arguments_in_the_query),
         TEST(test_only_existing_hooks_and_frontends_are_skipped),

@@ -93,6 +93,21 @@ static void test_one_standby_down(void **state)
     assert_non_null(strstr(expect_log("standby-down"), "warning standby.down cluster=main node=pg2"));
 }
 
+static void test_repair_starts_when_the_host_is_back(void **state)
+{
+    (void)state;
+    struct world *w = healthy_world();
+    w->stuck = COMMAND_REJOIN;
+    w->servers[PG1].alive = false;
+    w->servers[PG1].is_off = true;
+    pass(w, 20000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+    assert_null(strstr(take_log(), "rewind.started"));
+    w->servers[PG1].is_off = false;
+    pass(w, 100);
+    assert_non_null(strstr(take_log(), "rewind.started cluster=main node=pg1"));
+}
+
 static void test_degraded(void **state)
 {
     (void)state;
@@ -223,6 +238,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_healthy),
         cmocka_unit_test(test_one_standby_down),
+        cmocka_unit_test(test_repair_starts_when_the_host_is_back),
         cmocka_unit_test(test_degraded),
         cmocka_unit_test(test_failover_blocked_then_forced),
         cmocka_unit_test(test_no_quorum),
