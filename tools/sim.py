@@ -21,13 +21,14 @@ SIMULATOR = ROOT / "build/tests/sim/sim"
 LEDGER = ROOT / "tests/sim/campaign.json"
 CHUNK = 20000  # Schedules that a core goes through at a time.
 # A statement of the core, as gcov lists it, that says why something is not done.
-SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse\(|give_up\(|wait_because\(|why, size).*?;$(?:\n(?:call|branch)[^\n]*)*",
+SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse|give_up\w*|because|\w*_block|block_\w*|reason_wait_for)\("
+                    r".*?;$(?:\n(?:call|branch)[^\n]*)*",
                     re.MULTILINE | re.DOTALL)
 # What nobody in the simulated world asks for. All but the first, which cannot be, is in tests/unit/test_core*.c.
-UNASKED = {"unknown request", "nothing to run again", "not run again",
-           "--skip-hook is not supported by every controller. HINT: Upgrade the older ones; ",
-           "a failover or switchover is in progress, and a release would leave nodes fenced or ",
-           "no standby is up. HINT: Start one, or name a running node with \\"}
+UNASKED = {"unknown request", "nothing to run again: no hook of this name has a failed run on record",
+           "not run again: a pause hook would hold the clients, and only a switchover ",
+           "--skip-hook is not supported by every controller",
+           "a failover or switchover is in progress, and a release would leave nodes ", "no standby is up"}
 KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"
 # After 600 events a schedule ends, and its cluster may have to get well: 1,000 in all. Some defects take a longer chain of accidents.
 # To explore is to go on from whatever led to a rare situation; at first from what once broke an invariant, for where there was one
@@ -82,7 +83,7 @@ def find_unsaid():
                                  stdout=subprocess.PIPE, check=True).stdout
         for source in listing.split(":Source:"):  # All files are compiled as one.
             for statement in SAYING.findall(source) if "/status.c" not in source[:99] else []:  # That is for people who ask.
-                sentence = re.search(r'"([^"]*[a-z]{3}[^"]*)"', statement)
+                sentence = re.search(r'\.message =[^"]*"([^"]*[a-z]{3}[^"]*)"', statement)
                 if sentence and re.search("#####|never executed", statement):
                     unsaid.add(sentence[1])
     return sorted(unsaid - UNASKED)
