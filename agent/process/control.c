@@ -48,7 +48,8 @@ static void log_refusal(const char *why)
     static uint64_t next_ms;
     if (clock_now_ms() >= next_ms) {
         next_ms = clock_now_ms() + REFUSAL_LOG_EVERY_MS;
-        log_warning("connection.refused", "message=\"%s\" msg=\"refused a connection\"", why);
+        log_warning("connection.refused",
+                    "reason_code=certificate_refused message=\"%s\" msg=\"refused a connection\"", why);
     }
 }
 

@@ -66,7 +66,8 @@ static void on_saved(uv_work_t *work, int status)
     (void)work;
     (void)status;
     if (health.saving.error != 0) {
-        log_warning("health.failed", "message=\"%s\" msg=\"could not write %s\"",
+        log_warning("health.failed",
+                    "reason_code=file_access_failed message=\"%s\" msg=\"could not write %s\"",
                     strerror(health.saving.error), health.saving.path);
     }
     free(health.saving.text);

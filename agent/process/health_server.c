@@ -212,7 +212,8 @@ void health_server_open(struct agent *agent, void (*on_request)(void))
     if (!server.has_complained) {
         server.has_complained = true;
         log_warning("health.failed",
-                    "message=\"%s\" msg=\"cannot listen on %s for health checks; trying every second\"",
+                    "reason_code=listen_failed message=\"%s\" "
+                    "msg=\"cannot listen on %s for health checks; trying every second\"",
                     uv_strerror(rv), agent->config.health_listen);
     }
 }

@@ -78,10 +78,10 @@ static void cut_off(const struct peer *peer, const struct sockaddr_in6 *server, 
             "peer=%s connections=%d msg=\"closed PgBouncer's connections to %s, whose host is silent\"",
             peer->name, n, peer->name);
     } else if (n < 0 && n != -ESRCH && n != -ENOENT && !has_complained) {
-        log_warning(
-            "pooler.failed",
-            "message=\"%s\" msg=\"cannot close PgBouncer's connections to %s; the hook will do that\"",
-            strerror(-n), peer->name);
+        log_warning("pooler.failed",
+                    "reason_code=pooler_unguarded message=\"%s\" "
+                    "msg=\"cannot close PgBouncer's connections to %s; the hook will do that\"",
+                    strerror(-n), peer->name);
         has_complained = true;
     }
 }

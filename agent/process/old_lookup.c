@@ -82,10 +82,11 @@ static void on_finished(const PGresult *result, const struct error *err)
     (void)result;
     asker_hang_up(&lookup.asker);
     if (err != NULL && lookup.databases.n > 0) {
-        log_warning("lookup.failed",
-                    "message=\"%s\" msg=\"could not drop the schema " LOOKUP_SCHEMA
-                    "; trying again in a minute\"",
-                    err->message);
+        log_warning(
+            "lookup.failed",
+            "reason_code=local_query_failed message=\"%s\" msg=\"could not drop the schema " LOOKUP_SCHEMA
+            "; trying again in a minute\"",
+            err->message);
     } else if (lookup.databases.n > 0) {
         log_info("lookup.dropped",
                  "msg=\"dropped the schema " LOOKUP_SCHEMA ", which no PgBouncer needs any more\"");

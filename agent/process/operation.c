@@ -81,8 +81,9 @@ static void on_worker_exit(uv_process_t *process, int64_t status, int signal)
 {
     if (status != 0 || signal != 0) {
         log_warning("operation.killed",
-                    "pid=%d status=%d signal=%d msg=\"a worker process ended unexpectedly\"", process->pid,
-                    (int)status, signal);
+                    "pid=%d status=%d signal=%d reason_code=worker_failed "
+                    "msg=\"a worker process ended unexpectedly\"",
+                    process->pid, (int)status, signal);
 #ifdef PGREGENT_FAILPOINTS
         (void)unsetenv("PGREGENT_FAILPOINT"); /* The next worker has to get past it. */
 #endif

@@ -56,7 +56,8 @@ static void on_restored(const PGresult *result, const struct error *err)
                                       "a restore from pg_dumpall; they have their own again\"");
     } else if (!roles.has_complained) {
         log_warning("roles.failed",
-                    "message=\"%s\" msg=\"could not give pgregent's roles their passwords back\"",
+                    "reason_code=local_query_failed message=\"%s\" "
+                    "msg=\"could not give pgregent's roles their passwords back\"",
                     err->message);
     }
     roles.has_complained = err != NULL;

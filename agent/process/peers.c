@@ -68,7 +68,8 @@ static void on_closed(struct tls_stream *stream, const struct error *why)
     if (why->code == ERR_REJECTED) {
         link->retry_ms = clock_now_ms() + RETRY_REJECTED_MS;
         log_warning("peer.refused",
-                    "node=%s message=\"%s\" msg=\"cannot use the agent of %s; check its certificate\"",
+                    "node=%s reason_code=certificate_refused message=\"%s\" hint=\"Check its certificate.\" "
+                    "msg=\"cannot use the agent of %s\"",
                     link->peer.name, why->message, link->peer.name);
     }
 }

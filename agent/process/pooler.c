@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/pg_session.h"
+#include "cluster/reasons.h"
 
 enum {
     TICK_MS = 200,
@@ -69,8 +70,10 @@ static pid_t find_process(void)
 static void complain(const char *what, const char *why)
 {
     if (!pooler.has_complained) {
-        log_warning("pooler.failed", "message=\"%s\" msg=\"cannot guard PgBouncer: could not %s\"", why,
-                    what);
+        log_warning(
+            "pooler.failed",
+            "reason_code=pooler_unguarded message=\"%s\" msg=\"cannot guard PgBouncer: could not %s\"", why,
+            what);
     }
     pooler.has_complained = true;
 }
@@ -218,7 +221,8 @@ static void publish(void)
     }
     if (must_close(guard)) {
         log_warning("pooler.closed",
-                    "reason=%s msg=\"closing PgBouncer, so that clients try another host: %s\"",
+                    "reason=%s reason_code=" REASON_POOLER_CLOSED
+                    " msg=\"closing PgBouncer, so that clients try another host: %s\"",
                     guard_state_names[guard->state], guard->reason);
     } else if (guard->state == GUARD_OPEN) {
         log_info("pooler.opened", "msg=\"PgBouncer may admit clients\"");

@@ -67,7 +67,9 @@ static void complain(const char *message)
 {
     if (strcmp(message, pools.complaint) != 0) {
         log_warning("pools.failed",
-                    "message=\"%s\" msg=\"changes of roles and databases do not reach PgBouncer\"", message);
+                    "reason_code=pool_lists_stale message=\"%s\" "
+                    "msg=\"changes of roles and databases do not reach PgBouncer\"",
+                    message);
     }
     (void)text_format(pools.complaint, sizeof pools.complaint, "%s", message);
 }
@@ -212,8 +214,8 @@ static void begin_update(const PGresult *result)
     }
     if (n_skipped > pools.n_skipped) {
         log_warning("pools.skipped",
-                    "count=%u name=%s msg=\"PgBouncer cannot list the name "
-                    "of this role or database; see docs/pgbouncer.md\"",
+                    "count=%u name=%s reason_code=pool_name_unsupported hint=\"See docs/pgbouncer.md.\" "
+                    "msg=\"PgBouncer cannot list the name of this role or database\"",
                     n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;

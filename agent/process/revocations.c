@@ -29,7 +29,8 @@ void revocations_hear_controller(const struct agent_config *config, const json_t
     /* Not synced: the loop must not wait for the disk, and the leader repeats the list. */
     if (text == NULL || !file_replace(PATH(config), text, false)) {
         log_warning("revocations.unsaved",
-                    "message=\"%s\" msg=\"could not save the list of revoked certificates in state_dir\"",
+                    "reason_code=file_access_failed message=\"%s\" "
+                    "msg=\"could not save the list of revoked certificates in state_dir\"",
                     strerror(errno));
     }
     free(text);

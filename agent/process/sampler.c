@@ -172,8 +172,8 @@ static void fail(struct sampler *sampler, const struct error *err)
         sampler->has_complained = true;
         log_warning(
             "health.failed",
-            "message=\"%s\" msg=\"health checks fail because the agent cannot query its server; check "
-            "health.dsn and pg_hba.conf\"",
+            "reason_code=local_query_failed message=\"%s\" hint=\"Check health.dsn and pg_hba.conf.\" "
+            "msg=\"health checks fail because the agent cannot query its server\"",
             err->message);
     }
     close_session(sampler);

@@ -64,7 +64,8 @@ static void save(struct job *job, json_t *report)
     char text[TEXT_SIZE];
     if (may_have_commits(report)) {
         const char *wal = json_text_at(report, "wal"), *error = json_text_at(report, "wal_error");
-        log_warning("discarded.found", "commits=%" PRIu64 " wal=\"%s\" message=\"%s\" msg=\"%s %s\"",
+        log_warning("discarded.found",
+                    "commits=%" PRIu64 " wal=\"%s\" reason_code=commits_at_risk message=\"%s\" msg=\"%s %s\"",
                     count_transactions(report), wal, *error != '\0' ? error : json_text_at(report, "unread"),
                     job->node, summarize(report, text));
     }
