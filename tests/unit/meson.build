@@ -22,6 +22,8 @@ test('peers', executable('test_peers', 'test_peers.c', dependencies: [daemon_dep
 test('failpoint', executable('test_failpoint', 'test_failpoint.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('config', executable('test_config', 'test_config.c', dependencies: [config_dep, cmocka]), suite: 'unit')
 test('config_typed', executable('test_config_typed', 'test_config_typed.c', dependencies: [config_dep, cmocka]), suite: 'unit')
+test('pg_blocking', executable('test_pg_blocking', 'test_pg_blocking.c', 'pg_server.c',
+  dependencies: [pg_dep, cmocka]), suite: 'unit', timeout: 120)
 test('pg_session', executable('test_pg_session', 'test_pg_session.c', 'network.c', 'pg_server.c',
   dependencies: [pg_dep, cmocka], link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit', timeout: 120)
 test('api', executable('test_api', 'test_api.c', 'api_world.c', dependencies: [api_dep, cmocka]), suite: 'unit', timeout: 120)
