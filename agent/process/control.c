@@ -15,6 +15,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/reasons.h"
 
 enum {
     HANDSHAKES_MAX = 32, /* The oldest gives way, so strangers cannot keep a controller out by waiting. */
@@ -97,7 +98,7 @@ static bool on_request(void *data, json_t *request)
     if (strcmp(json_text_at(request, "cluster"), config->cluster) != 0 ||
         strcmp(json_text_at(request, "node"), config->node) != 0) {
         fail(client, AGENT_REFUSED,
-             PROBLEM(.code = "wrong_server", .message = "the request is for another node or cluster",
+             PROBLEM(.code = REASON_WRONG_SERVER, .message = "the request is for another node or cluster",
                      .detail = "Nothing was changed."));
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
@@ -138,7 +139,7 @@ static void on_opened(struct tls_stream *stream)
         log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
                          client->agent->config.group));
         fail(client, AGENT_REFUSED,
-             PROBLEM(.code = "certificate_refused",
+             PROBLEM(.code = REASON_CERTIFICATE_REFUSED,
                      .message = "the agent accepts requests only from the controllers of its group"));
         dismiss(client);
         return;

@@ -110,7 +110,7 @@ static bool is_local_host(const char *host)
 
 static _Noreturn void refuse_other_server(struct job *job, const char *message, const char *hint)
 {
-    job_refuse(job, PROBLEM(.code = "wrong_server", .message = message, .detail = "Nothing was changed.",
+    job_refuse(job, PROBLEM(.code = REASON_WRONG_SERVER, .message = message, .detail = "Nothing was changed.",
                             .hint = hint));
 }
 
@@ -126,7 +126,7 @@ static void verify_port(struct job *job, const struct postmaster *running)
         refuse_other_server(job, finding, CHECK_DATA_DIR ".");
     }
     job_warn(job,
-             PROBLEM(.code = "wrong_server", .message = finding,
+             PROBLEM(.code = REASON_WRONG_SERVER, .message = finding,
                      .hint = "Unless that port is forwarded, check postgres.data_dir in its agent.yaml."));
 }
 

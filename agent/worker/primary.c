@@ -11,6 +11,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/pg_blocking.h"
+#include "cluster/reasons.h"
 
 /* What follows this in a primary_conninfo was never proven to work. */
 #define TRIAL_MARK " fallback_application_name='pgregent_trial'"
@@ -161,7 +162,7 @@ void primary_identify(struct job *job, struct primary *primary)
     uint64_t own = *job->place == '\0' ? 0 : control_read_identifier(job->place);
     own = own != 0 ? own : job->system_identifier;
     if (own != 0 && own != primary->system_identifier) {
-        job_refuse(job, PROBLEM(.code = "wrong_server",
+        job_refuse(job, PROBLEM(.code = REASON_WRONG_SERVER,
                                 .message = TEXT(
                                     "%s belongs to another cluster than %s: its system identifier is %" PRIu64
                                     ", not %" PRIu64,

@@ -11,6 +11,7 @@
 #include "agent/settings.h"
 #include "agent/worker/program.h"
 #include "base/clock.h"
+#include "cluster/reasons.h"
 
 #define SYSTEMCTL(...) ARGUMENTS("systemctl", "--no-ask-password", __VA_ARGS__)
 
@@ -90,7 +91,7 @@ static bool verify(struct job *job, const char *unit, unsigned depth)
          readlink(TEXT("/proc/%d/cwd", pid), directory, sizeof directory - 1) > 0) ||
         (unit_find_directory(show.output, directory) && find_data_directory(job, directory))) {
         if (!path_is_same(directory, job->data)) {
-            job_refuse(job, PROBLEM(.code = "wrong_server",
+            job_refuse(job, PROBLEM(.code = REASON_WRONG_SERVER,
                                     .message = TEXT("the unit %s runs the server in %s, not the one in %s",
                                                     unit, directory, job->data),
                                     .detail = "Nothing was changed.", .hint = "Check agent.yaml."));
