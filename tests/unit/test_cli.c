@@ -588,8 +588,8 @@ static void test_a_single_cluster_needs_no_name(void **state)
     assert_int_equal(world->request.event, HOOK_SWITCH);
     pgregent(world, EXIT_DONE, "hooks retry vip");
     expect_text(run.out.text, "hook vip has started");
-    pgregent(world, EXIT_DONE, "node remove pg3 --dry-run");
-    expect_text(run.out.text, "would remove the node pg3");
+    pgregent(world, EXIT_REFUSED, "node remove pg9");
+    expect_text(run.err.text, "main has no node pg9");
     world->core.record.n_history = 1;
     world->core.record.history[0] = (struct recovery){.id = 4, .step = STEP_CLOSED, .epoch = 7};
     pgregent(world, EXIT_DONE, "history 4");
@@ -637,11 +637,9 @@ static void test_no_cluster_is_guessed(void **state)
                                            "node add pg4 --address a",
                                            "pause --reason x",
                                            "archive acknowledge"};
-    world->raft.is_leader = false;
-    world->raft.leader_id = 2;
-    world->leader_status = 200;
-    world->leader_body =
-        "[{\"cluster\": \"main\", \"leader\": \"c2\"}, {\"cluster\": \"shop\", \"leader\": \"c2\"}]";
+    answer_as_leader(
+        world, 200,
+        "[{\"cluster\": \"main\", \"leader\": \"c2\"}, {\"cluster\": \"shop\", \"leader\": \"c2\"}]");
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         pgregent(world, EXIT_USAGE, commands[i]);
         expect_text(run.err.text, "pgregent: there are several clusters: main, shop\n");
@@ -650,6 +648,7 @@ static void test_no_cluster_is_guessed(void **state)
     pgregent(world, EXIT_REFUSED, "resume");
     expect_text(run.err.text, "manages no clusters");
     world->raft.leader_id = 0;
+    world->leader_status = 0;
     pgregent(world, EXIT_UNKNOWN, "resume");
     expect_text(run.err.text, "there is no leader, so nothing was changed");
     pgregent(world, EXIT_DONE, "explain");
