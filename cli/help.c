@@ -41,7 +41,7 @@ static void show_overview(void)
         show_option(id, NULL);
     }
     (void)printf(
-        "\nThe first six can also be set in the environment or in ~/.config/pgregent.yaml, in this order of priority.\n"
+        "\nThe first six can also be set in the environment, or else in ~/.config/pgregent.yaml.\n"
         "Without that file, /etc/pgregent/cli.yaml is used if you may read it.\n"
         "\nCLUSTER can be left out if the controllers manage only one. A word in its place that is the name of a\n"
         "cluster always means that cluster.\n"

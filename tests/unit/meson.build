@@ -56,6 +56,9 @@ test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net
   link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit')
 test('core_pure', find_program('test_core_pure.sh'), args: [core, cluster, base_pure], suite: 'unit')
 test('calls', find_program('test_calls.py'), suite: 'unit')
+test('command_reference', find_program('../../tools/command_reference.py'),
+  args: ['--check', meson.project_build_root()], depends: [pgregent, pgregentd, pgregent_agent], suite: 'unit',
+  timeout: 240)
 test('layers', find_program('test_layers.py'), suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')
 subdir('daemon')
