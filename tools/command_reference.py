@@ -23,9 +23,9 @@ INTRODUCTION = """# Commands
 
 <!-- Generated from --help by tools/command_reference.py. -->
 
-This page has the same text as `pgregent COMMAND --help` and the man pages. With `--output json`, a command that
-fails before it has an answer prints the error as JSON, with its [reason code](problems.md). A mistake in the
-command line is reported only on standard error."""
+This page has the same text as `--help` and the man pages. With `--output json`, a command that fails before
+it has an answer prints the error as JSON, with its [reason code](problems.md). A mistake in the command line
+is reported only on standard error."""
 ITEM = re.compile(r" *(\S+) {2,}(\S.*)")  # "rejoin   make it follow the primary"
 # What Markdown shows as code: a quoted command, an option, a path, or a name with an underscore.
 CODE = re.compile(r'"(pgregent[^"]*)"|(?<![\w-])(--output json|--?[a-z][a-z-]*|~?/[\w./-]*\w|\w+_[\w.]*\w)')
