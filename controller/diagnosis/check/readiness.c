@@ -145,12 +145,12 @@ static const struct finding *judge_unusable(const struct readiness_input *input,
         unusable |= (finding->effects & EFFECT_NO_FREEZE) != 0 ? node_of(core, finding) & ~primary : 0;
         first = first == NULL && unusable != 0 ? finding : first;
     }
-    char text[READINESS_TEXT_SIZE];
+    struct kept_problem why;
     if (!readiness->is_ready || first == NULL) {
         return NULL;
     }
-    if (core_failover_ready_without(core, unusable, text, sizeof text)) {
-        (void)memcpy(readiness->reason, text, sizeof text);
+    if (core_failover_readiness(core, unusable, &why)) {
+        (void)snprintf(readiness->reason, sizeof readiness->reason, "%s", why.message);
         return NULL;
     }
     add_finding(readiness, core->cluster, READINESS_BLOCKED, first);
@@ -293,11 +293,12 @@ static void judge_steady_cluster(const struct readiness_input *input, struct rea
 
 void readiness_ask_core(const struct core *core, struct readiness *ret_readiness)
 {
-    *ret_readiness = (struct readiness){0};
-    ret_readiness->is_ready = core_failover_ready(core, ret_readiness->reason, sizeof ret_readiness->reason);
+    struct kept_problem why;
+    *ret_readiness = (struct readiness){.is_ready = core_failover_readiness(core, 0, &why)};
+    (void)problem_join(problem_borrow(&why), ret_readiness->reason, sizeof ret_readiness->reason);
     if (!ret_readiness->is_ready) {
         ret_readiness->state = READINESS_BLOCKED;
-        problem_keep(&ret_readiness->obstacle, PROBLEM(.message = ret_readiness->reason));
+        ret_readiness->obstacle = why;
     }
 }
 
