@@ -61,6 +61,8 @@
 #define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"
 /* A frontend. */
 #define REASON_FRONTEND_UNREACHABLE "frontend_unreachable"
+#define REASON_FRONTEND_REFUSING    "frontend_refusing"
+#define REASON_FRONTEND_HUNG        "frontend_hung"
 /* A hook: NAME, or NAME@CONTROLLER if it runs on every controller. */
 #define REASON_HOOK_CHECK_FAILED "hook_check_failed"
 /* A slot. The problem's node is the standby that lacks it. */

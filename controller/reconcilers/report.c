@@ -1,9 +1,9 @@
 #include "controller/reconcilers/report.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/fields.h"
+#include "base/problem_json.h"
 
 void report_init(struct reconciler_report *report)
 {
@@ -36,28 +36,18 @@ void report_node_member(struct reconciler_report *report, const char *node, cons
     (void)json_object_set_new(json_object_get(report->nodes, node), key, value);
 }
 
-/* Texts from servers need not be valid UTF-8. */
-static json_t *encode(const char *text)
-{
-    return text == NULL ? json_null() : fields_encode_text(text, strlen(text) + 1);
-}
-
-void report_problem(struct reconciler_report *report, enum report_level level, const char *node,
-                    const char *message, const char *detail, const char *hint)
-{
-    problem_list_add(report->problems, level, node, PROBLEM(NULL, node, message, detail, hint));
-}
-
-void report_finding(struct reconciler_report *report, enum report_level level, const char *message,
-                    const char *detail, const char *hint)
+void report_finding(struct reconciler_report *report, enum report_level level, struct problem problem)
 {
     static const char *const level_names[] = {"error", "warning", "ok"};
+    const bool has_detail = problem.detail != NULL && problem.detail[0] != '\0';
     char what[1024];
-    (void)snprintf(what, sizeof what, "%s%s%s", message, detail == NULL ? "" : ": ",
-                   detail == NULL ? "" : detail);
-    (void)json_array_append_new(report->findings,
-                                json_pack("{s:s, s:n, s:o, s:o}", "level", level_names[level], "node", "what",
-                                          encode(what), "mend", encode(hint)));
+    (void)snprintf(what, sizeof what, "%s%s%s", problem.message, has_detail ? ": " : "",
+                   has_detail ? problem.detail : "");
+    json_t *json = problem_encode(problem);
+    (void)json_object_update_new(json, json_pack("{s:s, s:n, s:o, s:O}", "level", level_names[level], "node",
+                                                 "what", fields_encode_text(what, sizeof what), "mend",
+                                                 json_object_get(json, "hint")));
+    (void)json_array_append_new(report->findings, json);
 }
 
 void report_gauge(struct reconciler_report *report, const char *name, const char *help, json_t *labels,

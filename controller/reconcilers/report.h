@@ -24,13 +24,8 @@ void report_release(struct reconciler_report *report);
 void report_member(struct reconciler_report *report, const char *key, json_t *value);
 void report_node_member(struct reconciler_report *report, const char *node, const char *key, json_t *value);
 
-/* @node, @detail and @hint may be NULL. */
-void report_problem(struct reconciler_report *report, enum report_level level, const char *node,
-                    const char *message, const char *detail, const char *hint);
-
-/* A line of `pgregent check` about the cluster. REPORT_NOTICE: a check that passed. @detail and @hint may be NULL. */
-void report_finding(struct reconciler_report *report, enum report_level level, const char *message,
-                    const char *detail, const char *hint);
+/* A line of `pgregent check` about the cluster. REPORT_NOTICE: a check that passed. */
+void report_finding(struct reconciler_report *report, enum report_level level, struct problem problem);
 
 /* Takes over the reference to @labels: an object of strings, or NULL. @value must be finite. */
 void report_gauge(struct reconciler_report *report, const char *name, const char *help, json_t *labels,

@@ -222,8 +222,8 @@ static void report_slots(struct reconciler_report *report)
     report_member(report, "primary", json_string("pg9"));
     report_node_member(report, "pg2", "lag_seconds", json_real(0.5));
     report_node_member(report, "gone", "lag_seconds", json_real(1));
-    report_problem(report, REPORT_NOTICE, NULL, "a notice", NULL, NULL);
-    report_problem(report, REPORT_ERROR, "pg2", "an error", NULL, NULL);
+    problem_list_add(report->problems, REPORT_NOTICE, NULL, PROBLEM(.message = "a notice"));
+    problem_list_add(report->problems, REPORT_ERROR, "pg2", PROBLEM(.message = "an error"));
     report_gauge(report, "pgregent_a", "First.", json_pack("{s:s}", "slot", "x\"\\\n"), 1);
     report_gauge(report, "pgregent_b", "Second.", NULL, 0.25);
     report_gauge(report, "pgregent_a", "First.", json_pack("{s:s}", "slot", "y"), 2);

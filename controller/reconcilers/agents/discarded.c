@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -119,18 +120,21 @@ void discarded_report(const struct watch *watch, const struct core *core, struct
         return;
     }
     if (!watch->is_active) {
-        report_problem(report, REPORT_WARNING, NULL, "rejoin.on_loss: hold has no effect without agents",
-                       "Hooks rewind or re-clone a node whatever commits it has.",
-                       "Set up the agents, or remove the key from the specification.");
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "hold_without_agents",
+                                 .message = "rejoin.on_loss: hold has no effect without agents",
+                                 .detail = "Hooks rewind or re-clone a node whatever commits it has.",
+                                 .hint = "Set up the agents, or remove the key from the specification."));
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
         if (contact->has_answered && contact->discarded == NULL) {
             (void)snprintf(message, sizeof message, "the agent of %s is too old for rejoin.on_loss: hold",
                            contact->name);
-            report_problem(report, REPORT_WARNING, contact->name, message,
-                           "It rewinds or re-clones the node whatever commits it has.",
-                           "Upgrade pgregent on its host, and restart pgregent-agent.");
+            problem_list_add(report->problems, REPORT_WARNING, contact->name,
+                             PROBLEM(.code = "agent_too_old", .subject = contact->name, .message = message,
+                                     .detail = "It rewinds or re-clones the node whatever commits it has.",
+                                     .hint = "Upgrade pgregent on its host, and restart pgregent-agent."));
         }
     }
 }

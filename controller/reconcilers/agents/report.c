@@ -1,24 +1,11 @@
 /* What the agents add to a cluster's status and metrics. */
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum { POOLER_RESTART_MS = 3000 }; /* systemd starts a PgBouncer that has crashed sooner than this. */
-
-/* A formatted sentence that lives until the end of the enclosing block. */
-#define SENTENCE(...) sentence((char[REASON_SIZE]){0}, __VA_ARGS__)
-
-__attribute__((format(printf, 2, 3))) static const char *sentence(char *ret_text, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(ret_text, REASON_SIZE, format, args);
-    va_end(args);
-    return ret_text;
-}
 
 static void report_progress(const struct contact *contact, struct reconciler_report *report)
 {
@@ -36,31 +23,44 @@ static void report_server(const struct contact *contact, const struct core *core
 {
     const struct news *news = &contact->news;
     const char *name = contact->name, *error = *news->server_error != '\0' ? news->server_error : NULL;
-    const char *start = *news->unit != '\0' ? SENTENCE("run \"systemctl start %s\" on its host", news->unit)
+    const char *start = *news->unit != '\0' ? PHRASE("run \"systemctl start %s\" on its host", news->unit)
                                             : "start it with pg_ctl";
     if (news->server == SERVER_STOPPED && !core->record.paused) {
-        report_problem(
-            report, REPORT_WARNING, name, SENTENCE("PostgreSQL on %s was stopped on purpose", name),
-            "pgregent does not start a server whose unit an operator or a package script has stopped.",
-            SENTENCE("When the work is done, %s.", start));
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = REASON_SERVER_STOPPED, .subject = name,
+                    .message = PHRASE("PostgreSQL on %s was stopped on purpose", name),
+                    .detail =
+                        "pgregent does not start a server whose unit an operator or a package script has stopped.",
+                    .hint = PHRASE("When the work is done, %s.", start)));
     } else if (news->server >= SERVER_CRASHED && error != NULL &&
                core->record.nodes[node].duty == DUTY_NONE) {
-        report_problem(
-            report, REPORT_ERROR, name, SENTENCE("PostgreSQL on %s has crashed and does not start", name),
-            error, SENTENCE("Remove the cause, then %s. The agent tries three times in ten minutes.", start));
+        problem_list_add(
+            report->problems, REPORT_ERROR, name,
+            PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .subject = name,
+                    .message = PHRASE("PostgreSQL on %s has crashed and does not start", name),
+                    .detail = error,
+                    .hint = PHRASE("Remove the cause, then %s. The agent tries three times in ten minutes.",
+                                   start)));
     } else if (news->server == SERVER_FAILED) {
-        report_problem(report, REPORT_ERROR, name, SENTENCE("PostgreSQL on %s keeps crashing", name),
-                       "The agent has started it three times in ten minutes, and waits before the next time.",
-                       SENTENCE("Find the cause in its log, then %s.", start));
+        problem_list_add(
+            report->problems, REPORT_ERROR, name,
+            PROBLEM(.code = REASON_SERVER_KEEPS_CRASHING, .subject = name,
+                    .message = PHRASE("PostgreSQL on %s keeps crashing", name),
+                    .detail =
+                        "The agent has started it three times in ten minutes, and waits before the next time.",
+                    .hint = PHRASE("Find the cause in its log, then %s.", start)));
     }
     if (news->full_since_ms != 0) {
-        report_problem(
-            report, node == core->record.primary ? REPORT_ERROR : REPORT_WARNING, name,
-            SENTENCE("the disk of %s is full", name),
-            node == core->record.primary
-                ? "Statements that need space fail. It is replaced only by a standby with free space."
-                : NULL,
-            "Free some space or enlarge the disk. Do not delete files in pg_wal.");
+        problem_list_add(
+            report->problems, node == core->record.primary ? REPORT_ERROR : REPORT_WARNING, name,
+            PROBLEM(.code = REASON_DISK_FULL, .subject = name,
+                    .message = PHRASE("the disk of %s is full", name),
+                    .detail =
+                        node == core->record.primary
+                            ? "Statements that need space fail. It is replaced only by a standby with free space."
+                            : NULL,
+                    .hint = "Free some space or enlarge the disk. Do not delete files in pg_wal."));
     }
 }
 
@@ -77,17 +77,23 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
         return;
     }
     if (news->pooler == POOLER_CLOSED) {
-        report_problem(
-            report, REPORT_WARNING, name,
-            SENTENCE("PgBouncer on %s is closed, so that clients use the other hosts", name),
-            reason == NULL ? NULL : SENTENCE("The agent has closed it, because %s.", reason),
-            "It opens by itself when its route is right. Check that pgregentd runs on its host, can "
-            "write to its disk, and reaches the other hosts.");
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = REASON_POOLER_CLOSED, .subject = name,
+                    .message = PHRASE("PgBouncer on %s is closed, so that clients use the other hosts", name),
+                    .detail = reason == NULL ? NULL : PHRASE("The agent has closed it, because %s.", reason),
+                    .hint =
+                        "It opens by itself when its route is right. Check that pgregentd runs on its host, can "
+                        "write to its disk, and reaches the other hosts."));
     } else if (news->pooler == POOLER_DOWN) {
-        report_problem(
-            report, REPORT_WARNING, name,
-            SENTENCE("PgBouncer on %s %s", name, reason != NULL ? "does not start" : "is not running"),
-            reason, "See \"journalctl -u pgbouncer\" on its host, then run \"systemctl restart pgbouncer\".");
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = REASON_POOLER_DOWN, .subject = name,
+                    .message = PHRASE("PgBouncer on %s %s", name,
+                                      reason != NULL ? "does not start" : "is not running"),
+                    .detail = reason,
+                    .hint =
+                        "See \"journalctl -u pgbouncer\" on its host, then run \"systemctl restart pgbouncer\"."));
     }
 }
 
@@ -95,14 +101,17 @@ static void report_suspects(const struct contact *contact, struct reconciler_rep
 {
     const struct news *news = &contact->news;
     if (*news->suspects != '\0') {
-        report_problem(
-            report, REPORT_WARNING, contact->name,
-            SENTENCE("the WAL archive may have only a part of %s", news->suspects),
-            SENTENCE("archive_command did not finish in time at a shutdown of %s, and was killed.",
-                     contact->name),
-            SENTENCE("Compare the archived file with its copy in %s on that host, and replace it if they "
-                     "differ. Then delete the copy.",
-                     news->suspect_directory));
+        problem_list_add(
+            report->problems, REPORT_WARNING, contact->name,
+            PROBLEM(.code = "archive_file_suspect", .subject = contact->name,
+                    .message = PHRASE("the WAL archive may have only a part of %s", news->suspects),
+                    .detail =
+                        PHRASE("archive_command did not finish in time at a shutdown of %s, and was killed.",
+                               contact->name),
+                    .hint = PHRASE(
+                        "Compare the archived file with its copy in %s on that host, and replace it if they "
+                        "differ. Then delete the copy.",
+                        news->suspect_directory)));
     }
 }
 
@@ -143,12 +152,15 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         core_node_status(core, i, &status);
         if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
             status.verdict == VERDICT_UP) {
-            report_problem(
-                report, REPORT_WARNING, contact->name,
-                SENTENCE("the agent of %s is unreachable", contact->name), contact->trouble,
-                SENTENCE("Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be "
-                         "stopped or repaired.",
-                         contact->name));
+            problem_list_add(
+                report->problems, REPORT_WARNING, contact->name,
+                PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = contact->name,
+                        .message = PHRASE("the agent of %s is unreachable", contact->name),
+                        .detail = contact->trouble,
+                        .hint = PHRASE(
+                            "Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be "
+                            "stopped or repaired.",
+                            contact->name)));
         }
     }
 }

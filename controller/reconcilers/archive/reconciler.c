@@ -74,8 +74,10 @@ static void on_looked(struct action *action, int code)
     struct archive_progress before;
     progress_read(memo, &before);
     if (gap->files > before.gap.files) {
-        log_warning("archive.gap", "cluster=%s first=%s last=%s msg=\"the WAL archive may lack files: %s\"",
-                    watch->cluster, gap->first, gap->last, gap->reason);
+        log_warning(
+            "archive.gap",
+            "cluster=%s first=%s last=%s reason_code=archive_gap msg=\"the WAL archive may lack files: %s\"",
+            watch->cluster, gap->first, gap->last, gap->reason);
     }
     watch->host->save_memo(watch->host->data, watch->cluster, ARCHIVE_MEMO, next, on_saved, watch);
 }

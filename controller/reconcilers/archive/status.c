@@ -39,7 +39,8 @@ static void report_gap(const struct core *core, const struct archive_gap *gap,
         hint, sizeof hint,
         "Take a new base backup, or archive these files. Then run \"pgregent archive acknowledge %s\".",
         core->cluster);
-    report_problem(report, REPORT_WARNING, NULL, message, detail, hint);
+    problem_list_add(report->problems, REPORT_WARNING, NULL,
+                     PROBLEM(.code = "archive_gap", .message = message, .detail = detail, .hint = hint));
 }
 
 static void report_inherited(const char *primary, uint64_t inherited, const char *trouble,
@@ -51,9 +52,12 @@ static void report_inherited(const char *primary, uint64_t inherited, const char
     (void)snprintf(hint, sizeof hint, "Start pgregent-agent on %s before a checkpoint recycles them.",
                    primary);
     if (trouble[0] == '\0') {
-        report_problem(report, REPORT_NOTICE, primary, message, NULL, NULL);
+        problem_list_add(report->problems, REPORT_NOTICE, primary,
+                         PROBLEM(.code = "archive_inherited", .subject = primary, .message = message));
     } else {
-        report_problem(report, REPORT_WARNING, primary, message, trouble, hint);
+        problem_list_add(report->problems, REPORT_WARNING, primary,
+                         PROBLEM(.code = "archive_inherited", .subject = primary, .message = message,
+                                 .detail = trouble, .hint = hint));
     }
 }
 
@@ -68,8 +72,10 @@ static void report_stall(const char *primary, const struct archiver *archiver,
                    (unsigned long long)archiver->waiting, (unsigned long long)(archiver->waited_ms / 1000),
                    *failed != '\0' ? " The last attempt failed for " : "", failed,
                    *failed != '\0' ? "." : "");
-    report_problem(report, REPORT_WARNING, primary, message, detail,
-                   "Check archive_command and the server log on that node.");
+    problem_list_add(report->problems, REPORT_WARNING, primary,
+                     PROBLEM(.code = "archive_stalled", .subject = primary, .message = message,
+                             .detail = detail,
+                             .hint = "Check archive_command and the server log on that node."));
 }
 
 void archive_report(const struct core *core, const struct archive_progress *progress,

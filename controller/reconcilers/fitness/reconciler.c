@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/fitness/judge.h"
@@ -100,7 +101,9 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
         .is_synchronous = status->synchronous};
     judge_standby(&standby->judge, &evidence, core->now_ms, ret_fitness);
     if (core->leads && ret_fitness->is_impaired && !was_impaired) {
-        log_warning("node.impaired", "cluster=%s node=%s msg=\"%s would hold up a failover: %s\"",
+        log_warning("node.impaired",
+                    "cluster=%s node=%s reason_code=" REASON_STANDBY_IMPAIRED
+                    " msg=\"%s would hold up a failover: %s\"",
                     core->cluster, standby->name, standby->name, ret_fitness->obstacle);
     } else if (core->leads && !ret_fitness->is_impaired && was_impaired) {
         log_info("node.sound", "cluster=%s node=%s msg=\"%s is no longer impaired\"", core->cluster,

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "cluster/reasons.h"
 #include "controller/core/status.h"
 
 enum { LINE_SIZE = 2 * TEXT_SIZE };
@@ -20,7 +21,9 @@ static void report_missing_data(const struct core *core, uint32_t slot, const st
                          : slot == core->record.primary
                              ? "It is replaced if a standby has the data. No node is repaired from it."
                              : NULL;
-    report_problem(report, REPORT_ERROR, name, message, detail, hint);
+    problem_list_add(report->problems, REPORT_ERROR, name,
+                     PROBLEM(.code = REASON_DATA_MISSING, .subject = name, .message = message,
+                             .detail = detail, .hint = hint));
 }
 
 static void report_impaired(const struct fitness *fitness, const char *name, bool is_synchronous,
@@ -30,15 +33,19 @@ static void report_impaired(const struct fitness *fitness, const char *name, boo
     if (fitness->obstacle[0] == '\0') {
         (void)snprintf(message, sizeof message,
                        "%s has recovered, and returns to the synchronous set if it stays sound", name);
-        report_problem(report, REPORT_NOTICE, name, message, NULL, NULL);
+        problem_list_add(report->problems, REPORT_NOTICE, name,
+                         PROBLEM(.code = "standby_on_probation", .subject = name, .message = message));
         return;
     }
     (void)snprintf(message, sizeof message, "%s would hold up a failover: %s", name, fitness->obstacle);
-    report_problem(report, REPORT_WARNING, name, message,
-                   is_synchronous ? "It is still synchronous, because too few other standbys are sound."
-                                  : "It is out of the synchronous set until it recovers.",
-                   fitness->cannot_freeze ? "Fix that. Its PostgreSQL log may say more."
-                                          : "End what holds up its replay, or let it catch up.");
+    problem_list_add(
+        report->problems, REPORT_WARNING, name,
+        PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name, .message = message,
+                .detail = is_synchronous
+                              ? "It is still synchronous, because too few other standbys are sound."
+                              : "It is out of the synchronous set until it recovers.",
+                .hint = fitness->cannot_freeze ? "Fix that. Its PostgreSQL log may say more."
+                                               : "End what holds up its replay, or let it catch up."));
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)

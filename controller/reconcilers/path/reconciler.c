@@ -89,9 +89,9 @@ static void on_outcome(void *data, const struct path_outcome *outcome)
         return;
     }
     if (state != PATH_WORKING) {
-        log_warning("path.failed", "cluster=%s frontend=%s state=%s msg=\"pooler %s %s: %s\"", watch->cluster,
-                    door->spec.name, path_state_names[state], door->spec.name, path_describe(state),
-                    outcome->detail);
+        log_warning("path.failed", "cluster=%s frontend=%s state=%s reason_code=%s msg=\"pooler %s %s: %s\"",
+                    watch->cluster, door->spec.name, path_state_names[state], path_reason_code(state),
+                    door->spec.name, path_describe(state), outcome->detail);
     } else if (before != PATH_PENDING) {
         log_info("path.restored", "cluster=%s frontend=%s msg=\"pooler %s leads to the primary again\"",
                  watch->cluster, door->spec.name, door->spec.name);

@@ -5,23 +5,32 @@
 
 #include "base/fields.h"
 #include "cluster/probe_role.h"
+#include "cluster/reasons.h"
 
 enum { LINE_SIZE = 1024 };
 
+static const struct {
+    const char *phrase, *code;
+} kinds[] = {
+    [PATH_PENDING] = {"has not answered yet", ""},
+    [PATH_WORKING] = {"leads to the primary", ""},
+    [PATH_CLOSED] = {"is unreachable", .code = REASON_FRONTEND_UNREACHABLE},
+    [PATH_FULL] = {"has no connection left for new clients", .code = "frontend_full"},
+    [PATH_UNTESTABLE] = {"cannot be tested", .code = "frontend_untestable"},
+    [PATH_REFUSING] = {"refuses clients", .code = REASON_FRONTEND_REFUSING},
+    [PATH_HUNG] = {"accepts clients but does not serve them", .code = REASON_FRONTEND_HUNG},
+    [PATH_MISROUTED] = {"leads to the wrong server", .code = "frontend_misrouted"},
+    [PATH_READ_ONLY] = {"gives clients read-only sessions", .code = "frontend_read_only"},
+};
+
 const char *path_describe(enum path_state state)
 {
-    static const char *const phrases[] = {
-        [PATH_PENDING] = "has not answered yet",
-        [PATH_WORKING] = "leads to the primary",
-        [PATH_CLOSED] = "is unreachable",
-        [PATH_FULL] = "has no connection left for new clients",
-        [PATH_UNTESTABLE] = "cannot be tested",
-        [PATH_REFUSING] = "refuses clients",
-        [PATH_HUNG] = "accepts clients but does not serve them",
-        [PATH_MISROUTED] = "leads to the wrong server",
-        [PATH_READ_ONLY] = "gives clients read-only sessions",
-    };
-    return phrases[state];
+    return kinds[state].phrase;
+}
+
+const char *path_reason_code(enum path_state state)
+{
+    return kinds[state].code;
 }
 
 static json_t *encode(const char *text)
@@ -166,7 +175,7 @@ static void report_frontend(const struct core *core, const char *name, const str
                      json_pack("{s:s}", "frontend", name), outcome->state == PATH_WORKING);
     }
     if (outcome->state == PATH_WORKING) {
-        report_finding(report, REPORT_NOTICE, message, NULL, NULL);
+        report_finding(report, REPORT_NOTICE, PROBLEM(.subject = name, .message = message));
         return;
     }
     enum report_level level = is_error ? REPORT_ERROR : REPORT_WARNING;
@@ -176,19 +185,24 @@ static void report_frontend(const struct core *core, const char *name, const str
         (void)snprintf(hint, sizeof hint, "\"pgregent status %s\" has the reason from its agent.",
                        core->cluster);
     }
+    struct problem problem = {kinds[outcome->state].code, name, message, cause, hint};
+    report_finding(report, level, problem);
     if (is_error || !is_explained) {
-        report_problem(report, level, NULL, message, cause, is_explained ? NULL : hint);
+        problem.hint = is_explained ? NULL : hint;
+        problem_list_add(report->problems, level, NULL, problem);
     }
-    report_finding(report, level, message, cause, hint);
 }
 
 static void report_refused_role(struct reconciler_report *report)
 {
-    static const char message[] = "the poolers are not tested as an ordinary role",
-                      detail[] = "The primary lacks the role " PROBE_ROLE ", or it has another password.",
-                      hint[] = "Run \"pgregent init\" or \"pgregent join\" again on each host.";
-    report_problem(report, REPORT_NOTICE, NULL, message, detail, hint);
-    report_finding(report, REPORT_WARNING, message, NULL, hint);
+    struct problem problem = {.code = "probe_role_refused",
+                              .message = "the poolers are not tested as an ordinary role",
+                              .detail =
+                                  "The primary lacks the role " PROBE_ROLE ", or it has another password.",
+                              .hint = "Run \"pgregent init\" or \"pgregent join\" again on each host."};
+    problem_list_add(report->problems, REPORT_NOTICE, NULL, problem);
+    problem.detail = NULL;
+    report_finding(report, REPORT_WARNING, problem);
 }
 
 void path_report(const struct core *core, const struct path_verdict *verdicts, bool is_role_refused,

@@ -12,5 +12,6 @@ void path_report(const struct core *core, const struct path_verdict *verdicts, b
 
 /* What follows "pooler NAME " in a sentence. */
 const char *path_describe(enum path_state state);
+const char *path_reason_code(enum path_state state);
 
 #endif

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/units.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/reads/hold.h"
 
 static void reads_open(void *self, const struct reconciler_scope *scope)
@@ -28,9 +29,11 @@ static void report_late(const struct core *core, const char *name, const struct 
     (void)snprintf(detail, sizeof detail, "%sreads.max_lag is %s, and reads.max_lag_time is %s.", lag,
                    size_format(settings_reads_max_lag_bytes(settings), size, sizeof size),
                    duration_format(settings_reads_max_lag_ms(settings), time, sizeof time));
-    report_problem(report, REPORT_WARNING, name, message, detail,
-                   seen->replay_paused ? "Replay is paused. Run \"SELECT pg_wal_replay_resume()\" there."
-                                       : "Look for long queries or a slow disk there.");
+    problem_list_add(
+        report->problems, REPORT_WARNING, name,
+        PROBLEM(.code = REASON_REPLAY_LAGS, .subject = name, .message = message, .detail = detail,
+                .hint = seen->replay_paused ? "Replay is paused. Run \"SELECT pg_wal_replay_resume()\" there."
+                                            : "Look for long queries or a slow disk there."));
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)

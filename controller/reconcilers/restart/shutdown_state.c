@@ -71,9 +71,11 @@ static void report_failure(const struct shutdown_state *state, const struct core
         (void)snprintf(hint + used, sizeof hint - used,
                        " To go on without the missing nodes, run \"pgregent resume %s\".", core->cluster);
     }
-    report_problem(report, REPORT_ERROR, NULL,
-                   is_stop ? "the cluster could not be stopped" : "the cluster could not be started",
-                   state->failure, hint);
+    problem_list_add(
+        report->problems, REPORT_ERROR, NULL,
+        PROBLEM(.code = "shutdown_failed",
+                .message = is_stop ? "the cluster could not be stopped" : "the cluster could not be started",
+                .detail = state->failure, .hint = hint));
 }
 
 static void report_phase(const struct shutdown_state *state, const struct core *core, const char *waits_for,
@@ -84,16 +86,21 @@ static void report_phase(const struct shutdown_state *state, const struct core *
         (void)snprintf(message, sizeof message, "the cluster was stopped by %s at %.10s %.8s UTC",
                        state->operator_name, time, time + sizeof "2026-01-31");
         (void)snprintf(hint, sizeof hint, "Run \"pgregent start %s\".", core->cluster);
-        report_problem(report, REPORT_WARNING, NULL, message,
-                       "Nothing fails over or is repaired, even if a host boots and starts its server.",
-                       hint);
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "cluster_stopped", .message = message,
+                    .detail =
+                        "Nothing fails over or is repaired, even if a host boots and starts its server.",
+                    .hint = hint));
         return;
     }
     (void)snprintf(message, sizeof message, "%s is %s the cluster", state->operator_name,
                    phase_names[state->phase]);
     (void)snprintf(hint, sizeof hint, "To follow it, run \"pgregent %s %s\".",
                    state->phase == SHUTDOWN_STOPPING ? "stop" : "start", core->cluster);
-    report_problem(report, REPORT_NOTICE, NULL, message, *waits_for == '\0' ? NULL : waits_for, hint);
+    problem_list_add(report->problems, REPORT_NOTICE, NULL,
+                     PROBLEM(.code = "shutdown_running", .message = message,
+                             .detail = *waits_for == '\0' ? NULL : waits_for, .hint = hint));
 }
 
 void shutdown_report(const struct shutdown_state *state, const struct core *core, const char *waits_for,

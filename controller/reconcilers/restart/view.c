@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/fields.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/plan.h"
 
 enum { FAILURE_SHOWN_MS = 24 * 3600 * 1000 };
@@ -73,7 +74,8 @@ static void report_pending(const struct core *core, struct reconciler_report *re
         char message[sizeof nodes + sizeof settings + 64], hint[TEXT_SIZE];
         (void)snprintf(message, sizeof message, "a restart of %s is pending, for %s", nodes, settings);
         (void)snprintf(hint, sizeof hint, "Run \"pgregent restart %s --pending\".", core->cluster);
-        report_problem(report, REPORT_NOTICE, NULL, message, NULL, hint);
+        problem_list_add(report->problems, REPORT_NOTICE, NULL,
+                         PROBLEM(.code = "restart_pending", .message = message, .hint = hint));
     }
 }
 
@@ -118,8 +120,11 @@ static void report_held(const struct restart *restart, struct reconciler_report 
     (void)snprintf(message, sizeof message,
                    "postgresql.auto.conf on %s may have temporary values from the rolling restart",
                    restart->held_node);
-    report_problem(report, REPORT_WARNING, restart->held_node, message, detail,
-                   "pgregent does that when the node is up and the cluster is not paused.");
+    problem_list_add(
+        report->problems, REPORT_WARNING, restart->held_node,
+        PROBLEM(.code = "restart_holds_limits", .subject = restart->held_node, .message = message,
+                .detail = detail,
+                .hint = "pgregent does that when the node is up and the cluster is not paused."));
 }
 
 static void report_restart(const struct core *core, const char *waits_for, struct reconciler_report *report)
@@ -137,7 +142,9 @@ static void report_restart(const struct core *core, const char *waits_for, struc
             hint, sizeof hint,
             "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s --cancel\".",
             core->cluster, core->cluster);
-        report_problem(report, REPORT_NOTICE, node, message, *waits_for == '\0' ? NULL : waits_for, hint);
+        problem_list_add(report->problems, REPORT_NOTICE, node,
+                         PROBLEM(.code = REASON_RESTART_RUNNING, .subject = node, .message = message,
+                                 .detail = *waits_for == '\0' ? NULL : waits_for, .hint = hint));
         return;
     }
     if (restart->failure[0] != '\0' && !restart->is_cancelled &&
@@ -148,7 +155,9 @@ static void report_restart(const struct core *core, const char *waits_for, struc
             hint, sizeof hint,
             "Fix the cause, then run \"pgregent restart %s\" again. With --cancel it dismisses this warning.",
             core->cluster);
-        report_problem(report, REPORT_WARNING, NULL, message, restart->failure, hint);
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "restart_failed", .message = message, .detail = restart->failure, .hint = hint));
     }
     if (restart->held[0] != '\0') {
         report_held(restart, report);
@@ -178,14 +187,18 @@ static void report_schedule(const struct core *core, struct reconciler_report *r
                        schedule->node[0] == '\0' ? "the best standby" : schedule->node, at, at + 11);
         (void)snprintf(hint, sizeof hint, "To cancel it, run \"pgregent switchover %s --cancel\".",
                        core->cluster);
-        report_problem(report, REPORT_NOTICE, NULL, message, NULL, hint);
+        problem_list_add(report->problems, REPORT_NOTICE, NULL,
+                         PROBLEM(.code = "switchover_scheduled", .subject = schedule->node,
+                                 .message = message, .hint = hint));
     } else if (schedule->at_ms != 0 && core->wall_ms - schedule->at_ms < FAILURE_SHOWN_MS) {
         (void)snprintf(message, sizeof message,
                        "the switchover that was scheduled for %.10s %.8s UTC was dropped", at, at + 11);
         (void)snprintf(hint, sizeof hint,
                        "Schedule it again, or dismiss this warning with \"pgregent switchover %s --cancel\".",
                        core->cluster);
-        report_problem(report, REPORT_WARNING, NULL, message, schedule->failure, hint);
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "switchover_dropped", .subject = schedule->node, .message = message,
+                                 .detail = schedule->failure, .hint = hint));
     }
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/reconcilers/slots/carried.h"
 #include "controller/reconcilers/slots/pace.h"
@@ -203,10 +204,10 @@ static void conclude_round(struct action *action, int code)
                               ? action->result.text
                               : round->failure;
     if (failure[0] != '\0' && strcmp(failure, watch->failure) != 0) {
-        log_warning(
-            "slot.failed",
-            "cluster=%s node=%s message=\"%s\" msg=\"cannot maintain the replication slots on %s: %s\"",
-            cluster->name, action->spec->name, failure, action->spec->name, failure);
+        log_warning("slot.failed",
+                    "cluster=%s node=%s message=\"%s\" reason_code=" REASON_SLOT_COPY_FAILED
+                    " msg=\"cannot maintain the replication slots on %s: %s\"",
+                    cluster->name, action->spec->name, failure, action->spec->name, failure);
     }
     (void)snprintf(watch->failure, sizeof watch->failure, "%s", failure);
     watch->seen_ms = round->is_changing ? 0 : watch->seen_ms;
@@ -258,11 +259,11 @@ static void log_losses(const struct slots_world *world, const struct carried *af
     for (unsigned i = 0; i < after->n; i++) {
         const struct carried_slot *it = &after->slots[i], *before = carried_find(world->carried, it->name);
         if (it->lost_ms != 0 && before != NULL && before->lost_ms != it->lost_ms) {
-            log_warning(
-                "slot.lost",
-                "cluster=%s node=%s slot=%s msg=\"the new primary %s lacks the replication slot %s, so its"
-                " consumer may have missed changes\"",
-                world->record->settings.cluster, primary, it->name, primary, it->name);
+            log_warning("slot.lost",
+                        "cluster=%s node=%s slot=%s reason_code=slot_lost"
+                        " msg=\"the new primary %s lacks the replication slot %s, so its"
+                        " consumer may have missed changes\"",
+                        world->record->settings.cluster, primary, it->name, primary, it->name);
         }
     }
 }
@@ -490,8 +491,10 @@ static void report(void *self, const struct core *core, struct reconciler_report
         const char *name = core->record.nodes[i].spec.name;
         if (cluster->watches[i].failure[0] != '\0') {
             (void)snprintf(message, sizeof message, "cannot maintain the replication slots on %s", name);
-            report_problem(ret_report, REPORT_WARNING, name, message, cluster->watches[i].failure,
-                           "See its PostgreSQL log, and run \"pgregent check\".");
+            problem_list_add(ret_report->problems, REPORT_WARNING, name,
+                             PROBLEM(.code = REASON_SLOT_COPY_FAILED, .subject = name, .message = message,
+                                     .detail = cluster->watches[i].failure,
+                                     .hint = "See its PostgreSQL log, and run \"pgregent check\"."));
         }
     }
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "controller/reconcilers/slots/carried.h"
 
 enum { LINE_SIZE = 1024 };
@@ -126,11 +127,12 @@ static void warn_of_size(const struct slots_world *world, uint32_t node, const s
     (void)snprintf(hint, sizeof hint,
                    "If no consumer needs it, run on %s: SELECT pg_drop_replication_slot('%s');",
                    name_of(world, node), slot->name);
-    report_problem(report, REPORT_WARNING, name_of(world, node), message,
-                   world->views[node]->is_bounded
-                       ? NULL
-                       : "max_slot_wal_keep_size is unlimited, so it can fill the disk.",
-                   hint);
+    problem_list_add(report->problems, REPORT_WARNING, name_of(world, node),
+                     PROBLEM(.code = "slot_unused", .subject = slot->name, .message = message,
+                             .detail = world->views[node]->is_bounded
+                                           ? NULL
+                                           : "max_slot_wal_keep_size is unlimited, so it can fill the disk.",
+                             .hint = hint));
 }
 
 static json_t *report_original(const struct slots_world *world, const struct slot *slot,
@@ -138,7 +140,7 @@ static json_t *report_original(const struct slots_world *world, const struct slo
 {
     const uint32_t primary = world->record->primary;
     char message[LINE_SIZE], detail[LINE_SIZE] = "", lacking[NODES_MAX * (NAME_SIZE + 2)] = "";
-    const char *hint = NULL;
+    const char *hint = NULL, *only = NULL; /* The second: if a single standby lacks it. */
     json_t *ready_on = json_array();
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (!world_is_candidate(world, i)) {
@@ -155,6 +157,7 @@ static json_t *report_original(const struct slots_world *world, const struct slo
             size_t used = strlen(lacking); /* A standby that is down has a problem of its own. */
             (void)snprintf(lacking + used, sizeof lacking - used, "%s%s", used > 0 ? ", " : "",
                            name_of(world, i));
+            only = hint == NULL ? name_of(world, i) : NULL;
             if (hint == NULL) {
                 (void)snprintf(detail, sizeof detail, "%s %s.", name_of(world, i), obstacle.cause);
                 hint = obstacle.hint;
@@ -164,13 +167,16 @@ static json_t *report_original(const struct slots_world *world, const struct slo
     if (slot->is_invalid) {
         (void)snprintf(message, sizeof message, "replication slot \"%s\" on %s has been invalidated",
                        slot->name, name_of(world, primary));
-        report_problem(report, REPORT_WARNING, name_of(world, primary), message, NULL,
-                       "Drop the slot, and set its consumer up again.");
+        problem_list_add(report->problems, REPORT_WARNING, name_of(world, primary),
+                         PROBLEM(.code = "slot_invalidated", .subject = slot->name, .message = message,
+                                 .hint = "Drop the slot, and set its consumer up again."));
     } else if (hint != NULL) {
         (void)snprintf(message, sizeof message,
                        "replication slot \"%s\" would be left behind by a promotion of %s", slot->name,
                        lacking);
-        report_problem(report, REPORT_WARNING, NULL, message, detail, hint);
+        problem_list_add(report->problems, REPORT_WARNING, only,
+                         PROBLEM(.code = REASON_SLOT_LEFT_BEHIND, .subject = slot->name, .message = message,
+                                 .detail = detail, .hint = hint));
     }
     if (!slot->is_active && world_is_too_large(world, world->views[primary], slot)) {
         warn_of_size(world, primary, slot, report);
@@ -197,18 +203,24 @@ static void report_lost(const struct slots_world *world, json_t *slots, struct r
             (void)snprintf(message, sizeof message,
                            "replication slot \"%s\" was left behind by a promotion, and created again",
                            it->name);
-            report_problem(
-                report, REPORT_WARNING, NULL, message,
-                "Its consumer has missed changes, unless it had read them all before.",
-                "Resynchronize the consumer. This warning ends after a day, or when the slot is added "
-                "to slots.ignore.");
+            problem_list_add(
+                report->problems, REPORT_WARNING, NULL,
+                PROBLEM(.code = "slot_lost", .subject = it->name, .message = message,
+                        .detail = "Its consumer has missed changes, unless it had read them all before.",
+                        .hint =
+                            "Resynchronize the consumer. This warning ends after a day, or when the slot is added "
+                            "to slots.ignore."));
             continue;
         }
         (void)snprintf(message, sizeof message,
                        "replication slot \"%s\" was left behind when %s became the primary", it->name,
                        name_of(world, world->record->primary));
-        report_problem(report, REPORT_WARNING, NULL, message, "Its consumer has missed changes.",
-                       "Create the slot again and resynchronize its consumer, or add it to slots.ignore.");
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "slot_lost", .subject = it->name, .message = message,
+                    .detail = "Its consumer has missed changes.",
+                    .hint =
+                        "Create the slot again and resynchronize its consumer, or add it to slots.ignore."));
         if (primary == NULL || slot_view_find(primary, it->name) == NULL) {
             (void)json_array_append_new(slots,
                                         encode_slot(it->name, it->kind, "lost", false, 0, json_array()));
@@ -242,9 +254,11 @@ static void report_standby(const struct slots_world *world, uint32_t node, struc
         char message[LINE_SIZE];
         (void)snprintf(message, sizeof message, "%s has stopped synchronizing failover slots",
                        name_of(world, node));
-        report_problem(report, REPORT_WARNING, name_of(world, node), message,
-                       "Its copies retain WAL there, and hold back VACUUM of the primary's catalogs.",
-                       "See its PostgreSQL log, and run \"pgregent check\".");
+        problem_list_add(
+            report->problems, REPORT_WARNING, name_of(world, node),
+            PROBLEM(.code = "slot_sync_stopped", .subject = name_of(world, node), .message = message,
+                    .detail = "Its copies retain WAL there, and hold back VACUUM of the primary's catalogs.",
+                    .hint = "See its PostgreSQL log, and run \"pgregent check\"."));
     }
 }
 
