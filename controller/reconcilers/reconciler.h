@@ -71,9 +71,9 @@ struct reconciler {
     /* A switchover was requested: catch up before bars_switchover() is asked. Call @done once, perhaps before returning,
      * and within a few seconds. */
     void (*prepare_switchover)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);
-    /* Would a switchover to @candidate lose something? @ret_why then says what, with a HINT. */
-    bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate, char *ret_why,
-                            size_t size);
+    /* Would a switchover to @candidate lose something? @ret_why then says what. */
+    bool (*bars_switchover)(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why);
     /* Take an operator's request, and call @done once. Returns false if it is not for this reconciler. */
     bool (*request)(void *self, const struct core *core, const struct request *request,
                     reconciler_reply_cb done, void *ctx);

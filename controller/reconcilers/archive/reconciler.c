@@ -147,15 +147,15 @@ static void prepare_switchover(void *self, const struct core *core, void (*done)
     }
 }
 
-static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
-                            size_t size)
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why)
 {
     const struct watch *watch = self;
     const struct archiver *archiver = current_archiver(watch, core);
     (void)candidate;
     return archiver != NULL &&
            archive_bars_switchover(core, archiver, config_has_agents(watch->host->config, core->cluster),
-                                   ret_why, size);
+                                   ret_why);
 }
 
 struct acknowledgement {

@@ -118,7 +118,7 @@ void archive_report(const struct core *core, const struct archive_progress *prog
 }
 
 bool archive_bars_switchover(const struct core *core, const struct archiver *archiver, bool has_agent,
-                             char *ret_why, size_t size)
+                             struct kept_problem *ret_why)
 {
     /* A standby is only sure to have the segments within wal_keep_size. The shutdown completes one more. */
     bool can_catch_up =
@@ -126,10 +126,12 @@ bool archive_bars_switchover(const struct core *core, const struct archiver *arc
     if (archiver->mode != ARCHIVE_ON || !is_stalled(archiver) || can_catch_up) {
         return false;
     }
-    (void)snprintf(ret_why, size,
-                   "WAL archiving is %s on %s, and a switchover would leave a gap in the archive. HINT: Fix "
-                   "archive_command, or accept the gap with --skip-hook archive.",
-                   archiver->is_failing ? "failing" : "behind",
-                   core->record.nodes[core->record.primary].spec.name);
+    const char *primary = core->record.nodes[core->record.primary].spec.name;
+    problem_keep(ret_why,
+                 PROBLEM(.code = "archive_stalled", .subject = primary,
+                         .message = PHRASE(
+                             "WAL archiving is %s on %s, and a switchover would leave a gap in the archive",
+                             archiver->is_failing ? "failing" : "behind", primary),
+                         .hint = "Fix archive_command, or accept the gap with --skip-hook archive."));
     return true;
 }

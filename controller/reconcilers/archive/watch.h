@@ -56,6 +56,6 @@ void archive_look(struct watch *watch, const struct core *core,
 void archive_report(const struct core *core, const struct archive_progress *progress,
                     const struct archiver *archiver, const char *trouble, struct reconciler_report *report);
 bool archive_bars_switchover(const struct core *core, const struct archiver *archiver, bool has_agent,
-                             char *ret_why, size_t size);
+                             struct kept_problem *ret_why);
 
 #endif

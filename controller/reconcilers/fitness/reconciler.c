@@ -201,8 +201,8 @@ static const char *find_obstacle(const struct watch *watch, const struct core *c
     return watch->rehearsals[node].n_failures > 0 ? watch->rehearsals[node].failure : NULL;
 }
 
-static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
-                            size_t size)
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why)
 {
     const struct watch *watch = self;
     const struct rule *rule = record_newest_rule(&core->record);
@@ -214,8 +214,11 @@ static bool bars_switchover(void *self, const struct core *core, uint32_t candid
     stuck &= NODE_BIT(candidate) | (is_rule_in_way ? rule_members(rule) : 0);
     if (stuck != 0) {
         const uint32_t node = (uint32_t)__builtin_ctz(stuck);
-        (void)snprintf(ret_why, size, "the switchover needs %s, but %s. HINT: Fix that, or drain the node.",
-                       watch->standbys[node].name, find_obstacle(watch, core, node));
+        problem_keep(ret_why,
+                     PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = watch->standbys[node].name,
+                             .message = PHRASE("the switchover needs %s, but %s", watch->standbys[node].name,
+                                               find_obstacle(watch, core, node)),
+                             .hint = "Fix that, or drain the node."));
     }
     return stuck != 0;
 }

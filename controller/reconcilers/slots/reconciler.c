@@ -499,8 +499,8 @@ static void report(void *self, const struct core *core, struct reconciler_report
     }
 }
 
-static bool bars_switchover(void *self, const struct core *core, uint32_t candidate, char *ret_why,
-                            size_t size)
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why)
 {
     const struct cluster *cluster = find_cluster(self, core);
     struct carried carried;
@@ -509,7 +509,7 @@ static bool bars_switchover(void *self, const struct core *core, uint32_t candid
         return false;
     }
     build_world(cluster, &core->record, &carried, &world);
-    return slots_bar_switchover(&world, candidate, ret_why, size);
+    return slots_bar_switchover(&world, candidate, ret_why);
 }
 
 static void open_slots(void *self, const struct reconciler_scope *scope)

@@ -86,7 +86,7 @@ static struct obstacle find_obstacle(const struct slots_world *world, const stru
 }
 
 /* A switchover is not held up by what no waiting can carry over, nor by a physical slot that may be forgotten. */
-bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, char *ret_why, size_t size)
+bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, struct kept_problem *ret_why)
 {
     const struct slot_view *primary = world->views[world->record->primary];
     for (unsigned i = 0; primary != NULL && i < primary->n_slots; i++) {
@@ -97,11 +97,15 @@ bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, c
         }
         struct obstacle obstacle = find_obstacle(world, slot, candidate);
         if (obstacle.cause != NULL) {
-            (void)snprintf(
-                ret_why, size,
-                "replication slot \"%s\" would be left behind: %s %s. HINT: %s To switch over without the"
-                " slot, add --skip-hook slots, or list it under slots.ignore in the specification.",
-                slot->name, name_of(world, candidate), obstacle.cause, obstacle.hint);
+            problem_keep(
+                ret_why,
+                PROBLEM(.code = REASON_SLOT_LEFT_BEHIND, .subject = slot->name,
+                        .message = PHRASE("replication slot \"%s\" would be left behind: %s %s", slot->name,
+                                          name_of(world, candidate), obstacle.cause),
+                        .hint = PHRASE(
+                            "%s To switch over without the slot, add --skip-hook slots, or list it under "
+                            "slots.ignore in the specification.",
+                            obstacle.hint)));
             return true;
         }
     }

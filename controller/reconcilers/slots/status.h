@@ -7,7 +7,7 @@
 
 void slots_report(const struct slots_world *world, struct reconciler_report *report);
 
-/* Would a consumer lose its place if @candidate became the primary now? @ret_why then says why, with a HINT. */
-bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, char *ret_why, size_t size);
+/* Would a consumer lose its place if @candidate became the primary now? @ret_why then says why. */
+bool slots_bar_switchover(const struct slots_world *world, uint32_t candidate, struct kept_problem *ret_why);
 
 #endif

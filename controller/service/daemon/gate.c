@@ -6,7 +6,7 @@
 
 #include "base/memory.h"
 #include "controller/core/status.h"
-#include "controller/diagnosis/check/readiness.h"
+#include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/restart/forecast.h"
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/service/api/api.h"
@@ -86,15 +86,15 @@ static const struct finding *find_stuck_standby(const struct core *core, const s
 
 /* Returns true if @node is unfit to become the primary; @ret_why then says why. */
 static bool is_unfit(const struct gate *gate, const struct core *core, const struct finding *findings,
-                     unsigned n, uint32_t node, char *ret_why, size_t size)
+                     unsigned n, uint32_t node, struct kept_problem *ret_why)
 {
     const struct finding *finding = find_unfitness(core, findings, n, node);
     if (finding != NULL) {
-        (void)finding_format(finding, core->cluster, ret_why, size);
+        finding_to_problem(finding, core->cluster, ret_why);
         return true;
     }
     return reconcilers_bar_switchover(gate->options.reconcilers, core, node, gate->request.skip_hooks,
-                                      ret_why, size);
+                                      ret_why);
 }
 
 /* A backup is no reason to take a standby that is in another site, shunned, or further behind. */
@@ -129,12 +129,12 @@ static uint32_t choose(const struct gate *gate, const struct core *core, nodeset
 
 /* Returns true if something stands in the way, and describes it. May choose the request's node. */
 static bool is_barred(struct gate *gate, const struct core *core, const struct finding *findings, unsigned n,
-                      char *ret_why, size_t size)
+                      struct kept_problem *ret_why)
 {
     struct request *request = &gate->request;
     nodeset candidates = core_candidates(core), unfit = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(gate, core, findings, n, i, ret_why, size)) {
+        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(gate, core, findings, n, i, ret_why)) {
             unfit |= NODE_BIT(i);
         }
     }
@@ -149,11 +149,11 @@ static bool is_barred(struct gate *gate, const struct core *core, const struct f
         }
     }
     if (wanted != NO_NODE && (unfit & NODE_BIT(wanted)) != 0) {
-        return is_unfit(gate, core, findings, n, wanted, ret_why, size);
+        return is_unfit(gate, core, findings, n, wanted, ret_why);
     }
     const struct finding *stuck = find_stuck_standby(core, findings, n);
     if (stuck != NULL) {
-        (void)finding_format(stuck, core->cluster, ret_why, size);
+        finding_to_problem(stuck, core->cluster, ret_why);
     }
     return stuck != NULL;
 }
@@ -220,16 +220,16 @@ static void decide(struct gate *gate)
     /* Otherwise the findings are outdated, and the core refuses the request. */
     bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
                       core->record.committed_epoch == gate->request.committed_epoch;
-    char why[READINESS_TEXT_SIZE - 32];
-    bool is_refused = is_current && is_barred(gate, core, findings, n, why, sizeof why);
+    struct kept_problem why;
+    bool is_refused = is_current && is_barred(gate, core, findings, n, &why);
     if (findings == NULL || !gate->options.membership->is_leader || gate->options.membership->is_stopping) {
         reply(gate, ERR_REFUSED,
               PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
                       .hint = "Run the command again."));
     } else if (is_refused) {
-        char text[READINESS_TEXT_SIZE];
-        (void)snprintf(text, sizeof text, "cannot switch over: %s", why);
-        reply(gate, ERR_REFUSED, PROBLEM(.message = text));
+        reply(gate, ERR_REFUSED,
+              PROBLEM(why.code, why.subject, PHRASE("cannot switch over: %s", why.message), why.detail,
+                      why.hint));
     } else {
         if (is_current && gate->answer != NULL) {
             note_findings(gate, core, findings, n);

@@ -209,12 +209,12 @@ bool reconcilers_include(const char *name)
 }
 
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
-                                const char *skipped, char *ret_why, size_t size)
+                                const char *skipped, struct kept_problem *ret_why)
 {
     void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->bars_switchover != NULL && !is_listed(all[i], skipped) &&
-            all[i]->bars_switchover(selves[i], core, candidate, ret_why, size)) {
+            all[i]->bars_switchover(selves[i], core, candidate, ret_why)) {
             return true;
         }
     }

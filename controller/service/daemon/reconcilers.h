@@ -26,7 +26,7 @@ bool reconcilers_include(const char *name);
 
 /* @ret_why is the reason of the first reconciler that objects, apart from those in the comma-separated @skipped. */
 bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct core *core, uint32_t candidate,
-                                const char *skipped, char *ret_why, size_t size);
+                                const char *skipped, struct kept_problem *ret_why);
 
 /* Returns false, without calling @done, if the request is for the core. */
 bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,

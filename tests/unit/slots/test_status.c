@@ -7,8 +7,13 @@
 /* "": it is not barred. */
 static const char *bar(const struct site *site, uint32_t candidate)
 {
-    static char why[736];
-    return slots_bar_switchover(&site->world, candidate, why, sizeof why) ? why : "";
+    static char text[736];
+    struct kept_problem why;
+    if (!slots_bar_switchover(&site->world, candidate, &why)) {
+        return "";
+    }
+    assert_string_equal(why.code, "slot_left_behind");
+    return problem_join(problem_borrow(&why), text, sizeof text);
 }
 
 /* The messages, each followed by a semicolon. */
