@@ -7,6 +7,8 @@
 
 /* A finding of an agent's `check`, which bars a restart. It outranks the other warnings of the same answer. */
 #define REASON_SERVER_WOULD_NOT_START "server_would_not_start"
+/* Among other things, stands for a warning without a code, which may be that finding. */
+#define REASON_AGENT_TOO_OLD "agent_too_old"
 
 /* A controller and an agent do not accept each other's certificates. */
 #define REASON_CERTIFICATE_REFUSED "certificate_refused"

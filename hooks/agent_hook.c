@@ -110,12 +110,30 @@ static struct problem find_problem(const struct agent_hook *hook, const struct a
                    .hint = hints[is_rejected][hook->is_switchover]);
 }
 
+/* Of the warnings, those that bar a restart matter most. */
+static unsigned weigh(const char *code)
+{
+    return strcmp(code, REASON_SERVER_WOULD_NOT_START) == 0 ? 3
+           : strcmp(code, REASON_AGENT_TOO_OLD) == 0        ? 2
+                                                            : code[0] != '\0';
+}
+
 /* Called for the warnings first. The last failure wins, as it does in the output. */
 static void add_problem(struct agent_hook *hook, const struct agent_call *call, bool has_failed)
 {
-    const struct problem problem = find_problem(hook, call);
+    static const char prefix[] = "warning: ";
+    struct problem problem = find_problem(hook, call);
+    const char *warning =
+        hook->is_check && !has_failed && problem.code[0] == '\0' ? strstr(call->output, prefix) : NULL;
+    char line[PHRASE_SIZE];
+    if (warning != NULL) {
+        warning += strlen(prefix);
+        problem =
+            PROBLEM(.code = REASON_AGENT_TOO_OLD, .subject = hook->nodes[call - hook->calls],
+                    .message = text_format(line, sizeof line, "%.*s", (int)strcspn(warning, "\n"), warning));
+    }
     struct kept_problem *kept = &hook->run->problem;
-    if (has_failed || kept->code[0] == '\0' || strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0) {
+    if (has_failed || weigh(problem.code) > weigh(kept->code)) {
         problem_keep(kept, problem);
     }
 }

@@ -132,7 +132,8 @@ void discarded_report(const struct watch *watch, const struct core *core, struct
             (void)snprintf(message, sizeof message, "the agent of %s is too old for rejoin.on_loss: hold",
                            contact->name);
             problem_list_add(report->problems, REPORT_WARNING, contact->name,
-                             PROBLEM(.code = "agent_too_old", .subject = contact->name, .message = message,
+                             PROBLEM(.code = REASON_AGENT_TOO_OLD, .subject = contact->name,
+                                     .message = message,
                                      .detail = "It rewinds or re-clones the node whatever commits it has.",
                                      .hint = "Upgrade pgregent on its host, and restart pgregent-agent."));
         }

@@ -1,14 +1,10 @@
 #include "controller/reconcilers/restart/fitness.h"
 
-#include <stdarg.h>
-#include <stdio.h>
+#include "cluster/reasons.h"
 
-__attribute__((format(printf, 3, 4))) static bool object(char *ret_why, size_t size, const char *format, ...)
+static bool object(struct kept_problem *ret_why, struct problem problem)
 {
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(ret_why, size, format, args);
-    va_end(args);
+    problem_keep(ret_why, problem);
     return false;
 }
 
@@ -45,28 +41,34 @@ nodeset fitness_delayed(const struct core *core)
     return nodes;
 }
 
-bool fitness_of_node(const struct core *core, uint32_t node, char *ret_why, size_t size)
+bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem *ret_why)
 {
     const struct node *it = &core->record.nodes[node];
     const struct node_status status = status_of(core, node);
     if (it->duty != DUTY_NONE) {
-        return object(ret_why, size, "%s has to be %s. HINT: Follow that with \"pgregent status %s --wait\".",
-                      it->spec.name, it->duty == DUTY_RECLONE ? "re-cloned" : "rewound", core->cluster);
+        return object(ret_why, PROBLEM(.code = REASON_REPAIR_RUNNING, .subject = it->spec.name,
+                                       .message = PHRASE("%s has to be %s", it->spec.name,
+                                                         it->duty == DUTY_RECLONE ? "re-cloned" : "rewound"),
+                                       .hint = PHRASE("Follow that with \"pgregent status %s --wait\".",
+                                                      core->cluster)));
     }
     if (status.verdict != VERDICT_UP && node == core->record.primary) {
-        return object(ret_why, size, "the primary %s does not answer. HINT: Run \"pgregent explain %s\".",
-                      it->spec.name, core->cluster);
+        return object(ret_why, PROBLEM(.code = "node_silent", .subject = it->spec.name,
+                                       .message = PHRASE("the primary %s does not answer", it->spec.name),
+                                       .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     if (status.verdict != VERDICT_UP) {
-        return object(
-            ret_why, size,
-            "%s does not answer. HINT: Start it, or leave it out with \"pgregent node drain %s %s\".",
-            it->spec.name, core->cluster, it->spec.name);
+        return object(ret_why,
+                      PROBLEM(.code = "node_silent", .subject = it->spec.name,
+                              .message = PHRASE("%s does not answer", it->spec.name),
+                              .hint = PHRASE("Start it, or leave it out with \"pgregent node drain %s %s\".",
+                                             core->cluster, it->spec.name)));
     }
     if (node != core->record.primary && !status.streaming && !core_keeps_delay(core, node)) {
-        return object(ret_why, size,
-                      "%s does not stream from the primary. HINT: Run \"pgregent explain %s\".",
-                      it->spec.name, core->cluster);
+        return object(ret_why,
+                      PROBLEM(.code = "standby_not_streaming", .subject = it->spec.name,
+                              .message = PHRASE("%s does not stream from the primary", it->spec.name),
+                              .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     return true;
 }
@@ -77,21 +79,23 @@ static bool may_acknowledge(const struct core *core, uint32_t node)
     return node != core->record.primary && it->spec.sync && !it->drained && status_of(core, node).streaming;
 }
 
-bool fitness_of_cluster(const struct core *core, nodeset ignored, char *ret_why, size_t size)
+bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
     if (!record->adopted || record->released) {
-        return object(ret_why, size, "the cluster is not adopted. HINT: Run \"pgregent explain %s\".",
-                      core->cluster);
+        return object(ret_why, PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
+                                       .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     if (record->paused) {
-        return object(ret_why, size, "the cluster is paused. HINT: Run \"pgregent resume %s\".",
-                      core->cluster);
+        return object(ret_why, PROBLEM(.code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused",
+                                       .hint = PHRASE("Run \"pgregent resume %s\".", core->cluster)));
     }
     if (record_is_recovering(record)) {
-        return object(ret_why, size, "%s %llu has not finished. HINT: Run \"pgregent explain %s\".",
-                      recovery_kind_names[record->recovery.kind], (unsigned long long)record->recovery.id,
-                      core->cluster);
+        return object(ret_why, PROBLEM(.code = REASON_RECOVERY_RUNNING,
+                                       .message = PHRASE("%s %llu has not finished",
+                                                         recovery_kind_names[record->recovery.kind],
+                                                         (unsigned long long)record->recovery.id),
+                                       .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     const nodeset nodes = fitness_in_service(core) & ~ignored;
     const struct rule *rule = record_newest_rule(record);
@@ -101,7 +105,7 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, char *ret_why,
         if ((nodes & NODE_BIT(i)) == 0) {
             continue;
         }
-        if (!fitness_of_node(core, i, ret_why, size)) {
+        if (!fitness_of_node(core, i, ret_why)) {
             return false;
         }
         n_able += may_acknowledge(core, i);
@@ -109,10 +113,10 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, char *ret_why,
                        !status_of(core, i).synchronous;
     }
     if (is_changing || (rule->acks < record->settings.acks && rule->acks < n_able)) {
-        return object(
-            ret_why, size,
-            "synchronous_standby_names is being changed. HINT: Follow that with \"pgregent status %s --wait\".",
-            core->cluster);
+        return object(ret_why, PROBLEM(.code = "synchronous_set_changing",
+                                       .message = "synchronous_standby_names is being changed",
+                                       .hint = PHRASE("Follow that with \"pgregent status %s --wait\".",
+                                                      core->cluster)));
     }
     return true;
 }

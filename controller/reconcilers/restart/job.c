@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 
 void job_end(void *data, int code, struct problem answer)
@@ -13,7 +14,7 @@ void job_end(void *data, int code, struct problem answer)
     job->state = JOB_DONE;
     job->action = NULL;
     job->code = code;
-    (void)problem_join(code == ERR_OK ? PROBLEM(.message = "") : answer, job->text, sizeof job->text);
+    problem_keep(&job->problem, code == ERR_OK ? PROBLEM(.message = "") : answer);
 }
 
 static void conclude(struct action *action, int code)
@@ -74,7 +75,13 @@ void job_request(struct job *job, const struct reconciler_host *host, struct req
     free(request);
 }
 
+char *job_describe(const struct kept_problem *problem, char *ret_text, size_t size)
+{
+    return text_format(ret_text, size, "%s%s%s", problem->message, problem->detail[0] == '\0' ? "" : ". ",
+                       problem->detail);
+}
+
 bool job_may_repeat(const struct job *job)
 {
-    return job->code != ERR_REFUSED || strncmp(job->text, "another request", strlen("another request")) == 0;
+    return job->code != ERR_REFUSED || strcmp(job->problem.code, REASON_REQUEST_RUNNING) == 0;
 }

@@ -12,7 +12,7 @@ struct job {
     enum job_state state;
     struct action *action; /* Of job_run(), while it runs. */
     int code;              /* enum error_code */
-    char text[PLAN_WHY_SIZE];
+    struct kept_problem problem;           /* Why it failed. */
     uint64_t patience_ms;                  /* For run_await_readers(). */
     nodeset nodes;                         /* For run_survey_restart(), */
     struct restart_facts facts[NODES_MAX]; /* and its result. */
@@ -35,6 +35,10 @@ void job_request(struct job *job, const struct reconciler_host *host, struct req
 
 /* A reconciler_reply_cb for a struct job. */
 void job_end(void *data, int code, struct problem answer);
+
+/* Its message and detail, for a stored failure or a wait. `status` shows those with a hint of its own. */
+char *job_describe(const struct kept_problem *problem, char *ret_text, size_t size);
+#define DESCRIBE(problem) job_describe(problem, (char[PHRASE_SIZE]){0}, PHRASE_SIZE)
 
 /* Has the request failed only because of the moment: a change of leader, or another request? */
 bool job_may_repeat(const struct job *job);

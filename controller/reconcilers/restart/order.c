@@ -14,24 +14,26 @@
 
 enum { PREFLIGHT_DEADLINE_MS = 45000, CANCEL_DEADLINE_MS = 5000 };
 
-static void reply(struct order *order, int code, const char *text)
+static void reply(struct order *order, int code, struct problem problem)
 {
     reconciler_reply_cb done = order->done;
     char *answer = order->answer;
     order->done = NULL;
     order->answer = NULL;
-    done(order->ctx, code, PROBLEM(.message = text));
+    done(order->ctx, code, problem);
     free(answer);
 }
 
-__attribute__((format(printf, 2, 3))) static void refuse(struct order *order, const char *format, ...)
+static void refuse(struct order *order, struct problem problem)
 {
-    char text[PLAN_WHY_SIZE + 32];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    reply(order, ERR_REFUSED, text);
+    reply(order, ERR_REFUSED, problem);
+}
+
+static void refuse_because(struct order *order, const struct kept_problem *cause)
+{
+    struct problem problem = problem_borrow(cause);
+    problem.message = PHRASE("cannot restart: %s", cause->message);
+    reply(order, ERR_REFUSED, problem);
 }
 
 /* Takes over @answer. */
@@ -188,27 +190,35 @@ static bool is_acceptable(struct order *order, const struct core *core)
 {
     const struct restart *restart = &core->record.restart;
     const uint32_t node = record_find(&core->record, order->node);
-    char why[PLAN_WHY_SIZE];
+    struct kept_problem why;
     if (core->format < 2) {
-        refuse(order, "a rolling restart is not supported by every controller. HINT: Upgrade the older ones; "
-                      "\"pgregent controller list\" shows their versions.");
-    } else if (restart->phase != RESTART_NONE) {
-        refuse(
-            order,
-            "a rolling restart by %s is in progress. HINT: Follow it with \"pgregent status %s --wait\", or run "
-            "\"pgregent restart %s --cancel\".",
-            restart->operator_name, core->cluster, core->cluster);
-    } else if (order->node[0] != '\0' && node == NO_NODE) {
-        refuse(order, "%s is not a node of this cluster. HINT: \"pgregent status %s\" lists the nodes.",
-               order->node, core->cluster);
-    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
-        refuse(order, "cannot restart: %s", why);
-    } else if (node != NO_NODE && (fitness_in_service(core) & NODE_BIT(node)) == 0) {
-        refuse(order, "%s is out of service. HINT: Start or unfence it first.", order->node);
-    } else if (restart->held[0] != '\0') {
         refuse(order,
-               "the last restart has yet to restore the settings of %s. HINT: Run \"pgregent status %s\".",
-               restart->held_node, core->cluster);
+               PROBLEM(.code = "upgrade_incomplete",
+                       .message = "a rolling restart is not supported by every controller",
+                       .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions."));
+    } else if (restart->phase != RESTART_NONE) {
+        refuse(order,
+               PROBLEM(.code = REASON_RESTART_RUNNING,
+                       .message = PHRASE("a rolling restart by %s is in progress", restart->operator_name),
+                       .hint = PHRASE(
+                           "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s "
+                           "--cancel\".",
+                           core->cluster, core->cluster)));
+    } else if (order->node[0] != '\0' && node == NO_NODE) {
+        refuse(order, PROBLEM(.code = "unknown_node", .subject = order->node,
+                              .message = PHRASE("%s is not a node of this cluster", order->node),
+                              .hint = PHRASE("\"pgregent status %s\" lists the nodes.", core->cluster)));
+    } else if (!fitness_of_cluster(core, 0, &why)) {
+        refuse_because(order, &why);
+    } else if (node != NO_NODE && (fitness_in_service(core) & NODE_BIT(node)) == 0) {
+        refuse(order, PROBLEM(.code = "node_out_of_service", .subject = order->node,
+                              .message = PHRASE("%s is out of service", order->node),
+                              .hint = "Start or unfence it first."));
+    } else if (restart->held[0] != '\0') {
+        refuse(order, PROBLEM(.code = "restart_holds_limits", .subject = restart->held_node,
+                              .message = PHRASE("the last restart has yet to restore the settings of %s",
+                                                restart->held_node),
+                              .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
     }
     return order->done != NULL;
 }
@@ -256,24 +266,28 @@ static void begin(struct order *order, const struct reconciler_host *host, const
                                      .delayed = fitness_delayed(core)};
     const uint32_t paused = find_paused_replay(order, core, input.selected);
     struct plan plan;
-    char why[PLAN_WHY_SIZE], identity[TEXT_SIZE];
+    struct kept_problem why;
+    char identity[TEXT_SIZE];
     if (order->job.nodes != fitness_in_service(core)) {
-        refuse(order, "the nodes changed while they were checked. HINT: Run the command again.");
+        refuse(order, PROBLEM(.code = "state_changed", .message = "the nodes changed while they were checked",
+                              .hint = "Run the command again."));
         return;
     }
     if (paused != NO_NODE) {
-        refuse(order,
-               "cannot restart: WAL replay is paused on %s. HINT: Run SELECT pg_wal_replay_resume() there.",
-               record->nodes[paused].spec.name);
+        refuse(order, PROBLEM(.code = "replay_paused", .subject = record->nodes[paused].spec.name,
+                              .message = PHRASE("cannot restart: WAL replay is paused on %s",
+                                                record->nodes[paused].spec.name),
+                              .hint = "Run SELECT pg_wal_replay_resume() there."));
         return;
     }
-    if (!plan_make(&input, &plan, why)) {
-        refuse(order, "cannot restart: %s", why);
+    if (!plan_make(&input, &plan, &why)) {
+        refuse_because(order, &why);
         return;
     }
     identify_plan(core, &plan, identity, sizeof identity);
     if (order->confirmed[0] != '\0' && strcmp(order->confirmed, identity) != 0) {
-        refuse(order, "the plan has changed since it was shown. HINT: Run the command again.");
+        refuse(order, PROBLEM(.code = "state_changed", .message = "the plan has changed since it was shown",
+                              .hint = "Run the command again."));
         return;
     }
     struct restart next = {.id = record->restart.id + 1,
@@ -289,7 +303,7 @@ static void begin(struct order *order, const struct reconciler_host *host, const
                                 identity, "steps", list_steps(order, core, &plan), "warnings",
                                 list_warnings(order, host, core, &plan)));
     if (!starts) {
-        reply(order, ERR_OK, order->answer);
+        reply(order, ERR_OK, PROBLEM(.message = order->answer));
         return;
     }
     (void)memcpy(next.steps, plan.steps, sizeof next.steps);
@@ -305,7 +319,7 @@ static void cancel(struct order *order, const struct reconciler_host *host, cons
     struct restart next = core->record.restart;
     const bool runs = next.phase != RESTART_NONE;
     if (!runs && (next.failure[0] == '\0' || next.is_cancelled)) {
-        refuse(order, "no rolling restart is in progress");
+        refuse(order, PROBLEM(.code = "nothing_to_cancel", .message = "no rolling restart is in progress"));
         return;
     }
     next.is_cancelled = true;
@@ -354,17 +368,19 @@ void order_tick(struct order *order, const struct reconciler_host *host, const s
         core->now_ms - order->since_ms < CANCEL_DEADLINE_MS) {
         cancel(order, host, core); /* The restart has moved on meanwhile. */
     } else if (order->answer != NULL) {
-        reply(order, job->code, job->code == ERR_OK ? order->answer : job->text);
+        reply(order, job->code,
+              job->code == ERR_OK ? PROBLEM(.message = order->answer) : problem_borrow(&job->problem));
     } else if (!core->leads) {
-        refuse(order, "this controller is no longer the leader. HINT: Run the command again.");
+        refuse(order, PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
+                              .hint = "Run the command again."));
     } else if (job->code != ERR_OK) {
-        refuse(order, "cannot restart: %s", job->text);
+        refuse_because(order, &job->problem);
     } else if (is_acceptable(order, core)) {
         begin(order, host, core);
     }
 }
 
-void order_abandon(struct order *order, const char *why)
+void order_abandon(struct order *order, struct problem why)
 {
     if (order->done != NULL) {
         reply(order, order->answer == NULL ? ERR_REFUSED : ERR_UNKNOWN, why);

@@ -21,6 +21,6 @@ void order_take(struct order *order, const struct reconciler_host *host, const s
                 const struct request *request, reconciler_reply_cb done, void *ctx);
 void order_tick(struct order *order, const struct reconciler_host *host, const struct core *core);
 /* Answers the order, if there is one. */
-void order_abandon(struct order *order, const char *why);
+void order_abandon(struct order *order, struct problem why);
 
 #endif

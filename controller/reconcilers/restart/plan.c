@@ -1,20 +1,18 @@
 #include "controller/reconcilers/restart/plan.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "cluster/reasons.h"
 
 #define X(name, text) text,
 const char *const limit_names[LIMIT_NR] = {LIMIT_MAP(X)};
 #undef X
 
-__attribute__((format(printf, 2, 3))) static bool refuse(char *ret_why, const char *format, ...)
+static bool refuse(struct kept_problem *ret_why, struct problem problem)
 {
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(ret_why, PLAN_WHY_SIZE, format, args);
-    va_end(args);
+    problem_keep(ret_why, problem);
     return false;
 }
 
@@ -53,32 +51,37 @@ bool plan_is_too_low(const struct restart_facts *standby, const struct restart_f
 
 /* --- What each kind of step needs */
 
-static bool has_no_fault(const struct plan_input *input, uint32_t node, char *ret_why)
+static bool has_no_fault(const struct plan_input *input, uint32_t node, struct kept_problem *ret_why)
 {
     return input->facts[node].fault[0] == '\0' ||
-           refuse(ret_why,
-                  "%s would not come back from a restart: %s. HINT: Correct its configuration files.",
-                  name_of(input, node), input->facts[node].fault);
+           refuse(ret_why, PROBLEM(.code = REASON_SERVER_WOULD_NOT_START, .subject = name_of(input, node),
+                                   .message = PHRASE("%s would not come back from a restart: %s",
+                                                     name_of(input, node), input->facts[node].fault),
+                                   .hint = "Correct its configuration files."));
 }
 
 /* Could @node start with its files, beside the primary as that is at @moment? */
 static bool standby_would_start(const struct plan_input *input, uint32_t node, enum moment moment,
-                                char *ret_why)
+                                struct kept_problem *ret_why)
 {
     const struct restart_facts *own = &input->facts[node], *primary = &input->facts[input->record->primary];
     enum limit limit = find_lower(own, RESTARTED, primary, moment);
     if (limit == LIMIT_NR) {
         return true;
     }
-    return refuse(ret_why, "%s would not start: %s would be %ld there, below %ld on the primary %s. HINT: %s",
-                  name_of(input, node), limit_names[limit], own->limits[limit].configured,
-                  value_at(primary, limit, moment), name_of(input, input->record->primary),
-                  own->limits[limit].configured >= primary->limits[limit].configured
-                      ? "Restart the primary first, or the whole cluster."
-                      : "Set the same value on all nodes.");
+    return refuse(
+        ret_why,
+        PROBLEM(.code = "limit_too_low", .subject = name_of(input, node),
+                .message = PHRASE("%s would not start: %s would be %ld there, below %ld on the primary %s",
+                                  name_of(input, node), limit_names[limit], own->limits[limit].configured,
+                                  value_at(primary, limit, moment), name_of(input, input->record->primary)),
+                .hint = own->limits[limit].configured >= primary->limits[limit].configured
+                            ? "Restart the primary first, or the whole cluster."
+                            : "Set the same value on all nodes."));
 }
 
-static bool standby_outlives_primary(const struct plan_input *input, uint32_t node, char *ret_why)
+static bool standby_outlives_primary(const struct plan_input *input, uint32_t node,
+                                     struct kept_problem *ret_why)
 {
     const struct restart_facts *own = &input->facts[node], *primary = &input->facts[input->record->primary];
     enum limit limit = find_lower(own, NOW, primary, RESTARTED);
@@ -86,15 +89,17 @@ static bool standby_outlives_primary(const struct plan_input *input, uint32_t no
         return true;
     }
     return refuse(ret_why,
-                  "%s would stop replaying: %s is %ld there, and would be %ld on the primary %s. HINT: %s",
-                  name_of(input, node), limit_names[limit], own->limits[limit].running,
-                  primary->limits[limit].configured, name_of(input, input->record->primary),
-                  own->limits[limit].configured >= primary->limits[limit].configured
-                      ? "Restart the standbys first, or the whole cluster."
-                      : "Set the same value on all nodes.");
+                  PROBLEM(.code = "limit_too_low", .subject = name_of(input, node),
+                          .message = PHRASE(
+                              "%s would stop replaying: %s is %ld there, and would be %ld on the primary %s",
+                              name_of(input, node), limit_names[limit], own->limits[limit].running,
+                              primary->limits[limit].configured, name_of(input, input->record->primary)),
+                          .hint = own->limits[limit].configured >= primary->limits[limit].configured
+                                      ? "Restart the standbys first, or the whole cluster."
+                                      : "Set the same value on all nodes."));
 }
 
-static bool standby_can_hold(const struct plan_input *input, uint32_t node, char *ret_why)
+static bool standby_can_hold(const struct plan_input *input, uint32_t node, struct kept_problem *ret_why)
 {
     const struct restart_facts *own = &input->facts[node], *primary = &input->facts[input->record->primary];
     char names[TEXT_SIZE] = "";
@@ -109,19 +114,25 @@ static bool standby_can_hold(const struct plan_input *input, uint32_t node, char
         }
     }
     return names[0] == '\0' ||
-           refuse(
-               ret_why,
-               "some limits rise and others fall, so %s has to keep its old %s for one restart, and pgregent may "
-               "not set that. HINT: Raise and lower in two separate restarts, or run on the primary: GRANT ALTER "
-               "SYSTEM ON PARAMETER %s TO \"%s\";",
-               name_of(input, node), names, names, input->record->settings.login_user);
+           refuse(ret_why,
+                  PROBLEM(.code = "missing_privilege", .subject = name_of(input, node),
+                          .message =
+                              PHRASE("some limits rise and others fall, so %s has to keep its old %s for one "
+                                     "restart, and pgregent may not set that",
+                                     name_of(input, node), names),
+                          .hint = PHRASE(
+                              "Raise and lower in two separate restarts, or run on the primary: GRANT ALTER "
+                              "SYSTEM ON PARAMETER %s TO \"%s\";",
+                              names, input->record->settings.login_user)));
 }
 
-bool plan_allows(const struct plan_input *input, const struct restart_step *step, char *ret_why)
+bool plan_allows(const struct plan_input *input, const struct restart_step *step,
+                 struct kept_problem *ret_why)
 {
     uint32_t node = record_find(input->record, step->node);
     if (node == NO_NODE || !input->facts[node].is_read) {
-        return refuse(ret_why, "%s is no longer in service", step->node);
+        return refuse(ret_why, PROBLEM(.code = "node_out_of_service", .subject = step->node,
+                                       .message = PHRASE("%s is no longer in service", step->node)));
     }
     if (!has_no_fault(input, node, ret_why)) {
         return false;
@@ -151,7 +162,7 @@ static void add_steps(const struct plan_input *input, nodeset nodes, nodeset hol
     }
 }
 
-bool plan_make(const struct plan_input *input, struct plan *ret_plan, char *ret_why)
+bool plan_make(const struct plan_input *input, struct plan *ret_plan, struct kept_problem *ret_why)
 {
     const uint32_t slot = input->record->primary;
     const struct restart_facts *primary = &input->facts[slot];

@@ -8,10 +8,9 @@
 
 #include <stddef.h>
 
+#include "base/problem.h"
 #include "controller/core/record.h"
 #include "controller/reconcilers/restart/facts.h"
-
-enum { PLAN_WHY_SIZE = 768 };
 
 extern const char *const limit_names[LIMIT_NR];
 
@@ -28,10 +27,11 @@ struct plan {
     nodeset postponed; /* Delayed standbys that cannot start with their lower limits yet. */
 };
 
-/* These two return false if it would not be safe; @ret_why, of PLAN_WHY_SIZE, then says why. */
-bool plan_make(const struct plan_input *input, struct plan *ret_plan, char *ret_why);
+/* These two return false if it would not be safe; @ret_why then says why. */
+bool plan_make(const struct plan_input *input, struct plan *ret_plan, struct kept_problem *ret_why);
 /* The files may have been edited since the plan was made. */
-bool plan_allows(const struct plan_input *input, const struct restart_step *step, char *ret_why);
+bool plan_allows(const struct plan_input *input, const struct restart_step *step,
+                 struct kept_problem *ret_why);
 
 static inline bool limit_falls(const struct limit_value *limit)
 {

@@ -59,7 +59,8 @@ static bool on_request(void *data, const struct core *core, const struct request
 
 static void on_forget(void *data)
 {
-    order_abandon(&((struct work *)data)->order, "the cluster is no longer managed");
+    order_abandon(&((struct work *)data)->order,
+                  PROBLEM(.code = "state_changed", .message = "the cluster is no longer managed"));
 }
 
 static bool is_busy(const void *data)
@@ -73,7 +74,8 @@ static bool is_busy(const void *data)
 static void on_close(void *data)
 {
     order_abandon(&((struct work *)data)->order,
-                  "this controller is shutting down; check the outcome with \"pgregent status\"");
+                  PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
+                          .hint = "Check the outcome with \"pgregent status\"."));
 }
 
 const struct reconciler restart_reconciler = {.state_size = sizeof(struct work),

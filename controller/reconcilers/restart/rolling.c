@@ -55,17 +55,15 @@ static void enter(const struct turn *turn, enum restart_phase phase)
 __attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, const char *format, ...)
 {
     struct restart next = *turn->restart;
-    char why[2 * PLAN_WHY_SIZE], notice[TEXT_SIZE];
+    char notice[TEXT_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(why, sizeof why, format, args);
+    (void)vsnprintf(next.failure, sizeof next.failure, format, args);
     va_end(args);
-    const char *hint = strstr(why, " HINT: "); /* `status` has its own. */
-    size_t length = hint == NULL ? strlen(why) : (size_t)(hint - why);
-    (void)snprintf(next.failure, sizeof next.failure, "%.*s", (int)length, why);
     next.phase = RESTART_NONE;
     next.is_cancelled = false; /* That would dismiss the failure. */
-    log_warning("restart.failed", "cluster=%s node=%s msg=\"the rolling restart stopped: %s\"",
+    log_warning("restart.failed",
+                "cluster=%s node=%s reason_code=restart_failed msg=\"the rolling restart stopped: %s\"",
                 turn->core->cluster, turn->step->node, next.failure);
     (void)snprintf(notice, sizeof notice, "the rolling restart stopped: %.220s", next.failure);
     store(turn, &next, notice);
@@ -74,9 +72,7 @@ __attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, 
 /* Says what is waited for, or fails after @patience_ms. */
 static void wait_for(const struct turn *turn, uint64_t patience_ms, const char *why)
 {
-    const char *hint = strstr(why, " HINT: ");
-    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%.*s",
-                   (int)(hint == NULL ? strlen(why) : (size_t)(hint - why)), why);
+    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%.255s", why);
     if (turn->core->now_ms - turn->rolling->since_ms > patience_ms) {
         fail(turn, "%s", why);
     }
@@ -124,13 +120,14 @@ static bool is_primary_step(const struct turn *turn)
 /* Clients stay held until standbys follow the restarted primary, so the controllers must be able to manage them. */
 static void on_rechecked(void *data, const struct finding *findings, unsigned n_findings)
 {
-    char why[PLAN_WHY_SIZE] = "";
+    struct kept_problem why = {0};
     for (unsigned i = 0; i < n_findings; i++) {
         if ((findings[i].effects & EFFECT_NO_FREEZE) != 0) {
-            (void)snprintf(why, sizeof why, "%s: %s", findings[i].node, findings[i].what);
+            problem_keep(&why, PROBLEM(findings[i].code, findings[i].subject,
+                                       .message = PHRASE("%s: %s", findings[i].node, findings[i].what)));
         }
     }
-    job_end(data, why[0] == '\0' ? ERR_OK : ERR_REFUSED, PROBLEM(.message = why));
+    job_end(data, why.message[0] == '\0' ? ERR_OK : ERR_REFUSED, problem_borrow(&why));
 }
 
 static void begin_step(const struct turn *turn)
@@ -159,25 +156,25 @@ static void tick_waiting(const struct turn *turn)
     enum { FIT, SURVEYED, PREPARED };
     struct rolling *rolling = turn->rolling;
     const struct plan_input input = {.record = &turn->core->record, .facts = turn->job->facts};
-    char why[PLAN_WHY_SIZE];
+    struct kept_problem why;
     if (end_if_interrupted(turn)) {
         return;
     }
-    if (!fitness_of_cluster(turn->core, 0, why, sizeof why)) {
+    if (!fitness_of_cluster(turn->core, 0, &why)) {
         rolling->since_ms = rolling->stage == PREPARED ? turn->core->now_ms : rolling->since_ms;
         rolling->stage = FIT;
-        wait_for(turn, PATIENCE_MS, why);
+        wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
     } else if (!turn->has_result) {
         rolling->stage = SURVEYED;
         turn->job->nodes = fitness_in_service(turn->core);
         run(turn, run_survey_restart, SQL_TIMEOUT_MS, false, "reading the configuration files");
     } else if (turn->job->code != ERR_OK && rolling->stage == SURVEYED) {
         retry_after(turn, RETRY_MS);
-        wait_for(turn, PATIENCE_MS, turn->job->text);
+        wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
     } else if (turn->job->code != ERR_OK) {
-        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
-    } else if (!plan_allows(&input, turn->step, why)) {
-        fail(turn, "%s", why);
+        fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
+    } else if (!plan_allows(&input, turn->step, &why)) {
+        fail(turn, "%s", DESCRIBE(&why));
     } else if (rolling->stage == PREPARED) {
         begin_step(turn);
     } else if (is_primary_step(turn)) {
@@ -197,7 +194,7 @@ static void tick_leaving(const struct turn *turn)
     const struct core *core = turn->core;
     const bool is_needed = fitness_commits_need(core, turn->node);
     struct node_status status;
-    char why[PLAN_WHY_SIZE];
+    struct kept_problem why;
     core_node_status(core, turn->node, &status);
     if (end_if_interrupted(turn)) {
         return;
@@ -205,8 +202,8 @@ static void tick_leaving(const struct turn *turn)
     /* Its absence counts towards durability.degrade_after from now on. */
     const uint64_t spare_ms = core->record.settings.degrade_after_ms / 3;
     const uint64_t patience_ms = is_needed && spare_ms < PATIENCE_MS ? spare_ms : PATIENCE_MS;
-    if (!fitness_of_cluster(core, NODE_BIT(turn->node), why, sizeof why)) {
-        wait_for(turn, patience_ms, why);
+    if (!fitness_of_cluster(core, NODE_BIT(turn->node), &why)) {
+        wait_for(turn, patience_ms, DESCRIBE(&why));
     } else if (status.synchronous && !is_needed) {
         wait_for(turn, patience_ms, "it is still in synchronous_standby_names");
     } else if (status.readable || core->hooks[HOOK_REPLICAS].state == TASK_RUNNING ||
@@ -217,7 +214,7 @@ static void tick_leaving(const struct turn *turn)
         run(turn, run_await_readers, patience_ms + SQL_TIMEOUT_MS, false,
             "its readers finish their transactions");
     } else if (turn->job->code != ERR_OK) {
-        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
+        fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     } else {
         enter(turn, RESTART_STOPPING);
     }
@@ -225,7 +222,8 @@ static void tick_leaving(const struct turn *turn)
 
 static void note_error(const struct turn *turn)
 {
-    (void)snprintf(turn->rolling->error, sizeof turn->rolling->error, "%.255s", turn->job->text);
+    (void)snprintf(turn->rolling->error, sizeof turn->rolling->error, "%.255s",
+                   DESCRIBE(&turn->job->problem));
 }
 
 /* After any doubt the standby is started: an earlier leader may have stopped it. */
@@ -258,7 +256,7 @@ static void tick_starting(const struct turn *turn)
         note_error(turn);
         enter(turn, RESTART_RETURNING);
     } else {
-        fail(turn, "%s is down and did not start: %s", turn->step->node, turn->job->text);
+        fail(turn, "%s is down and did not start: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     }
 }
 
@@ -272,13 +270,13 @@ static void tick_stopping_primary(const struct turn *turn)
     } else if (end_if_interrupted(turn)) {
         return;
     } else if (turn->has_result && !job_may_repeat(turn->job)) {
-        fail(turn, "%s was not restarted: %s", turn->step->node, turn->job->text);
+        fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     } else if (turn->has_result) {
         retry_after(turn, RETRY_MS);
     } else {
-        char why[PLAN_WHY_SIZE];
-        if (!fitness_of_cluster(turn->core, 0, why, sizeof why)) {
-            wait_for(turn, PATIENCE_MS, why);
+        struct kept_problem why;
+        if (!fitness_of_cluster(turn->core, 0, &why)) {
+            wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
             return;
         }
         struct request *request =
@@ -310,9 +308,10 @@ static void judge_postmaster(const struct turn *turn)
         turn->rolling->stage = CATCHING_UP;
     } else if (turn->job->code != ERR_REFUSED) {
         retry_after(turn, RETRY_MS);
-        wait_for(turn, PATIENCE_MS, turn->job->text);
+        wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
     } else if (!end_if_interrupted(turn)) {
-        fail(turn, "%s was not restarted: %s", turn->step->node, *cause != '\0' ? cause : turn->job->text);
+        fail(turn, "%s was not restarted: %s", turn->step->node,
+             *cause != '\0' ? cause : DESCRIBE(&turn->job->problem));
     }
 }
 
@@ -320,15 +319,15 @@ static void await_fitness(const struct turn *turn)
 {
     const struct core *core = turn->core;
     struct node_status status;
-    char why[PLAN_WHY_SIZE];
+    struct kept_problem why;
     core_node_status(core, turn->node, &status);
-    if (!fitness_of_node(core, turn->node, why, sizeof why)) {
-        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, why);
+    if (!fitness_of_node(core, turn->node, &why)) {
+        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, DESCRIBE(&why));
     } else if (turn->rolling->stage == CATCHING_UP) {
         turn->rolling->stage = CAUGHT_UP;
         turn->rolling->since_ms = core->now_ms;
-    } else if (!fitness_of_cluster(core, 0, why, sizeof why)) {
-        wait_for(turn, PATIENCE_MS, why);
+    } else if (!fitness_of_cluster(core, 0, &why)) {
+        wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
     } else {
         complete_step(turn);
     }
@@ -376,7 +375,7 @@ static void release_limits(const struct turn *turn)
     retry_after(turn, turn->has_result ? START_RETRY_MS : 0);
     if (turn->restart->phase != RESTART_NONE && !end_if_interrupted(turn)) {
         wait_for(turn, PATIENCE_MS,
-                 turn->has_result ? turn->job->text : "it does not answer after its start");
+                 turn->has_result ? DESCRIBE(&turn->job->problem) : "it does not answer after its start");
     }
 }
 

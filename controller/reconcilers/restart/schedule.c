@@ -12,10 +12,9 @@ enum {
 
 static void give_up(struct scheduler *scheduler, const struct core *core, const char *why)
 {
-    const char *hint = strstr(why, " HINT: "); /* `status` has its own. */
-    (void)snprintf(scheduler->failure, sizeof scheduler->failure, "%.*s",
-                   (int)(hint == NULL ? strlen(why) : (size_t)(hint - why)), why);
-    log_warning("schedule.failed", "cluster=%s msg=\"the scheduled switchover was not run: %s\"",
+    (void)snprintf(scheduler->failure, sizeof scheduler->failure, "%.255s", why);
+    log_warning("schedule.failed",
+                "cluster=%s reason_code=switchover_dropped msg=\"the scheduled switchover was not run: %s\"",
                 core->cluster, scheduler->failure);
 }
 
@@ -37,7 +36,7 @@ void scheduler_tick(struct scheduler *scheduler, const struct reconciler_host *h
         job->state = JOB_IDLE;
         scheduler->retry_ms = core->now_ms + RETRY_MS;
         if (scheduler->failure[0] == '\0' && !job_may_repeat(job)) {
-            give_up(scheduler, core, job->text);
+            give_up(scheduler, core, DESCRIBE(&job->problem));
             scheduler->retry_ms = 0;
         }
     }

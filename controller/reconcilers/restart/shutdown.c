@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/steps.h"
 
@@ -67,26 +68,35 @@ static bool has_hook_for(const struct reconciler_host *host, const struct core *
     return found;
 }
 
-/* NULL: nothing stands against it. */
-static const char *find_objection(const struct reconciler_host *host, const struct core *core, bool is_stop)
+/* Without a code: nothing stands against it. */
+static struct problem find_objection(const struct shutdown *shutdown, const struct reconciler_host *host,
+                                     const struct core *core, bool is_stop)
 {
     const struct record *record = &core->record;
+    if (shutdown->is_storing) {
+        return PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "another stop or start is being stored",
+                       .hint = "Try again in a moment.");
+    }
     if (!record->adopted || record->released) {
-        return "the cluster is not adopted. HINT: Run \"pgregent status\".";
+        return PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
+                       .hint = "Run \"pgregent status\".");
     }
     if (!has_hook_for(host, core, HOOK_DEMOTE) || !has_hook_for(host, core, HOOK_START)) {
-        return "pgregent cannot stop and start the servers. HINT: Set up pgregent-agent, or a hook such as "
-               "ssh-node for the events demote and start.";
+        return cannot_stop_servers;
     }
     if (record_is_unsettled(record)) {
-        return "a failover or switchover is in progress. HINT: Run \"pgregent status --wait\".";
+        return PROBLEM(.code = REASON_RECOVERY_RUNNING, .message = "a failover or switchover is in progress",
+                       .hint = "Run \"pgregent status --wait\".");
     }
     if (record->restart.phase != RESTART_NONE) {
-        return "a rolling restart is in progress. HINT: Wait for it, or cancel it.";
+        return PROBLEM(.code = REASON_RESTART_RUNNING, .message = "a rolling restart is in progress",
+                       .hint = "Wait for it, or cancel it.");
     }
-    return is_stop && is_repairing(core)
-               ? "a node is being rewound or re-cloned. HINT: Run \"pgregent status --wait\"."
-               : NULL;
+    if (is_stop && is_repairing(core)) {
+        return PROBLEM(.code = REASON_REPAIR_RUNNING, .message = "a node is being rewound or re-cloned",
+                       .hint = "Run \"pgregent status --wait\".");
+    }
+    return PROBLEM(.code = NULL);
 }
 
 /* A pause with an end would let failovers begin while the servers are down, so the stop always sets its own. */
@@ -147,18 +157,16 @@ bool shutdown_take(struct shutdown *shutdown, const struct reconciler_host *host
                           running == SHUTDOWN_STOPPING && !shutdown->is_asking;
         if (interferes) {
             done(ctx, ERR_REFUSED,
-                 PROBLEM(.message = "the cluster is being stopped",
+                 PROBLEM(.code = "shutdown_running", .message = "the cluster is being stopped",
                          .hint = "To go back, run \"pgregent start\"."));
         }
         return interferes;
     }
-    const char *objection = shutdown->is_storing
-                                ? "another stop or start is being stored. HINT: Try again in a moment."
-                                : find_objection(host, core, is_stop);
+    const struct problem objection = find_objection(shutdown, host, core, is_stop);
     if (running == (is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING)) {
         done(ctx, ERR_OK, PROBLEM(.message = "it is already in progress"));
-    } else if (objection != NULL) {
-        done(ctx, ERR_REFUSED, PROBLEM(.message = objection));
+    } else if (objection.code != NULL) {
+        done(ctx, ERR_REFUSED, objection);
     } else {
         shutdown->done = done;
         shutdown->ctx = ctx;
@@ -180,8 +188,9 @@ static void enter_phase(struct round *round, enum shutdown_phase phase)
 static void give_up(struct round *round, const char *why)
 {
     (void)snprintf(round->state.failure, sizeof round->state.failure, "%s", why);
-    log_warning("shutdown.failed", "cluster=%s msg=\"the cluster could not be %s: %s\"", round->core->cluster,
-                round->state.phase == SHUTDOWN_STOPPING ? "stopped" : "started", why);
+    log_warning("shutdown.failed",
+                "cluster=%s reason_code=shutdown_failed msg=\"the cluster could not be %s: %s\"",
+                round->core->cluster, round->state.phase == SHUTDOWN_STOPPING ? "stopped" : "started", why);
     round->shutdown->since_ms = round->core->now_ms;
     enter_phase(round, round->state.phase);
 }
@@ -250,7 +259,8 @@ static void note_result(struct round *round)
     if (has_failed && !(is_stop ? is_off : verdict_of(core, node) == VERDICT_UP)) {
         if (shutdown->failed == 0) {
             (void)snprintf(shutdown->error, sizeof shutdown->error, "%s did not %s: %.190s",
-                           node_name(core, node), is_stop ? "stop" : "start", shutdown->job.text);
+                           node_name(core, node), is_stop ? "stop" : "start",
+                           DESCRIBE(&shutdown->job.problem));
         }
         shutdown->failed |= NODE_BIT(node);
     }

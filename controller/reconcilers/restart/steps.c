@@ -7,6 +7,7 @@
 
 #include "base/failpoint.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/hooks.h"
@@ -20,6 +21,11 @@ enum {
     /* Poolers close their idle connections when they learn that a standby has left. Other clients stay. */
     ROUTING_GRACE_MS = 2000,
 };
+
+const struct problem cannot_stop_servers = {
+    .code = "hook_missing",
+    .message = "pgregent cannot stop and start the servers",
+    .hint = "Set up pgregent-agent, or a hook such as ssh-node for the events demote and start."};
 
 /* --- All nodes */
 
@@ -52,7 +58,7 @@ static void conclude_reading(struct action *action, int code)
     struct reading *reading = action->data;
     struct action *owner = reading->owner;
     if (code != ERR_OK) {
-        (void)snprintf(reading->facts.fault, sizeof reading->facts.fault, "%s", action->result.text);
+        (void)snprintf(reading->facts.fault, sizeof reading->facts.fault, "%.255s", action->error.message);
     }
     ((struct job *)owner->data)->facts[action->command.node] = reading->facts;
     free(reading);
@@ -84,10 +90,12 @@ void run_survey_restart(struct action *action, int step)
             action_expect(action, READ);
             start_reading(action, i);
         } else if ((job->nodes & NODE_BIT(i)) != 0 && !job->facts[i].is_read) {
-            action_fail(action, ERR_REFUSED,
-                        "the settings of %s could not be read: %s. HINT: Run \"pgregent check %s\".",
-                        action->record.nodes[i].spec.name, job->facts[i].fault,
-                        action->record.settings.cluster);
+            action_report(
+                action, ERR_REFUSED,
+                PROBLEM(.code = "settings_unreadable", .subject = action->record.nodes[i].spec.name,
+                        .message = PHRASE("the settings of %s could not be read: %s",
+                                          action->record.nodes[i].spec.name, job->facts[i].fault),
+                        .hint = PHRASE("Run \"pgregent check %s\".", action->record.settings.cluster)));
             return;
         }
     }
@@ -96,43 +104,39 @@ void run_survey_restart(struct action *action, int step)
     }
 }
 
-/* An agent's check tries the configuration files, and warns in these words. */
-static const char *find_start_warning(const struct action *action)
+/* An agent's check tries the configuration files. One of an earlier release does not say what kind of warning it has, so
+ * each may be that one. Returns false after failing @action. */
+static bool would_all_start(struct action *action)
 {
     for (unsigned i = 0; i < action->result.n_hooks; i++) {
-        const char *output = hooks_output(action, action->result.hooks[i].name);
-        const char *line = strstr(output, "would not start");
-        while (line != NULL && line > output && line[-1] != '\n') {
-            line--;
+        struct problem problem = hooks_problem(action, action->result.hooks[i].name);
+        if (strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0) {
+            problem.hint = problem.hint[0] != '\0' ? problem.hint : "Correct its configuration files.";
+        } else if (strcmp(problem.code, REASON_AGENT_TOO_OLD) == 0) {
+            problem.detail = "Its agent is too old to say whether that would keep the server from starting.";
+            problem.hint = "Fix that, or upgrade pgregent on its host and restart pgregent-agent.";
+        } else {
+            continue;
         }
-        if (line != NULL) {
-            return line + (strncmp(line, "warning: ", strlen("warning: ")) == 0 ? strlen("warning: ") : 0);
-        }
+        action_report(action, ERR_REFUSED, problem);
+        return false;
     }
-    return NULL;
+    return true;
 }
 
 void run_preflight_restart(struct action *action, int step)
 {
     enum { START, CHECKED, SURVEYED };
-    const char *warning;
     switch (step) {
     case START:
         if (hooks_configured(action, HOOK_DEMOTE) && hooks_configured(action, HOOK_START)) {
             action_hooks(action, HOOK_CHECK, NULL, CHECKED);
         } else {
-            action_fail(
-                action, ERR_REFUSED,
-                "pgregent cannot stop and start the servers. HINT: Set up pgregent-agent, or a hook such as "
-                "ssh-node for the events demote and start.");
+            action_report(action, ERR_REFUSED, cannot_stop_servers);
         }
         return;
     case CHECKED:
-        warning = find_start_warning(action);
-        if (warning != NULL) {
-            action_fail(action, ERR_REFUSED, "%.*s. HINT: Correct its configuration files.",
-                        (int)strcspn(warning, "\n"), warning);
-        } else if (hooks_succeeded(action)) {
+        if (would_all_start(action) && hooks_succeeded(action)) {
             action_call(action, run_survey_restart, SURVEYED);
         }
         return;
@@ -309,7 +313,7 @@ void run_stop_node(struct action *action, int step)
         return;
     case UNCLAIMED:
         if (action->error.code == ERR_DEPOSED || action->error.code == ERR_REFUSED) {
-            action_fail(action, action->error.code, "%s", action->error.message);
+            action_fail_again(action);
         } else {
             action_go(action, STOP);
         }

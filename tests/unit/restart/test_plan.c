@@ -15,7 +15,7 @@ static struct record record;
 static struct restart_facts facts[NODES_MAX];
 static struct plan_input input;
 static struct plan plan;
-static char why[PLAN_WHY_SIZE];
+static struct kept_problem why;
 
 static int set_up(void **state)
 {
@@ -47,8 +47,8 @@ static void configure(enum limit limit, long value)
 static void expect_plan(const char *expected)
 {
     char text[128] = "";
-    if (!plan_make(&input, &plan, why)) {
-        fail_msg("refused: %s", why);
+    if (!plan_make(&input, &plan, &why)) {
+        fail_msg("refused: %s", why.message);
     }
     for (unsigned i = 0; i < plan.n_steps; i++) {
         size_t used = strlen(text);
@@ -60,9 +60,11 @@ static void expect_plan(const char *expected)
 
 static void expect_refusal(const char *part)
 {
-    assert_false(plan_make(&input, &plan, why));
-    if (strstr(why, part) == NULL) {
-        fail_msg("\"%s\" is not in: %s", part, why);
+    assert_false(plan_make(&input, &plan, &why));
+    char text[2 * PHRASE_SIZE];
+    assert_true(why.code[0] != '\0' && why.subject[0] != '\0');
+    if (strstr(problem_join(problem_borrow(&why), text, sizeof text), part) == NULL) {
+        fail_msg("\"%s\" is not in: %s", part, text);
     }
 }
 
@@ -137,7 +139,7 @@ static bool standbys_can_replay(void)
 static void carry_out_plan(void)
 {
     for (const struct restart_step *step = plan.steps; step < plan.steps + plan.n_steps; step++) {
-        assert_true(plan_allows(&input, step, why));
+        assert_true(plan_allows(&input, step, &why));
         struct limit_value *limits = facts[record_find(&record, step->node)].limits;
         for (int i = 0; i < LIMIT_NR; i++) {
             limits[i].running =
@@ -169,7 +171,7 @@ static void test_every_plan_is_safe_and_every_sound_goal_has_one(void **state)
             continue;
         }
         bool is_sound = !plan_is_too_low(&goal[PG2], &goal[PG1]) && !plan_is_too_low(&goal[PG3], &goal[PG1]);
-        assert_int_equal(plan_make(&input, &plan, why), is_sound);
+        assert_int_equal(plan_make(&input, &plan, &why), is_sound);
         if (is_sound) {
             carry_out_plan();
             for (unsigned i = 0; i < 2 * NODES; i++) {

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/schedule.h"
 
 #define AT_MS INT64_C(1769829165000)
@@ -16,7 +17,7 @@ static struct scheduler scheduler;
 static struct request asked; /* Last. */
 static unsigned n_asked;
 static int code; /* Of the answer to a switchover. */
-static const char *text;
+static struct problem answer;
 
 /* As the core would. */
 static void on_request(void *data, const struct request *request, reconciler_reply_cb done, void *ctx)
@@ -30,7 +31,7 @@ static void on_request(void *data, const struct request *request, reconciler_rep
     } else if (code == ERR_OK) {
         core.record.schedule.at_ms = 0;
     }
-    done(ctx, is_switchover ? code : ERR_OK, PROBLEM(.message = text));
+    done(ctx, is_switchover ? code : ERR_OK, answer);
 }
 
 static void pass(uint64_t ms)
@@ -55,7 +56,7 @@ static int set_up(void **state)
     (void)memset(&scheduler, 0, sizeof scheduler);
     n_asked = 0;
     code = ERR_OK;
-    text = "";
+    answer = PROBLEM(.message = "");
     return 0;
 }
 
@@ -78,17 +79,17 @@ static void test_a_refusal_is_final(void **state)
 {
     (void)state;
     code = ERR_REFUSED;
-    text = "the cluster is paused. HINT: Resume it.";
+    answer = PROBLEM(.code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused", .hint = "Resume it.");
     pass(20000);
     assert_int_equal(n_asked, 2);
-    assert_string_equal(core.record.schedule.failure, "the cluster is paused.");
+    assert_string_equal(core.record.schedule.failure, "the cluster is paused");
 }
 
 static void test_waits_for_another_request(void **state)
 {
     (void)state;
     code = ERR_REFUSED;
-    text = "another request (apply by bob) is still running.";
+    answer = PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "in any words");
     pass(20000);
     assert_true(schedule_is_pending(&core.record.schedule));
     code = ERR_OK;
