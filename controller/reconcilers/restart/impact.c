@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
+#include "controller/diagnosis/problem_list.h"
+
 enum { LINE_SIZE = 1024, HOOK_LINES_MAX = 16 };
 
 #define WARNING_PREFIX "warning: "
@@ -13,13 +16,8 @@ enum { LINE_SIZE = 1024, HOOK_LINES_MAX = 16 };
 struct impact {
     const char *kind, *node, *detail, *hint;
     bool is_notice;
+    const char *code, *subject; /* No subject: the node. */
 };
-
-/* Names from servers need not be valid UTF-8. */
-static json_t *encode(const char *text)
-{
-    return text == NULL ? json_null() : fields_encode_text(text, strlen(text) + 1);
-}
 
 __attribute__((format(printf, 3, 4))) static void add(json_t *problems, struct impact impact,
                                                       const char *format, ...)
@@ -29,10 +27,11 @@ __attribute__((format(printf, 3, 4))) static void add(json_t *problems, struct i
     va_start(args, format);
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
-    (void)json_array_append_new(problems, json_pack("{s:s, s:s, s:s?, s:o, s:o, s:o}", "kind", impact.kind,
-                                                    "level", impact.is_notice ? "notice" : "warning", "node",
-                                                    impact.node, "message", encode(message), "detail",
-                                                    encode(impact.detail), "hint", encode(impact.hint)));
+    problem_list_add(problems, impact.is_notice ? REPORT_NOTICE : REPORT_WARNING, impact.node,
+                     PROBLEM(impact.code, impact.subject != NULL ? impact.subject : impact.node, message,
+                             impact.detail, impact.hint));
+    (void)json_object_set_new(json_array_get(problems, json_array_size(problems) - 1), "kind",
+                              json_string(impact.kind));
 }
 
 /* --- Sessions */
@@ -62,7 +61,9 @@ static void add_backup(json_t *problems, const char *node, enum fate fate, const
 {
     char detail[LINE_SIZE];
     if (backup->count > 0 && fate != FATE_FROZEN) {
-        add(problems, (struct impact){"backup", node, describe(backup, detail), BACKUP_HINT, false},
+        add(problems,
+            (struct impact){"backup", node, describe(backup, detail), BACKUP_HINT, false,
+                            .code = "backup_running"},
             "%s of %s would be aborted by its %s", noun, node,
             fate == FATE_PROMOTED ? "promotion" : "shutdown");
     }
@@ -78,7 +79,8 @@ static void add_dump(json_t *problems, const char *node, enum fate fate, const s
     };
     char detail[LINE_SIZE];
     if (dump->count > 0) {
-        add(problems, (struct impact){"dump", node, describe(dump, detail), BACKUP_HINT, false},
+        add(problems,
+            (struct impact){"dump", node, describe(dump, detail), BACKUP_HINT, false, .code = "dump_running"},
             "a pg_dump on %s would be aborted %s", node, causes[fate]);
     }
 }
@@ -98,14 +100,15 @@ void impact_of_activities(json_t *problems, const char *node, enum fate fate,
                 "transaction", node, describe(open, detail),
                 "Let it finish first. Otherwise it is aborted or, if it runs through PgBouncer, the "
                 "switchover is rolled back.",
-                false},
+                false, .code = "transaction_open"},
             "%s has %u transaction%s open for longer than switchover.pause_deadline", node, open->count,
             plural(open->count));
     }
     if (prepared->count > 0 && fate == FATE_DEMOTED) {
         add(problems,
             (struct impact){"prepared_transaction", node, describe(prepared, detail),
-                            "Run COMMIT PREPARED or ROLLBACK PREPARED, now or on the new primary.", true},
+                            "Run COMMIT PREPARED or ROLLBACK PREPARED, now or on the new primary.", true,
+                            .code = "transaction_prepared"},
             "%u prepared transaction%s on %s would stay open on the new primary, with all locks",
             prepared->count, plural(prepared->count), node);
     }
@@ -116,14 +119,18 @@ void impact_of_activities(json_t *problems, const char *node, enum fate fate,
 void impact_of_settings(json_t *problems, const char *node, enum fate fate, const struct restart_facts *facts)
 {
     if (fate == FATE_DEMOTED && facts->fault[0] != '\0') {
-        add(problems, (struct impact){"start", node, MUST_START, "Correct its configuration files.", false},
+        add(problems,
+            (struct impact){"start", node, MUST_START, "Correct its configuration files.", false,
+                            .code = REASON_SERVER_WOULD_NOT_START},
             "%s would not come back: %s", node, facts->fault);
     }
     if (facts->pending[0] != '\0') {
         const char *hint = fate == FATE_DEMOTED
                                ? "Check that they are meant to take effect now."
                                : "To have them in effect on the new primary, restart it first.";
-        add(problems, (struct impact){"pending_restart", node, .hint = hint, .is_notice = true},
+        add(problems,
+            (struct impact){"pending_restart", node, .hint = hint, .is_notice = true,
+                            .code = "restart_pending"},
             fate == FATE_DEMOTED ? "%s would start with changed settings: %s"
                                  : "%s would be promoted with settings that wait for a restart: %s",
             node, facts->pending);
@@ -151,7 +158,7 @@ void impact_of_slots(json_t *problems, const char *primary, const struct slot_vi
             (struct impact){"slot", primary, detail,
                             is_physical ? "See docs/slots.md for the slots that pgregent copies."
                                         : "See docs/slots.md for how to move a logical slot.",
-                            false},
+                            false, .code = REASON_SLOT_LEFT_BEHIND, .subject = slot->name},
             "%s replication slot \"%s\" would be left behind on %s", is_physical ? "physical" : "logical",
             slot->name, primary);
     }
@@ -163,7 +170,8 @@ void impact_of_unlogged(json_t *problems, const char *primary, const char *datab
     if (count > 0) {
         add(problems,
             (struct impact){"unlogged_table", primary, "Unlogged tables are not replicated.",
-                            "To keep the rows, run ALTER TABLE ... SET LOGGED first.", false},
+                            "To keep the rows, run ALTER TABLE ... SET LOGGED first.", false,
+                            .code = "unlogged_tables"},
             "%u unlogged table%s of database \"%s\" would be empty on the new primary: %s", count,
             plural(count), database, names);
     }
@@ -183,7 +191,7 @@ void impact_of_hook(json_t *problems, const char *primary, const char *hook, con
             add(problems,
                 (struct impact){"hook", is_about_primary ? primary : NULL,
                                 is_about_primary ? MUST_START : NULL, "Fix what the hook reports first.",
-                                false},
+                                false, .code = "hook_check_warning", .subject = hook},
                 "hook %s: %.*s", hook, (int)(length - prefix), text);
             n_lines++;
         }
@@ -199,7 +207,8 @@ void impact_of_findings(json_t *problems, const char *cluster, const char *node,
     for (const struct finding *it = findings; it < findings + n_findings; it++) {
         if (strcmp(it->node, node) == 0 &&
             (it->level == FINDING_ERROR || (it->effects & EFFECT_SHOWN) != 0)) {
-            add(problems, (struct impact){"check", node, .hint = hint}, "%s: %s", node, it->what);
+            add(problems, (struct impact){"check", node, .hint = hint, .code = it->code}, "%s: %s", node,
+                it->what);
         }
     }
 }
@@ -211,12 +220,13 @@ void impact_of_impairment(json_t *problems, const char *node, const char *obstac
             "impaired", node,
             "A switchover ends the queries that hold up replay. The standby follows the new primary only "
             "when it has replayed its WAL and its settings can be changed.",
-            "Fix that first.", false},
+            "Fix that first.", false, .code = REASON_STANDBY_IMPAIRED},
         "standby %s is impaired: %s", node, obstacle);
 }
 
 void impact_unknown(json_t *problems, const char *node, const char *what, const char *why)
 {
-    add(problems, (struct impact){"unknown", node, why, "Check that by hand.", true}, "could not look for %s",
-        what);
+    add(problems,
+        (struct impact){"unknown", node, why, "Check that by hand.", true, .code = "impact_unknown"},
+        "could not look for %s", what);
 }

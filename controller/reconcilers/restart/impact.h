@@ -1,6 +1,6 @@
 /* What a switchover or restart would interrupt or leave behind, in words. Pure.
  *
- * Each function appends to @problems, an array of {"kind", "level", "node", "message", "detail", "hint"}. */
+ * Each function appends to @problems, a list of problems (diagnosis/problem_list.h) that also have a "kind". */
 #ifndef RESTART_IMPACT_H
 #define RESTART_IMPACT_H
 
