@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 #include "hooks/environment.h"
 #include "hooks/runner.h"
 
@@ -66,7 +67,7 @@ static bool is_refusing(const struct core *core)
     for (unsigned c = 0; c < core->n_controllers; c++) {
         const struct opinion *opinion = &core->opinions[c][core->record.primary];
         count += opinion->at_ms != 0 && opinion->verdict == VERDICT_DOWN &&
-                 strstr(opinion->message, "connection refused") != NULL;
+                 strcmp(opinion->reason_code, REASON_CONNECTION_REFUSED) == 0;
     }
     return count > core->n_controllers / 2;
 }
