@@ -15,6 +15,9 @@ enum {
     LIST_SIZE = 1024,  /* synchronous_standby_names with NODES_MAX names */
 };
 
+/* In sync_names, between the list in force and one that is only in the file. Earlier releases send it too. */
+#define SYNC_NAMES_SEPARATOR ", but "
+
 /* One controller's judgement of one node (health/detector.h). */
 #define VERDICT_MAP(X)                                                                                       \
     X(UNKNOWN, "unknown")                                                                                    \

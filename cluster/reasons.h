@@ -46,6 +46,30 @@
 #define REASON_POSTMASTER_HUNG    "postmaster_hung"
 #define REASON_WRONG_SERVER       "wrong_server"
 
+/* --- What controller/diagnosis finds, and its causes.c groups. */
+
+/* The subject is a node. */
+#define REASON_HOST_DOWN             "host_down"
+#define REASON_PRIMARY_DOWN          "primary_down"
+#define REASON_STANDBY_DOWN          "standby_down"
+#define REASON_NODE_NOT_ANSWERING    "node_not_answering"
+#define REASON_STANDBY_STARTING      "standby_starting"
+#define REASON_STANDBY_NOT_STREAMING "standby_not_streaming"
+#define REASON_REPLAY_PAUSED         "replay_paused"
+#define REASON_NODE_FENCED           "node_fenced"
+#define REASON_NODE_DRAINED          "node_drained"
+#define REASON_NODE_HELD             "node_held"
+#define REASON_REPAIR_NEEDED         "repair_needed"
+#define REASON_REPAIR_RETRYING       "repair_retrying"
+#define REASON_REPAIR_FAILED         "repair_failed"
+#define REASON_FAILOVER_PENDING      "failover_pending"
+#define REASON_COMMITS_WAITING       "commits_waiting"
+#define REASON_REPLICATION_DEGRADED  "replication_degraded"
+/* A controller. */
+#define REASON_CONTROLLER_DOWN "controller_down"
+/* A hook, by its name in the ledger. */
+#define REASON_HOOK_FAILED "hook_failed"
+
 /* --- What the reconcilers and the readiness report, and controller/diagnosis/causes.c groups. */
 
 /* The subject is a node. */

@@ -172,8 +172,8 @@ static void read_settings(struct probe_memory *memory, const PGresult *result, s
     }
     bool disagrees = strcmp(in_force, memory->file_names) != 0;
     if (disagrees && memory->disagreed) {
-        (void)snprintf(ret->sync_names, sizeof ret->sync_names, "%.500s, but %.500s in the file", in_force,
-                       memory->file_names);
+        (void)snprintf(ret->sync_names, sizeof ret->sync_names,
+                       "%.500s" SYNC_NAMES_SEPARATOR "%.500s in the file", in_force, memory->file_names);
     } else {
         (void)snprintf(ret->sync_names, sizeof ret->sync_names, "%s", in_force);
     }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "controller/core/hold.h"
 
 enum { RETRY_PROVES_MS = 10000 };
@@ -62,6 +63,43 @@ const struct observation *node_recent_answer(const struct core *core, uint32_t s
                : NULL;
 }
 
+bool node_is_down(const struct core *core, uint32_t slot)
+{
+    struct node_status status;
+    core_node_status(core, slot, &status);
+    return status.verdict == VERDICT_DOWN || status.verdict == VERDICT_HUNG;
+}
+
+const struct opinion *node_complaint(const struct core *core, uint32_t slot)
+{
+    const struct opinion *newest = NULL;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = &core->opinions[c][slot];
+        if (opinion->at_ms != 0 && opinion->verdict != VERDICT_UP && *opinion->message != '\0' &&
+            (newest == NULL || opinion->at_ms > newest->at_ms)) {
+            newest = opinion;
+        }
+    }
+    return newest;
+}
+
+bool node_is_silent(const struct core *core, uint32_t slot)
+{
+    /* A controller of an earlier release gives no code, and the last opinion of one that is gone may be old. */
+    const struct opinion *newest = NULL;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = &core->opinions[c][slot];
+        if (opinion->at_ms != 0 && *opinion->reason_code != '\0' &&
+            (newest == NULL || opinion->at_ms > newest->at_ms)) {
+            newest = opinion;
+        }
+    }
+    /* Without a majority there is no verdict. */
+    return newest != NULL && newest->verdict == VERDICT_DOWN &&
+           strcmp(newest->reason_code, REASON_NO_ANSWER) == 0 &&
+           (node_is_down(core, slot) || node_recent_answer(core, slot) == NULL);
+}
+
 enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
 {
     const struct record *record = &core->record;
@@ -82,6 +120,10 @@ enum repair node_repair(const struct core *core, uint32_t slot, const char **ret
             *ret_failure = hook->output;
             return REPAIR_FAILED;
         }
+    }
+    /* Attempts go on, but cannot reach a host that is down. */
+    if (node_is_silent(core, slot)) {
+        return REPAIR_WAITING;
     }
     /* A retry counts as running once it has lasted longer than the failures that come at once. */
     bool is_running = task->state == TASK_RUNNING &&

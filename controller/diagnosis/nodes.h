@@ -13,6 +13,15 @@ bool node_lag(const struct core *core, const struct node_status *status, uint64_
 /* NULL: the node has not answered any controller within the last two probes. */
 const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
 
+/* Down or hung, by the majority. */
+bool node_is_down(const struct core *core, uint32_t slot);
+
+/* The newest complaint of any controller about it, or NULL. */
+const struct opinion *node_complaint(const struct core *core, uint32_t slot);
+
+/* Is it down without even a refusal from its host? That is so without power or network. */
+bool node_is_silent(const struct core *core, uint32_t slot);
+
 /* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
 enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
 /* @ret_failure: why the last attempt failed, or "". */

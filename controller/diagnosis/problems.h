@@ -1,4 +1,5 @@
-/* What is wrong with a cluster, as far as the core and the Raft group show it. The reconcilers add the rest. */
+/* What is wrong with a cluster, in the style of PostgreSQL's messages: each problem names the node, gives the facts as
+ * its detail and the next command as its hint. docs/problems.md lists the codes. */
 #ifndef DIAGNOSIS_PROBLEMS_H
 #define DIAGNOSIS_PROBLEMS_H
 
@@ -6,21 +7,23 @@
 
 #include "controller/core/core.h"
 #include "controller/diagnosis/check/readiness.h"
+#include "controller/diagnosis/quorum.h"
 #include "controller/diagnosis/writes.h"
-#include "raftlog/raftlog.h"
 
 struct diagnosis_input {
     const struct core *core;
     const struct raftlog_status *raft;
-    const char *self; /* This controller's name; NULL: it has left the group. */
+    const struct members *members;
     const struct readiness *readiness;
     const struct writes *writes;
+    bool is_stopped; /* On purpose, so servers that are down are no problem. */
+    /* From the reconcilers: their problems, and their members of each node's JSON, by its name. */
+    json_t *reported_problems;
+    const json_t *reported_nodes;
 };
 
-/* The array "problems", errors first. Those that have always been listed as "warnings" are added to @warnings too. */
+/* The array "problems", with each cause before its consequences. Those that have always been listed as "warnings" are
+ * added to @warnings too. */
 json_t *problems_find(const struct diagnosis_input *input, json_t *warnings);
-
-/* Only those that are about the controllers. */
-json_t *problems_of_controllers(const struct diagnosis_input *input);
 
 #endif

@@ -1,7 +1,29 @@
 #include "controller/diagnosis/quorum.h"
 
+#include <string.h>
+
 /* A frozen process keeps its connections, but stops answering the leader's heartbeats. */
 enum { SILENT_AFTER_MS = 3000 };
+
+const struct raftlog_member *members_find(const struct members *members, const char *name)
+{
+    for (unsigned i = 0; i < members->n; i++) {
+        if (strcmp(members->list[i].name, name) == 0) {
+            return &members->list[i];
+        }
+    }
+    return NULL;
+}
+
+const struct raftlog_member *members_find_id(const struct members *members, uint32_t id)
+{
+    for (unsigned i = 0; i < members->n; i++) {
+        if (members->list[i].id == id) {
+            return &members->list[i];
+        }
+    }
+    return NULL;
+}
 
 bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
 {

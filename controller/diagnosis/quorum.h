@@ -1,8 +1,18 @@
-/* Which controllers are up, as this one sees them. */
+/* Which controllers there are and which are up, as this one sees them. */
 #ifndef DIAGNOSIS_QUORUM_H
 #define DIAGNOSIS_QUORUM_H
 
 #include "raftlog/raftlog.h"
+
+/* All of them, this one included unless it has left. */
+struct members {
+    unsigned n;
+    struct raftlog_member list[RAFTLOG_MEMBERS_MAX];
+};
+
+/* NULL: there is none. */
+const struct raftlog_member *members_find(const struct members *members, const char *name);
+const struct raftlog_member *members_find_id(const struct members *members, uint32_t id);
 
 bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer);
 /* Both counts include this controller. */

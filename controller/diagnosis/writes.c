@@ -25,13 +25,6 @@ static unsigned count_required_standbys(const char *names)
     return isdigit((unsigned char)*at) && end[strspn(end, spaces)] == '(' ? (unsigned)number : 1;
 }
 
-static bool is_down(const struct core *core, uint32_t slot)
-{
-    struct node_status status;
-    core_node_status(core, slot, &status);
-    return status.verdict == VERDICT_DOWN || status.verdict == VERDICT_HUNG;
-}
-
 /* Does a standby still hear from the primary? Then only the controllers may be cut off from it. */
 static bool is_heard_by_standby(const struct core *core)
 {
@@ -52,7 +45,7 @@ static bool serves_dead_standby(const struct core *core, const struct sender *se
     for (uint32_t slot = 0; rule != NULL && slot < NODES_MAX; slot++) {
         if (core->record.nodes[slot].spec.name[0] != '\0' &&
             standby_name_matches(&core->record, slot, rule->epoch, sender->name)) {
-            return is_down(core, slot);
+            return node_is_down(core, slot);
         }
     }
     return false;
@@ -102,9 +95,8 @@ void writes_judge(const struct core *core, struct writes *ret)
     }
     const char *name = record->nodes[primary].spec.name;
     const struct observation *seen = node_recent_answer(core, primary);
-    if (seen != NULL && !seen->in_recovery && !is_down(core, primary)) {
-        /* A probe appends ", but ... in the file" while a changed setting has not been loaded. */
-        const char *pending = strstr(seen->sync_names, ", but ");
+    if (seen != NULL && !seen->in_recovery && !node_is_down(core, primary)) {
+        const char *pending = strstr(seen->sync_names, SYNC_NAMES_SEPARATOR);
         size_t length = pending == NULL ? strlen(seen->sync_names) : (size_t)(pending - seen->sync_names);
         (void)snprintf(ret->standby_names, sizeof ret->standby_names, "%.*s", (int)length, seen->sync_names);
         ret->acks = count_required_standbys(ret->standby_names);
@@ -113,10 +105,10 @@ void writes_judge(const struct core *core, struct writes *ret)
     if (record_is_unsettled(record)) {
         conclude(ret, WRITES_BLOCKED, "the %s %s %s has not finished", recovery_title(&record->recovery),
                  record->recovery.restarts ? "of" : "from", record->recovery.old_primary_name);
-    } else if (is_down(core, primary) && is_heard_by_standby(core)) {
+    } else if (node_is_down(core, primary) && is_heard_by_standby(core)) {
         conclude(ret, WRITES_UNKNOWN,
                  "primary %s does not answer the controllers, but a standby still hears from it", name);
-    } else if (is_down(core, primary)) {
+    } else if (node_is_down(core, primary)) {
         conclude(ret, WRITES_BLOCKED, "primary %s is down", name);
     } else if (seen == NULL) {
         conclude(ret, WRITES_UNKNOWN, "there is no recent answer from primary %s", name);

@@ -12,6 +12,7 @@
 
 #include "base/certificates.h"
 #include "base/revoked.h"
+#include "cluster/reasons.h"
 
 static unsigned clusters(void *data, const struct core **ret_cores, unsigned max)
 {
@@ -188,6 +189,16 @@ void world_see(struct world *world, uint32_t node, enum verdict verdict, uint64_
         *opinion = (struct opinion){.at_ms = world->core.now_ms, .verdict = verdict};
         (void)snprintf(opinion->message, sizeof opinion->message, "%s",
                        verdict == VERDICT_UP ? "" : "connection refused");
+    }
+}
+
+void world_silence(struct world *world, uint32_t node)
+{
+    for (unsigned c = 0; c < world->core.n_controllers; c++) {
+        world->core.opinions[c][node] = (struct opinion){.at_ms = world->core.now_ms,
+                                                         .verdict = VERDICT_DOWN,
+                                                         .reason_code = REASON_NO_ANSWER,
+                                                         .message = "no answer for 9000 ms"};
     }
 }
 

@@ -63,6 +63,9 @@ void world_reply(struct world *world);
 /* All three controllers see this of a node. */
 void world_see(struct world *world, uint32_t node, enum verdict verdict, uint64_t lsn);
 
+/* None of them hears anything of it, not even a refusal. */
+void world_silence(struct world *world, uint32_t node);
+
 /* These standbys stream from the primary, and every node has the newest rule's settings. */
 void world_stream(struct world *world, nodeset standbys);
 

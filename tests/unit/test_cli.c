@@ -38,7 +38,7 @@ static void test_status_is_a_table_for_people_and_json_for_scripts(void **state)
     (void)strcpy(world->core.record.nodes[PG3].duty_why, "was the primary before");
     pgregent(world, EXIT_DONE, "status");
     expect_text(run.out.text,
-                "pg3 must be rewound before it can follow pg1\n  DETAIL: was the primary before\n");
+                "pg3 has yet to rejoin as a standby of pg1\n  DETAIL: was the primary before\n");
 }
 
 static void test_history_tells_a_recovery_whole(void **state)

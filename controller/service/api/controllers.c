@@ -3,14 +3,10 @@
 
 json_t *member_name(const struct api_source *source, uint32_t id)
 {
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        if (members[i].id == id) {
-            return json_string(members[i].name);
-        }
-    }
-    return json_null();
+    struct members members;
+    read_members(source, &members);
+    const struct raftlog_member *member = members_find_id(&members, id);
+    return member == NULL ? json_null() : json_string(member->name);
 }
 
 /* Entries that a controller has yet to store; only the leader knows. */

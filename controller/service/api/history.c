@@ -44,21 +44,23 @@ static json_t *show_positions(const struct recovery *recovery)
     return positions;
 }
 
-static json_t *show_hook(const struct hook_result *hook)
+static json_t *show_hook(const struct api_source *source, const struct record *record,
+                         const struct hook_result *hook)
 {
     return json_pack("{s:s, s:s, s:i, s:o, s:s, s:i, s:I, s:I, s:o, s:o}", "name", hook->name, "event",
                      hook_event_names[hook->event], "epoch", (int)hook->epoch, "node", SHOW_TEXT(hook->node),
-                     "state", hook_state(hook), "attempts", (int)hook->attempts, "exit_code",
+                     "state", hook_state(source, record, hook), "attempts", (int)hook->attempts, "exit_code",
                      (json_int_t)hook->exit_code, "took_ms", (json_int_t)hook->took_ms, "time",
                      show_time(hook->time_ms), "output", SHOW_TEXT(hook->output));
 }
 
-static json_t *show_ledger(const struct record *record, uint32_t first_epoch, uint32_t last_epoch)
+static json_t *show_ledger(const struct api_source *source, const struct record *record, uint32_t first_epoch,
+                           uint32_t last_epoch)
 {
     json_t *hooks = json_array();
     for (unsigned i = 0; i < record->n_ledger; i++) {
         if (record->ledger[i].epoch >= first_epoch && record->ledger[i].epoch <= last_epoch) {
-            (void)json_array_append_new(hooks, show_hook(&record->ledger[i]));
+            (void)json_array_append_new(hooks, show_hook(source, record, &record->ledger[i]));
         }
     }
     return hooks;
@@ -101,7 +103,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
                      "timeline", (int)recovery->timeline, "switch_lsn", show_lsn(recovery->switch_lsn),
                      "arithmetic", SHOW_TEXT(recovery->arithmetic), "positions", show_positions(recovery),
                      "steps", show_steps(recovery), "skip_hooks", SHOW_TEXT(recovery->skip_hooks), "hooks",
-                     show_ledger(record, first_epoch, recovery->epoch), "discarded",
+                     show_ledger(&api->source, record, first_epoch, recovery->epoch), "discarded",
                      show_discarded(&api->source, core, recovery->id));
 }
 
@@ -146,7 +148,7 @@ void view_hooks(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
     if (core != NULL) {
-        answer_json(exchange, 200, show_ledger(&core->record, 0, UINT32_MAX));
+        answer_json(exchange, 200, show_ledger(&exchange->api->source, &core->record, 0, UINT32_MAX));
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "controller/diagnosis/hooks.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/phase.h"
 #include "controller/diagnosis/problems.h"
@@ -140,7 +141,9 @@ json_t *show_text(const char *text, size_t size);
 #define SHOW_TEXT(array) show_text((array), sizeof(array))
 json_t *show_lsn(uint64_t lsn);
 json_t *show_time(int64_t wall_ms);
-const char *hook_state(const struct hook_result *hook);
+const char *hook_state(const struct api_source *source, const struct record *record,
+                       const struct hook_result *hook);
+void read_members(const struct api_source *source, struct members *ret_members);
 /* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
 json_t *show_last_recovery(const struct record *record);
 
@@ -167,9 +170,13 @@ char *specification_text(const struct record *record, char ret_revision[REVISION
 /* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
 json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
 
-/* Adds the reconcilers' members and problems to @cluster. Unless @gauges is NULL, their gauges are added to that
- * object, grouped by name. */
-void reports_merge(const struct api_source *source, const struct diagnosis_input *input, json_t *cluster,
+/* For report_release(). */
+void reports_collect(const struct api_source *source, const struct core *core, struct reconciler_report *ret);
+/* Is the cluster stopped on purpose, or on its way there or back? */
+bool reports_show_stop(const struct core *core, const struct reconciler_report *report);
+/* Adds the reconcilers' members to @cluster. Unless @gauges is NULL, their gauges are added to that object, grouped by
+ * name. */
+void reports_merge(const struct core *core, const struct reconciler_report *report, json_t *cluster,
                    json_t *gauges);
 void reports_add_findings(const struct api_source *source, const struct core *core, json_t *findings);
 void reports_write_gauges(FILE *out, json_t *gauges);

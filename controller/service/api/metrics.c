@@ -56,11 +56,13 @@ static void write_controller(FILE *out, const struct raftlog_status *raft, const
 #undef METRIC
 }
 
-static unsigned count_failed_hooks(const struct record *record)
+static unsigned count_failed_hooks(const struct api_source *source, const struct record *record)
 {
+    struct members members;
+    read_members(source, &members);
     unsigned n = 0;
     for (unsigned i = 0; i < record->n_ledger; i++) {
-        n += !record->ledger[i].done && record->ledger[i].epoch == record->epoch;
+        n += !record->ledger[i].done && hook_is_current(record, &members, &record->ledger[i]);
     }
     return n;
 }
@@ -110,7 +112,7 @@ static void write_clusters(FILE *out, const struct api_source *source, const str
         "How many standbys each commit should wait for. The cluster is degraded if this exceeds pgregent_acks.",
         record->settings.acks)
     METRIC("pgregent_failed_hooks", "Hooks of the current epoch that have not succeeded.",
-           count_failed_hooks(record))
+           count_failed_hooks(source, record))
 #undef METRIC
 }
 

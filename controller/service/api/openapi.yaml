@@ -762,7 +762,10 @@ components:
         writes: {$ref: "#/components/schemas/Writes"}
         busy: {type: boolean, description: "The leader is changing a server, repairs aside."}
         pause: {$ref: "#/components/schemas/Pause"}
-        problems: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: Errors first.}
+        problems:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: Each cause is followed by its consequences. Groups with an error come first.
         controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
         poolers: {type: array, items: {$ref: "#/components/schemas/Pooler"}}
         path: {$ref: "#/components/schemas/Path"}
@@ -875,10 +878,29 @@ components:
 
     Readiness:
       type: object
-      required: [ready, reason]
+      required: [ready, reason, state, problem]
       properties:
         ready: {type: boolean, description: "If the primary fails now, it is replaced without losing a commit."}
         reason: {$ref: "#/components/schemas/Text"}
+        state:
+          type: string
+          enum: [ready, limited, blocked]
+          description: >-
+            Only `blocked` means that a failed primary would not be replaced. `limited`: it would, but not if its whole
+            host fails, or clients might not follow, or a check has found a risk.
+        problem: {$ref: "#/components/schemas/Reason"}
+
+    Reason:
+      type: object
+      nullable: true
+      description: The parts of the `reason` beside it. docs/problems.md lists the codes.
+      required: [reason_code, subject, message, detail, hint]
+      properties:
+        reason_code: {$ref: "#/components/schemas/Text"}
+        subject: {$ref: "#/components/schemas/Text"}
+        message: {type: string}
+        detail: {$ref: "#/components/schemas/Text"}
+        hint: {$ref: "#/components/schemas/Text"}
 
     Pause:
       type: object
@@ -892,13 +914,23 @@ components:
 
     Problem:
       type: object
-      required: [level, node, message, detail, hint]
+      required: [level, node, reason_code, subject, message, detail, hint, cause]
       properties:
         level: {type: string, enum: [error, warning, notice]}
         node: {$ref: "#/components/schemas/Text"}
+        reason_code: {$ref: "#/components/schemas/Text"}
+        subject: {$ref: "#/components/schemas/Text"}
         message: {type: string}
         detail: {$ref: "#/components/schemas/Text"}
         hint: {$ref: "#/components/schemas/Text"}
+        cause:
+          type: object
+          nullable: true
+          description: Of a consequence. It names the nearest earlier problem that has no cause itself.
+          required: [reason_code, subject]
+          properties:
+            reason_code: {type: string}
+            subject: {$ref: "#/components/schemas/Text"}
 
     LastHookRun:
       type: object
@@ -1173,12 +1205,13 @@ components:
 
     Explanation:
       type: object
-      required: [cluster, phase, reason, waiting, failover_ready, forced_failover_loses, forced_failover_keeps,
+      required: [cluster, phase, reason, problem, waiting, failover_ready, forced_failover_loses, forced_failover_keeps,
                  forced_failover_to, evidence]
       properties:
         cluster: {type: string}
         phase: {$ref: "#/components/schemas/Phase"}
         reason: {type: string, nullable: true, description: "What pgregent is waiting for, or a lasting state."}
+        problem: {$ref: "#/components/schemas/Reason"}
         waiting: {type: boolean}
         failover_ready: {$ref: "#/components/schemas/Readiness"}
         forced_failover_loses: {$ref: "#/components/schemas/Text"}
@@ -1199,11 +1232,12 @@ components:
     Opinion:
       type: object
       description: What a controller last observed of a node.
-      required: [controller, node, health, message, age_ms]
+      required: [controller, node, health, reason_code, message, age_ms]
       properties:
         controller: {$ref: "#/components/schemas/Text"}
         node: {type: string}
         health: {$ref: "#/components/schemas/Health"}
+        reason_code: {$ref: "#/components/schemas/Text"}
         message: {$ref: "#/components/schemas/Text"}
         age_ms: {type: integer}
 

@@ -43,11 +43,13 @@ static const struct hook_result *find_run(const struct record *record, const cha
     return found;
 }
 
-static json_t *show_pooler(const struct record *record, const char *kind, const char *name,
-                           const char *ledger_name)
+static json_t *show_pooler(const struct api_source *source, const struct record *record, const char *kind,
+                           const char *name, const char *ledger_name)
 {
     const struct hook_result *run = find_run(record, ledger_name);
-    const char *state = run != NULL ? hook_state(run) : record_is_recovering(record) ? "pending" : "none";
+    const char *state = run != NULL                    ? hook_state(source, record, run)
+                        : record_is_recovering(record) ? "pending"
+                                                       : "none";
     return json_pack("{s:s, s:s, s:s, s:o, s:o}", "name", name, "kind", kind, "state", state, "time",
                      show_time(run == NULL ? 0 : run->time_ms), "error",
                      run == NULL || run->done ? json_null() : SHOW_TEXT(run->output));
@@ -59,14 +61,14 @@ json_t *show_poolers(const struct api_source *source, const struct core *core)
     json_t *poolers = json_array(), *names = hook_names(source, core->cluster, HOOK_SWITCH);
     for (size_t i = 0; i < json_array_size(names); i++) {
         const char *name = json_string_value(json_array_get(names, i));
-        (void)json_array_append_new(poolers, show_pooler(record, "hook", name, name));
+        (void)json_array_append_new(poolers, show_pooler(source, record, "hook", name, name));
     }
     json_decref(names);
     for (unsigned i = 0; i < record->settings.n_frontends; i++) {
         const char *name = record->settings.frontends[i].name;
         char ledger_name[HOOK_NAME_SIZE];
         (void)snprintf(ledger_name, sizeof ledger_name, FRONTEND_PREFIX "%s", name);
-        (void)json_array_append_new(poolers, show_pooler(record, "frontend", name, ledger_name));
+        (void)json_array_append_new(poolers, show_pooler(source, record, "frontend", name, ledger_name));
     }
     return poolers;
 }

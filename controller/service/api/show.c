@@ -20,9 +20,21 @@ json_t *show_time(int64_t wall_ms)
     return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
 }
 
-const char *hook_state(const struct hook_result *hook)
+void read_members(const struct api_source *source, struct members *ret_members)
 {
-    return hook->done ? "done" : hook->final ? "failed" : "retrying";
+    unsigned n = source->members(source->data, ret_members->list, RAFTLOG_MEMBERS_MAX);
+    ret_members->n = n < RAFTLOG_MEMBERS_MAX ? n : RAFTLOG_MEMBERS_MAX;
+}
+
+const char *hook_state(const struct api_source *source, const struct record *record,
+                       const struct hook_result *hook)
+{
+    struct members members;
+    if (hook->done) {
+        return "done";
+    }
+    read_members(source, &members);
+    return hook->final || !hook_is_current(record, &members, hook) ? "failed" : "retrying";
 }
 
 json_t *show_last_recovery(const struct record *record)

@@ -4,8 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "controller/core/hold.h"
+#include "base/problem_json.h"
 #include "cluster/reasons.h"
+#include "controller/core/hold.h"
 #include "controller/service/api/internal.h"
 
 /* --- GET /v1/clusters/{cluster} */
@@ -74,15 +75,16 @@ static bool is_last_run(const struct record *record, unsigned i)
     return true;
 }
 
-static json_t *show_last_hooks(const struct record *record)
+static json_t *show_last_hooks(const struct api_source *source, const struct record *record)
 {
     json_t *hooks = json_array();
     for (unsigned i = 0; i < record->n_ledger; i++) {
         const struct hook_result *hook = &record->ledger[i];
         if (is_last_run(record, i)) {
-            (void)json_array_append_new(hooks, json_pack("{s:s, s:s, s:i, s:s}", "name", hook->name, "event",
-                                                         hook_event_names[hook->event], "epoch",
-                                                         (int)hook->epoch, "state", hook_state(hook)));
+            (void)json_array_append_new(hooks,
+                                        json_pack("{s:s, s:s, s:i, s:s}", "name", hook->name, "event",
+                                                  hook_event_names[hook->event], "epoch", (int)hook->epoch,
+                                                  "state", hook_state(source, record, hook)));
         }
     }
     return hooks;
@@ -105,9 +107,16 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
     }
 }
 
+static json_t *show_problem(struct problem problem)
+{
+    return problem.message == NULL || *problem.message == '\0' ? json_null() : problem_encode(problem);
+}
+
 static json_t *show_ready(const struct readiness *readiness)
 {
-    return json_pack("{s:b, s:o}", "ready", readiness->is_ready, "reason", SHOW_TEXT(readiness->reason));
+    return json_pack("{s:b, s:o, s:s, s:o}", "ready", readiness->is_ready, "reason",
+                     SHOW_TEXT(readiness->reason), "state", readiness_state_names[readiness->state],
+                     "problem", show_problem(problem_borrow(&readiness->obstacle)));
 }
 
 static json_t *show_nodes(const struct core *core)
@@ -150,11 +159,21 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     struct raftlog_status raft;
     struct readiness readiness;
     struct writes writes;
+    struct members members;
+    struct reconciler_report report;
     source->raft(source->data, &raft);
     cluster_readiness(source, core, &readiness);
     writes_judge(core, &writes);
-    json_t *self = member_name(source, raft.self_id);
-    const struct diagnosis_input input = {core, &raft, json_string_value(self), &readiness, &writes};
+    read_members(source, &members);
+    reports_collect(source, core, &report);
+    const struct diagnosis_input input = {.core = core,
+                                          .raft = &raft,
+                                          .members = &members,
+                                          .readiness = &readiness,
+                                          .writes = &writes,
+                                          .is_stopped = reports_show_stop(core, &report),
+                                          .reported_problems = report.problems,
+                                          .reported_nodes = report.nodes};
     json_t *warnings = json_array(), *problems = problems_find(&input, warnings);
     json_t *cluster = json_pack(
         "{s:s, s:i, s:i, s:s, s:s?, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:o, s:o, s:o}",
@@ -162,13 +181,13 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         (int)record->committed_epoch, "phase", phase_of(core, readiness.is_ready), "primary",
         primary == NO_NODE ? NULL : record->nodes[primary].spec.name, "leader",
         member_name(source, raft.leader_id), "term", (json_int_t)raft.term, "rule", show_rule(record),
-        "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks", show_last_hooks(record),
-        "recovery", show_last_recovery(record), "warnings", warnings, "writes", show_writes(&writes), "busy",
-        is_busy(core), "pause", show_pause(core), "problems", problems, "controllers",
-        show_controllers(source, &raft));
+        "failover_ready", show_ready(&readiness), "nodes", show_nodes(core), "hooks",
+        show_last_hooks(source, record), "recovery", show_last_recovery(record), "warnings", warnings,
+        "writes", show_writes(&writes), "busy", is_busy(core), "pause", show_pause(core), "problems",
+        problems, "controllers", show_controllers(source, &raft));
     (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
-    reports_merge(source, &input, cluster, gauges);
-    json_decref(self);
+    reports_merge(core, &report, cluster, gauges);
+    report_release(&report);
     return cluster;
 }
 
@@ -212,10 +231,11 @@ static json_t *show_evidence(struct api *api, const struct core *core)
             const struct opinion *opinion = &core->opinions[c][slot];
             if (core->record.nodes[slot].spec.name[0] != '\0' && opinion->at_ms != 0) {
                 (void)json_array_append_new(evidence,
-                                            json_pack("{s:o, s:s, s:s, s:o, s:I}", "controller",
+                                            json_pack("{s:o, s:s, s:s, s:o, s:o, s:I}", "controller",
                                                       member_name(&api->source, core->controllers[c]), "node",
                                                       core->record.nodes[slot].spec.name, "health",
-                                                      verdict_names[opinion->verdict], "message",
+                                                      verdict_names[opinion->verdict], "reason_code",
+                                                      SHOW_TEXT(opinion->reason_code), "message",
                                                       SHOW_TEXT(opinion->message), "age_ms",
                                                       (json_int_t)(core->now_ms - opinion->at_ms)));
             }
@@ -254,12 +274,12 @@ void view_explanation(struct exchange *exchange)
     cluster_readiness(&exchange->api->source, core, &readiness);
     json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:s, s:o, s:b, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster, "phase",
-                          phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason), "waiting",
-                          core_is_waiting(core), "failover_ready", ready, "forced_failover_loses",
-                          json_object_get(price, "loses"), "forced_failover_keeps",
-                          json_object_get(price, "keeps"), "forced_failover_to", show_prices(core),
-                          "evidence", show_evidence(exchange->api, core)));
+                json_pack("{s:s, s:s, s:o, s:o, s:b, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster,
+                          "phase", phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason),
+                          "problem", show_problem(core_reason(core)), "waiting", core_is_waiting(core),
+                          "failover_ready", ready, "forced_failover_loses", json_object_get(price, "loses"),
+                          "forced_failover_keeps", json_object_get(price, "keeps"), "forced_failover_to",
+                          show_prices(core), "evidence", show_evidence(exchange->api, core)));
     json_decref(price);
 }
 

@@ -1,0 +1,108 @@
+/* The problems of the group of controllers. */
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/diagnosis/internal.h"
+
+enum { DAY_MS = 86400000, CERTIFICATE_WARNING_DAYS = 30 };
+
+static void report_no_leader(struct report *report, unsigned n_voters, unsigned n_up)
+{
+    static const char detail[] = "PostgreSQL keeps running, but nothing fails over. This is the view of one "
+                                 "controller and may be out of date.";
+    const struct raftlog_status *raft = report->input->raft;
+    char down[RAFTLOG_MEMBERS_MAX * (NAME_SIZE + 2)] = "";
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        size_t used = strlen(down);
+        if (!peer_is_up(raft, &raft->peers[i])) {
+            (void)snprintf(down + used, sizeof down - used, "%s%s", used == 0 ? "" : ", ",
+                           raft->peers[i].member.name);
+        }
+    }
+    if (n_up > n_voters / 2) {
+        problem_list_add(
+            report->problems, REPORT_ERROR, NULL,
+            PROBLEM(.code = REASON_NO_LEADER,
+                    .message = "there is no leader: the controllers have not elected one yet",
+                    .detail = detail,
+                    .hint =
+                        "An election takes about a second. If this lasts, read the logs of the controllers."));
+    } else {
+        problem_list_add(
+            report->problems, REPORT_ERROR, NULL,
+            PROBLEM(.code = REASON_NO_QUORUM,
+                    .message = PHRASE("there is no leader: the controllers have no quorum without %s", down),
+                    .detail = detail,
+                    .hint = PHRASE("Start pgregentd on %s, or repair the network. If a majority is lost for "
+                                   "good, use \"pgregentd --recover\".",
+                                   down)));
+    }
+    list_as_warning(report);
+}
+
+static void report_certificate(struct report *report, const char *name, int64_t expiry_ms)
+{
+    int64_t left_ms = expiry_ms - clock_wall_ms();
+    long long days = (long long)(left_ms / DAY_MS);
+    if (expiry_ms == 0 || days >= CERTIFICATE_WARNING_DAYS) {
+        return;
+    }
+    const char *hint = PHRASE("Install a new certificate on %s and send SIGHUP to pgregentd.", name);
+    if (left_ms <= 0) {
+        problem_list_add(report->problems, REPORT_ERROR, NULL,
+                         PROBLEM(.code = "certificate_expired", .subject = name,
+                                 .message = PHRASE("the certificate of %s has expired", name), .hint = hint));
+    } else {
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "certificate_expiring", .subject = name,
+                                 .message = PHRASE("the certificate of %s expires in %lld day%s", name, days,
+                                                   days == 1 ? "" : "s"),
+                                 .hint = hint));
+    }
+    list_as_warning(report);
+}
+
+static void report_down(struct report *report, const struct raftlog_peer_status *peer, bool is_quorum_bare)
+{
+    const char *name = peer->member.name;
+    problem_list_add(
+        report->problems, REPORT_WARNING, NULL,
+        PROBLEM(.code = REASON_CONTROLLER_DOWN, .subject = name,
+                .message = PHRASE("controller %s is down", name),
+                .detail =
+                    PHRASE("It %s at %s.%s", peer->connected ? "does not answer" : "cannot be reached",
+                           peer->member.peer,
+                           is_quorum_bare ? " If one more controller fails, nothing can fail over." : ""),
+                .hint = PHRASE("Start pgregentd on %s. If it is gone for good, run \"pgregent controller "
+                               "remove %s\".",
+                               name, name)));
+}
+
+void report_controllers(struct report *report)
+{
+    const struct raftlog_status *raft = report->input->raft;
+    const struct raftlog_member *self = members_find_id(report->input->members, raft->self_id);
+    unsigned n_voters, n_up;
+    count_voters(raft, &n_voters, &n_up);
+    if (raft->leader_id == 0) {
+        report_no_leader(report, n_voters, n_up);
+    }
+    if (n_voters % 2 == 0) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "even_controllers",
+                    .message =
+                        PHRASE("%u controllers tolerate no more failures than %u", n_voters, n_voters - 1),
+                    .hint = "Run \"pgregent controller add\" or \"pgregent controller remove\" to get an odd "
+                            "number."));
+        list_as_warning(report);
+    }
+    report_certificate(report, self != NULL ? self->name : "this controller", raft->certificate_expiry_ms);
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        const struct raftlog_peer_status *peer = &raft->peers[i];
+        report_certificate(report, peer->member.name, peer->certificate_expiry_ms);
+        if (raft->leader_id != 0 && !peer_is_up(raft, peer)) {
+            report_down(report, peer, n_up <= n_voters / 2 + 1);
+        }
+    }
+}

@@ -1,0 +1,12 @@
+/* Which of the failed runs in the ledger still matter. */
+#ifndef DIAGNOSIS_HOOKS_H
+#define DIAGNOSIS_HOOKS_H
+
+#include "controller/core/core.h"
+#include "controller/diagnosis/quorum.h"
+
+/* false: it is of an earlier epoch, or its node, controller or frontend has been removed. It never runs again then. */
+bool hook_is_current(const struct record *record, const struct members *members,
+                     const struct hook_result *hook);
+
+#endif
