@@ -9,7 +9,7 @@ sys.dont_write_bytecode = True
 from c_source import STRING, read_sources, strip_comments  # noqa: E402
 
 # With their subdirectories.
-DIRECTORIES = ["cli"]
+DIRECTORIES = ["cli", "controller/diagnosis", "controller/service/api"]
 # A function, or a table with its initializer.
 DEFINITION = re.compile(r"^(?!static\b|extern\b|typedef\b|enum \w* ?{)\w[\w *]*?(\w+)(?:\([^;{]*\)\n{|(?:\[\w*\])? =)",
                         re.MULTILINE)
@@ -22,7 +22,7 @@ def find_circle(sources):
     homes = {name: path for path, text in code.items() for name in DEFINITION.findall(text)}
     uses = {path: {} for path in code}
     for path, text in code.items():
-        for name in sorted(set(re.findall(r"(?<![\w.>])\w+", text)) - set(PRIVATE.findall(text))):
+        for name in sorted(set(re.findall(r"(?<![\w.>])(?<!struct )\w+", text)) - set(PRIVATE.findall(text))):
             if homes.get(name, path) != path:
                 uses[path].setdefault(homes[name], []).append(name)
     try:
