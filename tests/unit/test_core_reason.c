@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/error.h"
 #include "cluster/reasons.h"
 #include "controller/core/status.h"
 #include "tests/unit/core_world.h"
