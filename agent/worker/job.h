@@ -35,7 +35,7 @@ struct job {
     json_t *result; /* For the verb to set. */
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
-    enum agent_code code; /* Of that failure. */
+    enum agent_code code;        /* Of that failure. */
     struct kept_problem problem; /* Its cause, or else the gravest warning. */
 
     /* Set by node_locate(). */
