@@ -405,9 +405,6 @@ struct problem core_obstacle(const struct core *core);
 /* Why @task, one of core->tasks or core->hooks, failed last. All parts are "" if it has not. */
 struct problem core_task_failure(const struct core *core, const struct task *task);
 
-/* core->reason without a leading "... is blocked: ", for a caller that says so in its own words. */
-const char *core_reason_cause(const struct core *core);
-
 /* Does core->reason say what the leader waits for, rather than describe a lasting state such as a standby that is down? */
 bool core_is_waiting(const struct core *core);
 

@@ -98,11 +98,6 @@ struct problem core_obstacle(const struct core *core)
     return problem;
 }
 
-const char *core_reason_cause(const struct core *core)
-{
-    return core->reason + core->last_reason.lead_length;
-}
-
 bool core_is_waiting(const struct core *core)
 {
     return core->reason[0] != '\0' && core->reason_row != ROW_SHORTFALL;

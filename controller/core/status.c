@@ -100,13 +100,8 @@ bool core_has_left(const struct core *core, uint32_t node)
 
 bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
 {
-    return core_failover_ready_without(core, 0, ret_why, size);
-}
-
-bool core_failover_ready_without(const struct core *core, nodeset unusable, char *ret_why, size_t size)
-{
     struct kept_problem why;
-    const bool is_ready = core_failover_readiness(core, unusable, &why);
+    const bool is_ready = core_failover_readiness(core, 0, &why);
     (void)problem_join(problem_borrow(&why), ret_why, size);
     return is_ready;
 }

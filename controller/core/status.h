@@ -7,9 +7,6 @@
 /* The standbys that are up and may be promoted. A failover may choose any of them. */
 nodeset core_candidates(const struct core *core);
 
-/* Like core_failover_ready(), if the standbys in @unusable could not take part. */
-bool core_failover_ready_without(const struct core *core, nodeset unusable, char *ret_why, size_t size);
-
 /* Does a majority of the controllers get no answer from the host of @node, not even a refusal? */
 bool core_host_is_silent(const struct core *core, uint32_t node);
 
