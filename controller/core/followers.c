@@ -273,7 +273,7 @@ static bool rejoin(struct core *core, struct commands *out)
         }
         if (record_find_hold(record, i) != NULL) {
             (void)wait_because(
-                core, .code = "commits_at_risk", .subject = view_name(core, i),
+                core, .code = "node_held", .subject = view_name(core, i),
                 .message = PHRASE("%s is held, because its repair would discard commits", view_name(core, i)),
                 .hint = PHRASE("Copy what you need, then run \"pgregent node %s %s %s\".",
                                duty_names[node->duty], core->cluster, view_name(core, i)));

@@ -100,7 +100,7 @@ static void explain_node(struct core *core, uint32_t node)
             .message = PHRASE("%s %s%s%.170s", name, state, colon_before(it->duty_why), it->duty_why));
     } else if (verdict == VERDICT_DOWN && (core->replaying & NODE_BIT(node)) != 0) {
         (void)wait_because(
-            core, .code = REASON_SERVER_STARTING, .subject = name,
+            core, .code = "standby_starting", .subject = name,
             .message = PHRASE("standby %s is starting up, and its recovery is making progress", name));
     } else if (verdict == VERDICT_DOWN || verdict == VERDICT_HUNG) {
         const char *complaint = find_complaint(core, node);
