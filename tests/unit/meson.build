@@ -35,7 +35,7 @@ test('health', executable('test_health', 'test_health.c', 'pg_server.c', depende
 test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],
   c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 240)
 test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world.c', 'cli_run.c',
-  dependencies: [api_dep, path_dep, restart_dep, cmocka],
+  dependencies: [agents_dep, api_dep, fitness_dep, path_dep, reads_dep, restart_dep, cmocka],
   c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),
     '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir() / 'golden')]),
   suite: 'unit', depends: pgregent, timeout: 120)

@@ -13,8 +13,13 @@
 #include <cmocka.h>
 
 #include "base/file.h"
+#include "base/problem_json.h"
 #include "cli_run.h"
+#include "cluster/reasons.h"
+#include "controller/reconcilers/agents/watch.h"
+#include "controller/reconcilers/fitness/status.h"
 #include "controller/reconcilers/path/status.h"
+#include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/view.h"
 
 #define NOW_MS INT64_C(1769829165000) /* 2026-01-31 03:12:45 UTC */
@@ -287,6 +292,148 @@ static void test_poolers_refuse(void **state)
     expect_golden(*state, "poolers-refuse", EXIT_DONE);
 }
 
+/* --- Hosts as `init` makes them: each has a node, its agent, a controller and a pooler. c2 leads. */
+
+static struct watch agents;
+static struct reconciler_host agents_host;
+
+static void report_installation(struct reconciler_report *ret_report)
+{
+    reads_reconciler.report(NULL, reported, ret_report);
+    watch_report(&agents, reported, ret_report);
+    path_report(reported, verdicts, false, ret_report);
+    fitness_report(reported, ret_report);
+}
+
+static int set_up_installation(void **state)
+{
+    (void)set_up(state);
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    world->raft.self_id = world->raft.leader_id = world->core.self = 2;
+    world->raft.peers[0].member = (struct raftlog_member){.id = 1, .name = "c1", .peer = "10.0.0.11:7431"};
+    agents_host = (struct reconciler_host){.loop = &world->loop};
+    agents = (struct watch){.host = &agents_host};
+    for (uint32_t node = 0; node < NODES; node++) {
+        struct node_spec *spec = &record->nodes[node].spec;
+        struct frontend_spec *frontend = &record->settings.frontends[node];
+        see_pooler(world, node, PATH_WORKING, "");
+        (void)snprintf(spec->host, sizeof spec->host, "10.0.0.1%u", node + 1);
+        (void)snprintf(frontend->name, sizeof frontend->name, "pg%u", node + 1);
+        (void)snprintf(frontend->dsn, sizeof frontend->dsn, "host=10.0.0.1%u port=6432", node + 1);
+        agents.contacts[node] =
+            (struct contact){.watch = &agents,
+                             .has_answered = true,
+                             .news = {.pooler = POOLER_OPEN, .unit = "postgresql@18-main"}};
+        (void)memcpy(agents.contacts[node].name, spec->name, NAME_SIZE);
+    }
+    world->report = report_installation;
+    return 0;
+}
+
+static void fail_pooler(uint32_t node, enum path_state state, const char *detail)
+{
+    verdicts[node].outcome.state = verdicts[node].last = state;
+    (void)snprintf(verdicts[node].outcome.detail, sizeof verdicts[node].outcome.detail, "%s", detail);
+}
+
+/* @node is PG1 or PG3. */
+static void power_off(struct world *world, uint32_t node)
+{
+    world_silence(world, node);
+    world->raft.peers[node == PG3].connected = false;
+    /* Its controller's last word was that all is well. */
+    for (uint32_t i = 0; i < NODES; i++) {
+        world->core.opinions[node][i] =
+            (struct opinion){.at_ms = world->core.now_ms - 9000, .verdict = VERDICT_UP};
+    }
+    agents.contacts[node].has_answered = false;
+    fail_pooler(node, PATH_CLOSED, PHRASE("connecting to 10.0.0.1%u:6432: timeout expired", node + 1));
+}
+
+/* @hooks: what the check hooks have found. */
+static void expect_cause(struct world *world, const char *name, struct problems hooks, const char *code,
+                         const char *subject)
+{
+    tick(&world->core);
+    readiness_judge(&(struct readiness_input){.core = &world->core,
+                                              .raft = &world->raft,
+                                              .own_peer_address = "10.0.0.12:7431",
+                                              .is_checked = true,
+                                              .hooks = hooks},
+                    &world->readiness);
+    expect_golden(world, name, EXIT_DONE);
+    pgregent(world, EXIT_DONE, "status main --output json");
+    json_t *status = json_loads(run.out.text, 0, NULL);
+    const struct problem first = problem_decode(json_array_get(json_object_get(status, "problems"), 0));
+    assert_string_equal(first.code, code);
+    assert_string_equal(first.subject, subject);
+    json_decref(status);
+}
+
+/* After the failover from pg3. The core keeps trying to repair it. */
+static void test_lost_host(void **state)
+{
+    struct world *world = *state;
+    struct node *former = &world->core.record.nodes[PG3];
+    power_off(world, PG3);
+    keep_standbys(world, NODE_BIT(PG2));
+    former->duty = DUTY_REJOIN;
+    (void)snprintf(former->duty_why, sizeof former->duty_why, "it was the primary before");
+    expect_cause(world, "lost-host", (struct problems){0}, REASON_HOST_DOWN, "pg3");
+    assert_int_equal(world->core.tasks[COMMAND_REJOIN][PG3].state, TASK_RUNNING);
+}
+
+static void test_lost_pooler(void **state)
+{
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    struct finding failed_check = {.level = FINDING_ERROR,
+                                   .code = REASON_HOOK_CHECK_FAILED,
+                                   .subject = "pgbouncer@c3",
+                                   .what = "hook pgbouncer@c3: cannot log in to PgBouncer's console"};
+    agents.contacts[PG3].news.pooler = POOLER_DOWN;
+    fail_pooler(PG3, PATH_CLOSED, "connecting to 10.0.0.13:6432: connection refused");
+    record->ledger[record->n_ledger++] =
+        (struct hook_result){.name = "pgbouncer@c3",
+                             .event = HOOK_REPLICAS,
+                             .epoch = record->epoch,
+                             .attempts = 3,
+                             .output = "cannot log in to PgBouncer's console"};
+    expect_cause(world, "lost-pooler", (struct problems){1, &failed_check}, REASON_POOLER_DOWN, "pg3");
+}
+
+static void test_impaired_standby(void **state)
+{
+    struct world *world = *state;
+    struct core *core = &world->core;
+    struct observation *seen = &core->seen[PG3].observation;
+    world_see(world, PG3, VERDICT_UP, LSN - (32 << 20));
+    keep_standbys(world, NODE_BIT(PG2));
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    seen->receive_lsn = LSN;
+    seen->replay_paused = seen->replay_lag_known = true;
+    seen->replay_lag_ms = 42000;
+    core->byte_lags[PG3] = core->time_lags[PG3] = (struct lag){.is_judged = true, .is_late = true};
+    core->fitness[PG3] =
+        (struct fitness){.is_impaired = true, .replay_ms = 5000, .obstacle = "its replay is paused"};
+    expect_cause(world, "impaired-standby", (struct problems){0}, REASON_REPLAY_PAUSED, "pg3");
+}
+
+/* The primary's host is lost while the server of a synchronous standby is stopped. */
+static void test_blocked_by_stopped_standby(void **state)
+{
+    struct world *world = *state;
+    world_see(world, PG3, VERDICT_DOWN, LSN);
+    agents.contacts[PG3].news.server = SERVER_STOPPED;
+    power_off(world, PG1);
+    world_stream(world, 0);
+    fail_pooler(PG2, PATH_PENDING, "");
+    fail_pooler(PG3, PATH_PENDING, "");
+    expect_cause(world, "blocked-by-stopped-standby", (struct problems){0}, REASON_FAILOVER_BLOCKED, "pg1");
+}
+
+#define INSTALLED(name) cmocka_unit_test_setup_teardown(name, set_up_installation, world_close)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, world_close)
 
 int main(void)
@@ -298,5 +445,8 @@ int main(void)
         TEST(test_planned_work),   TEST(test_restarting),       TEST(test_restart_failed),
         TEST(test_clone_progress), TEST(test_pooler_misrouted), TEST(test_poolers_refuse),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const struct CMUnitTest causes[] = {INSTALLED(test_lost_host), INSTALLED(test_lost_pooler),
+                                        INSTALLED(test_impaired_standby),
+                                        INSTALLED(test_blocked_by_stopped_standby)};
+    return cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(causes, NULL, NULL);
 }
