@@ -55,7 +55,8 @@ bool problem_find_host(const struct diagnosis_input *input, const json_t *elemen
 /* What runs on one host. */
 struct census {
     const char *host;
-    bool has_answer;          /* Some part shows that the host is up. */
+    bool has_answer; /* Some part shows that the host is up. */
+    bool has_agent;
     unsigned n_others;        /* Silent parts besides PostgreSQL. */
     char others[PHRASE_SIZE]; /* ", the agent of db1, controller db1" */
 };
@@ -79,6 +80,7 @@ static void count_nodes(const struct report *report, struct census *census)
         census->has_answer |=
             !node_is_silent(report->core, slot) || json_is_true(json_object_get(agent, "reachable"));
         if (agent != NULL && report->core->leads) { /* The others do not ask agents. */
+            census->has_agent = true;
             count_silent(census, "the agent of", spec->name);
         }
     }
@@ -137,14 +139,15 @@ void report_hosts(struct report *report)
         if (census.has_answer || census.n_others == 0) {
             continue;
         }
+        /* That command is for hosts from `init`, and refuses the primary. */
+        const bool is_removable = census.has_agent && slot != report->record->primary;
+        const char *removal = PHRASE(" If it is gone for good, run \"pgregent node remove %s %s\".",
+                                     report->cluster, spec->name);
         problem_list_add(
             report->problems, REPORT_WARNING, spec->name,
             PROBLEM(.code = REASON_HOST_DOWN, .subject = spec->name,
                     .message = PHRASE("the host of %s is down or cut off", spec->name),
                     .detail = TEXT("Nothing answers at %s: PostgreSQL%s.", spec->host, census.others),
-                    .hint =
-                        PHRASE("Power it on, or repair its network. If it is gone for good, run \"pgregent "
-                               "node remove %s %s\".",
-                               report->cluster, spec->name)));
+                    .hint = PHRASE("Power it on, or repair its network.%s", is_removable ? removal : "")));
     }
 }

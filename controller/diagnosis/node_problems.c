@@ -111,6 +111,20 @@ static const char *find_complaint(const struct core *core, uint32_t slot)
     return complaint == NULL ? "" : complaint->message;
 }
 
+static char *hint_at_unreachable(const struct report *report, uint32_t slot, enum verdict verdict,
+                                 char ret_hint[PHRASE_SIZE])
+{
+    const struct node_spec *spec = &report->record->nodes[slot].spec;
+    if (verdict == VERDICT_HUNG) {
+        return text_format(ret_hint, PHRASE_SIZE,
+                           "Check the storage and the PostgreSQL log on %s, then restart PostgreSQL there.",
+                           spec->host);
+    }
+    return text_format(ret_hint, PHRASE_SIZE, "%s %s, or check the network path to port %u.",
+                       node_is_silent(report->core, slot) ? "Start the host" : "Start PostgreSQL on",
+                       spec->host, spec->port);
+}
+
 static void report_unreachable(struct report *report, uint32_t slot, const struct node_status *status)
 {
     const struct node_spec *spec = &report->record->nodes[slot].spec;
@@ -124,6 +138,7 @@ static void report_unreachable(struct report *report, uint32_t slot, const struc
                     .hint = "Let it finish. A restart would replay the same WAL again."));
         return;
     }
+    char hint[PHRASE_SIZE];
     const char *down = is_primary ? REASON_PRIMARY_DOWN : REASON_STANDBY_DOWN;
     add(report, is_primary && is_down ? REPORT_ERROR : REPORT_WARNING, slot,
         PROBLEM(.code = is_down ? down : REASON_NODE_NOT_ANSWERING,
@@ -132,24 +147,18 @@ static void report_unreachable(struct report *report, uint32_t slot, const struc
                                   : status->verdict == VERDICT_HUNG ? "is hung"
                                                                     : "does not answer"),
                 .detail = find_complaint(report->core, slot),
-                .hint =
-                    status->verdict == VERDICT_HUNG
-                        ? PHRASE("Check the storage and the PostgreSQL log on %s, then restart PostgreSQL "
-                                 "there.",
-                                 spec->host)
-                        : PHRASE("Start PostgreSQL on %s, or check the network path to port %u.", spec->host,
-                                 spec->port)));
+                .hint = hint_at_unreachable(report, slot, status->verdict, hint)));
 }
 
-/* Its server is not to be started by hand: it may have been the primary. */
+/* It is neither a primary nor a standby yet. */
 static void report_silent_under_repair(struct report *report, uint32_t slot)
 {
-    const struct node_spec *spec = &report->record->nodes[slot].spec;
+    char hint[PHRASE_SIZE];
     add(report, REPORT_WARNING, slot,
-        PROBLEM(.code = REASON_NODE_NOT_ANSWERING, .message = PHRASE("%s does not answer", spec->name),
+        PROBLEM(.code = REASON_NODE_NOT_ANSWERING,
+                .message = PHRASE("%s does not answer", report_node_name(report, slot)),
                 .detail = find_complaint(report->core, slot),
-                .hint = PHRASE("Start the host %s, or check the network path to port %u.", spec->host,
-                               spec->port)));
+                .hint = hint_at_unreachable(report, slot, VERDICT_DOWN, hint)));
 }
 
 /* --- Servers that do */
