@@ -4,6 +4,7 @@
 
 #include "base/units.h"
 #include "cluster/reasons.h"
+#include "controller/core/status.h"
 #include "controller/reconcilers/reads/hold.h"
 
 static void reads_open(void *self, const struct reconciler_scope *scope)
@@ -16,24 +17,54 @@ static void reads_tick(void *self, const struct core *core)
     holds_tick(self, core);
 }
 
-static void report_late(const struct core *core, const char *name, const struct node_status *status,
+/* A late standby that is back within its limit still waits for reads.hysteresis. */
+static bool is_behind(const struct lag *lag)
+{
+    return lag->is_late && lag->turning_since_ms == 0;
+}
+
+/* Names the limit that it has exceeded. A standby that receives its WAL late replays it at once, and so is 0 s behind. */
+static void report_late(const struct core *core, uint32_t slot, const struct observation *seen,
                         struct reconciler_report *report)
 {
     const struct settings *settings = &core->record.settings;
-    const struct observation *seen = &status->latest->observation;
-    char message[TEXT_SIZE], detail[TEXT_SIZE], size[UNITS_TEXT_SIZE], time[UNITS_TEXT_SIZE], lag[64] = "";
-    if (seen->replay_lag_known) {
-        (void)snprintf(lag, sizeof lag, "It is %.0f s behind. ", (double)seen->replay_lag_ms / 1000);
+    const char *name = core->record.nodes[slot].spec.name;
+    const bool is_slow = is_behind(&core->time_lags[slot]);
+    char limit[UNITS_TEXT_SIZE], detail[TEXT_SIZE];
+    if (!is_slow && !is_behind(&core->byte_lags[slot])) {
+        problem_list_add(
+            report->problems, REPORT_NOTICE, name,
+            PROBLEM(.code = "readers_returning", .subject = name,
+                    .message = PHRASE(
+                        "%s has caught up, and gets readers again within %s (reads.hysteresis)", name,
+                        duration_format(settings_reads_hysteresis_ms(settings), limit, sizeof limit))));
+        return;
     }
-    (void)snprintf(message, sizeof message, "%s gets no readers because its replay lags", name);
-    (void)snprintf(detail, sizeof detail, "%sreads.max_lag is %s, and reads.max_lag_time is %s.", lag,
-                   size_format(settings_reads_max_lag_bytes(settings), size, sizeof size),
-                   duration_format(settings_reads_max_lag_ms(settings), time, sizeof time));
+    (void)snprintf(detail, sizeof detail, "It has exceeded %s (%s), and has to get below half of that.",
+                   is_slow ? "reads.max_lag_time" : "reads.max_lag",
+                   is_slow ? duration_format(settings_reads_max_lag_ms(settings), limit, sizeof limit)
+                           : size_format(settings_reads_max_lag_bytes(settings), limit, sizeof limit));
+    const char *hint = seen->replay_paused ? "Replay is paused. Run \"SELECT pg_wal_replay_resume()\" there."
+                       : is_slow           ? "Look for long queries or a slow disk there."
+                                           : "Look for a slow network, long queries or a slow disk there.";
     problem_list_add(
         report->problems, REPORT_WARNING, name,
-        PROBLEM(.code = REASON_REPLAY_LAGS, .subject = name, .message = message, .detail = detail,
-                .hint = seen->replay_paused ? "Replay is paused. Run \"SELECT pg_wal_replay_resume()\" there."
-                                            : "Look for long queries or a slow disk there."));
+        PROBLEM(.code = REASON_REPLAY_LAGS, .subject = name,
+                .message = PHRASE("%s gets no readers because %s", name,
+                                  is_slow ? "its replay lags" : "it is too far behind the primary"),
+                .detail = detail, .hint = hint));
+}
+
+/* Would it get readers but for its lag? The primary lists a host that has lost power as streaming for a while. A
+ * delayed standby lags by design. */
+static bool is_only_late(const struct core *core, uint32_t slot, const struct node_status *status)
+{
+    const struct node *node = &core->record.nodes[slot];
+    return status->late && status->streaming && !status->readable && status->verdict == VERDICT_UP &&
+           status->latest != NULL && status->latest->observation.apply_delay_ms == 0 &&
+           !node->spec.no_reads && !node->drained && !node->fenced && node->duty == DUTY_NONE &&
+           slot != record_restarting(&core->record) && (core->stopping & NODE_BIT(slot)) == 0 &&
+           !core_lacks_data(core, slot);
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)
@@ -54,10 +85,8 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
     }
     report_gauge(report, "pgregent_node_readable", "1 if the standby gets readers.",
                  json_pack("{s:s}", "node", name), status.readable);
-    /* A delayed standby lags by design. */
-    if (seen != NULL && status.late && status.streaming && !status.readable && !node->spec.no_reads &&
-        !node->drained && seen->apply_delay_ms == 0) {
-        report_late(core, name, &status, report);
+    if (is_only_late(core, slot, &status)) {
+        report_late(core, slot, &status.latest->observation, report);
     }
 }
 

@@ -5,7 +5,9 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "base/problem_json.h"
 #include "controller/reconcilers/reads/hold.h"
+#include "controller/reconcilers/reads/reconciler.h"
 #include "tests/unit/api_world.h"
 
 static void on_answer(void *ctx, int status, const char *body)
@@ -121,6 +123,57 @@ static void test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one(void **s
     assert_true(hold_applies(&hook, core));
 }
 
+/* "CODE: MESSAGE. DETAIL" of the only problem, or "". */
+static const char *find_problem(const struct world *world)
+{
+    static char text[2 * PHRASE_SIZE];
+    struct reconciler_report report;
+    report_init(&report);
+    reads_reconciler.report(&(struct holds){0}, &world->core, &report);
+    assert_in_range(json_array_size(report.problems), 0, 1);
+    const struct problem problem = problem_decode(json_array_get(report.problems, 0));
+    (void)snprintf(text, sizeof text, "%s: %s. %s", problem.code, problem.message, problem.detail);
+    const bool is_empty = json_array_size(report.problems) == 0;
+    report_release(&report);
+    return is_empty ? "" : text;
+}
+
+static void test_a_late_standby_is_told_the_limit_that_it_has_exceeded(void **state)
+{
+    struct world *world = *state;
+    struct core *core = &world->core;
+    core->record.settings.reads_max_lag_bytes = 1 << 20;
+    core->record.settings.reads_max_lag_ms = 5000;
+    core->record.settings.reads_hysteresis_ms = 2000;
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    core->seen[PG3].observation.replay_lag_known = true;
+    assert_string_equal(find_problem(world), "");
+    core->byte_lags[PG3].is_late = true;
+    assert_string_equal(find_problem(world),
+                        "replay_lags: pg3 gets no readers because it is too far behind the primary. It has "
+                        "exceeded reads.max_lag (1MB), and has to get below half of that.");
+    core->time_lags[PG3].is_late = true;
+    assert_string_equal(find_problem(world),
+                        "replay_lags: pg3 gets no readers because its replay lags. It has exceeded "
+                        "reads.max_lag_time (5s), and has to get below half of that.");
+    core->byte_lags[PG3].turning_since_ms = core->time_lags[PG3].turning_since_ms = core->now_ms;
+    assert_string_equal(
+        find_problem(world),
+        "readers_returning: pg3 has caught up, and gets readers again within 2s (reads.hysteresis). ");
+}
+
+static void test_a_standby_that_is_down_is_not_said_to_lag(void **state)
+{
+    struct world *world = *state;
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    world->core.byte_lags[PG3].is_late = true;
+    assert_string_not_equal(find_problem(world), "");
+    for (unsigned c = 0; c < world->core.n_controllers; c++) {
+        world->core.opinions[c][PG3].verdict = VERDICT_DOWN;
+    }
+    assert_string_equal(find_problem(world), "");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_open, world_close)
@@ -128,6 +181,8 @@ int main(void)
         TEST(test_min_lsn_passes_once_it_is_replayed),
         TEST(test_min_lsn_needs_the_current_history),
         TEST(test_lag_may_be_a_duration),
+        TEST(test_a_late_standby_is_told_the_limit_that_it_has_exceeded),
+        TEST(test_a_standby_that_is_down_is_not_said_to_lag),
         TEST(test_clients_are_held_only_when_nobody_reaches_the_primary),
         TEST(test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one),
     };
