@@ -82,6 +82,8 @@
 #define REASON_POOLER_DOWN "pooler_down"
 #define REASON_POOLER_CLOSED "pooler_closed"
 #define REASON_STANDBY_IMPAIRED "standby_impaired"
+#define REASON_REPLAY_PAUSED         "replay_paused"
+#define REASON_SETTINGS_DAMAGED      "settings_damaged"
 #define REASON_REPLAY_LAGS "replay_lags"
 #define REASON_SLOT_COPY_FAILED "slot_copy_failed"
 #define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"

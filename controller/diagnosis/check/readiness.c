@@ -157,6 +157,22 @@ static const struct finding *judge_unusable(const struct readiness_input *input,
     return first;
 }
 
+/* Does `status` show this fault anyway, from the probes or as the obstacle of an impaired standby? */
+static bool is_shown_elsewhere(const struct core *core, const struct finding *finding)
+{
+    const uint32_t node = record_find(&core->record, finding->node);
+    if (node == NO_NODE) {
+        return false;
+    }
+    struct node_status status;
+    core_node_status(core, node, &status);
+    const struct observation *seen = status.latest == NULL ? NULL : &status.latest->observation;
+    return (seen != NULL && seen->replay_paused && strcmp(finding->code, REASON_REPLAY_PAUSED) == 0) ||
+           (seen != NULL && seen->settings_damaged && strcmp(finding->code, REASON_SETTINGS_DAMAGED) == 0) ||
+           ((finding->effects & EFFECT_NO_FREEZE) != 0 && core->fitness[node].is_impaired &&
+            core->record.nodes[node].spec.sync);
+}
+
 static void judge_nodes(const struct readiness_input *input, const struct finding *reported,
                         struct readiness *readiness)
 {
@@ -176,7 +192,9 @@ static void judge_nodes(const struct readiness_input *input, const struct findin
         bool limits = ((finding->effects & EFFECT_NO_FAILOVER_TO) != 0 && (node & candidates) != 0) ||
                       ((finding->effects & EFFECT_NOT_DURABLE) != 0 && (node & holders) != 0);
         bool is_current = node != 0 || finding->node[0] == '\0';
-        if (finding != reported && is_current && (finding->effects != 0 || finding->level == FINDING_ERROR)) {
+        bool is_news =
+            finding != reported && ((limits && readiness->is_ready) || !is_shown_elsewhere(core, finding));
+        if (is_news && is_current && (finding->effects != 0 || finding->level == FINDING_ERROR)) {
             add_finding(readiness, core->cluster, limits ? READINESS_LIMITED : READINESS_READY, finding);
         }
     }

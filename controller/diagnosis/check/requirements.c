@@ -2,6 +2,7 @@
 
 #include <stddef.h>
 
+#include "cluster/reasons.h"
 #include "controller/act/steps/settings.h"
 
 /* A cluster that fails a MUST is not adopted. */
@@ -243,7 +244,7 @@ const struct requirement required_settings[] = {
      WHEN("pg_is_in_recovery() AND (may_lead OR may_sync)", "NOT pg_is_wal_replay_paused()"),
      "replay is not paused", "replay is paused, so a failover would first have to replay the backlog",
      "SELECT pg_wal_replay_resume(); -- or restart the server, if its log reports insufficient parameter settings",
-     .code = "replay_paused"},
+     .code = REASON_REPLAY_PAUSED},
     {SHOULD, 0, WHEN("version >= 170000", "current_setting('max_prepared_transactions') = '0'"),
      "prepared transactions are disabled",
      "max_prepared_transactions is above 0: PostgreSQL 17 and later can forget a prepared transaction after a"
@@ -288,7 +289,7 @@ const struct requirement required_files[] = {
     {MUST, 0, "EXISTS (SELECT FROM pg_file_settings WHERE applied)", "the configuration files have no errors",
      "the configuration files have an error, so a reload changes nothing",
      "SELECT sourcefile, sourceline, error FROM pg_file_settings WHERE error IS NOT NULL;",
-     .code = "settings_damaged"},
+     .code = REASON_SETTINGS_DAMAGED},
     /* As a standby it would stop there, and become a primary when its replay is resumed. Or never start. */
     {MUST, 0,
      "NOT EXISTS (SELECT FROM pg_file_settings WHERE setting <> '' AND name IN " RECOVERY_TARGETS ")",

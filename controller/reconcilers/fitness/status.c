@@ -44,8 +44,9 @@ static void report_impaired(const struct fitness *fitness, const char *name, boo
                 .detail = is_synchronous
                               ? "It is still synchronous, because too few other standbys are sound."
                               : "It is out of the synchronous set until it recovers.",
-                .hint = fitness->cannot_freeze ? "Fix that. Its PostgreSQL log may say more."
-                                               : "End what holds up its replay, or let it catch up."));
+                .hint = fitness->cannot_freeze
+                            ? "Fix that. Its PostgreSQL log or \"pgregent check\" may say more."
+                            : "End what holds up its replay, or let it catch up."));
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)

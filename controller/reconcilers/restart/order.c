@@ -274,7 +274,7 @@ static void begin(struct order *order, const struct reconciler_host *host, const
         return;
     }
     if (paused != NO_NODE) {
-        refuse(order, PROBLEM(.code = "replay_paused", .subject = record->nodes[paused].spec.name,
+        refuse(order, PROBLEM(.code = REASON_REPLAY_PAUSED, .subject = record->nodes[paused].spec.name,
                               .message = PHRASE("cannot restart: WAL replay is paused on %s",
                                                 record->nodes[paused].spec.name),
                               .hint = "Run SELECT pg_wal_replay_resume() there."));
