@@ -27,6 +27,8 @@ test('pg_blocking', executable('test_pg_blocking', 'test_pg_blocking.c', 'pg_ser
 test('pg_session', executable('test_pg_session', 'test_pg_session.c', 'network.c', 'pg_server.c',
   dependencies: [pg_dep, cmocka], link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit', timeout: 120)
 test('api', executable('test_api', 'test_api.c', 'api_world.c', dependencies: [api_dep, cmocka]), suite: 'unit', timeout: 120)
+test('readiness', executable('test_readiness', 'test_readiness.c', 'api_world.c', dependencies: [api_dep, cmocka]),
+  suite: 'unit')
 test('api_server', executable('test_api_server', 'test_api_server.c', 'api_world.c',
   dependencies: [api_dep, dependency('libcurl'), cmocka]), suite: 'unit', timeout: 120)
 test('detector', executable('test_detector', 'test_detector.c', dependencies: [health_dep, cmocka]), suite: 'unit')

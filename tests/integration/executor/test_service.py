@@ -155,6 +155,7 @@ def test_check_asks_the_hooks(hooked):
     assert hooked.check() == []
     script.write_text("#!/bin/sh\necho the pooler does not answer\nexit 1\n")
     assert hooked.check() == [{"level": "error", "what": "hook hook: the pooler does not answer",
+                               "code": "hook_check_failed", "subject": "hook",
                                "mend": "Fix what the hook reports. The controller's log has its full output."}]
 
 

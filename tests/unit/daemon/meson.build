@@ -13,3 +13,4 @@ test('format_schema', executable('test_format_schema', 'test_format_schema.c', d
 test('upgrade', executable('test_upgrade', 'test_upgrade.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
 test('story', executable('test_story', 'test_story.c', link_with: core_world, dependencies: golden,
   link_args: '-Wl,--wrap=core_step'), suite: 'unit')
+test('reconcilers', executable('test_reconcilers', 'test_reconcilers.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
