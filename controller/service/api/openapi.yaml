@@ -705,6 +705,8 @@ components:
           enum: [start, hook, check, pending_restart, backup, dump, transaction, prepared_transaction, slot,
                  unlogged_table, impaired, unknown]
         level: {type: string, enum: [warning, notice]}
+        reason_code: {$ref: "#/components/schemas/Text"}
+        subject: {$ref: "#/components/schemas/Text"}
         node: {$ref: "#/components/schemas/Text"}
         message: {type: string}
         detail: {$ref: "#/components/schemas/Text"}
@@ -1265,6 +1267,11 @@ components:
         node: {$ref: "#/components/schemas/Text"}
         what: {type: string}
         mend: {type: string, nullable: true, description: How to fix it.}
+        reason_code: {$ref: "#/components/schemas/Text"}
+        subject: {$ref: "#/components/schemas/Text"}
+        message: {type: string}
+        detail: {$ref: "#/components/schemas/Text"}
+        hint: {$ref: "#/components/schemas/Text"}
 
     Application:
       type: object
