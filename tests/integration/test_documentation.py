@@ -40,7 +40,7 @@ def help_of(program, *command):
 @pytest.mark.parametrize("command", commands(), ids=" ".join)
 def test_command_exists_with_its_verb_and_options(command):
     program, *words = command
-    options = {word.partition("=")[0] for word in words if word.startswith("--")}
+    options = {option[0] for word in words if (option := re.match(r"--[\w-]+", word))}
     text = help_of(program)
     if program == "pgregent" and not words[0].startswith("-"):
         usage = help_of(program, words[0])
