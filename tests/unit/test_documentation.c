@@ -236,6 +236,10 @@ static void test_answers_are_documented_by_examples(void **state)
                     {"GET /v1/controllers", "/v1/controllers"}};
     struct page page;
     open_page("api.md", &page);
+    /* Some members are named after the nodes, which are pg1 to pg3 in this world. */
+    for (char *name = strstr(page.text, "\"db"); name != NULL; name = strstr(name, "\"db")) {
+        (void)memcpy(name, "\"pg", strlen("\"pg"));
+    }
     fill_history(&world->core.record);
     world->n_findings = 1;
     for (unsigned i = 0; i < sizeof examples / sizeof examples[0]; i++) {
