@@ -160,8 +160,9 @@ static void test_a_missing_quorum_comes_first(void **state)
     add(REPORT_WARNING, NULL, REASON_FRONTEND_UNREACHABLE, "db1");
     add(REPORT_WARNING, "pg1", REASON_POOLER_CLOSED, "pg1");
     world_silence(world, PG2);
-    expect_problems(world,
-                    "no_quorum() >frontend_unreachable(db1) >pooler_closed(pg1) host_down(pg2) >standby_down(pg2)");
+    expect_problems(
+        world,
+        "no_quorum() >frontend_unreachable(db1) >pooler_closed(pg1) host_down(pg2) >standby_down(pg2)");
 }
 
 static void test_only_a_lost_host_takes_the_level_of_its_consequences(void **state)
@@ -211,15 +212,19 @@ static void test_a_hook_is_not_retried_for_what_was_removed(void **state)
     static const struct {
         const char *name, *node, *problems;
     } cases[] = {
-        {"pool@c3", "", "hook_failed(pool@c3)"},         {"pool@c4", "", ""},
-        {"frontend:db3", "", "hook_failed(frontend:db3)"}, {"frontend:db4", "", ""},
-        {"vip", "pg3", "hook_failed(vip)"},              {"vip", "pg4", ""},
+        {"pool@c3", "", "hook_failed(pool@c3)"},
+        {"pool@c4", "", ""},
+        {"frontend:db3", "", "hook_failed(frontend:db3)"},
+        {"frontend:db4", "", ""},
+        {"vip", "pg3", "hook_failed(vip)"},
+        {"vip", "pg4", ""},
     };
     record->n_ledger = 1;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        record->ledger[0] = (struct hook_result){.event = HOOK_REPLICAS, .epoch = record->epoch, .attempts = 1};
-        (void)strcpy(record->ledger[0].name, cases[i].name);
-        (void)strcpy(record->ledger[0].node, cases[i].node);
+        record->ledger[0] =
+            (struct hook_result){.event = HOOK_REPLICAS, .epoch = record->epoch, .attempts = 1};
+        (void)snprintf(record->ledger[0].name, NAME_SIZE, "%s", cases[i].name);
+        (void)snprintf(record->ledger[0].node, NAME_SIZE, "%s", cases[i].node);
         expect_problems(world, cases[i].problems);
         expect_member(world, "hooks", 0, "state", *cases[i].problems == '\0' ? "failed" : "retrying");
     }
