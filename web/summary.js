@@ -49,9 +49,10 @@ export function condition(cluster) {
   }
   if (cluster.recovery && isUnsettled(cluster)) {
     const isBlocked = (cluster.problems || []).some((it) => BLOCKED_CODES.includes(it.reason_code || ""));
-    return isBlocked
-      ? { tone: "error", text: `${recoveryTitle(cluster.recovery)} blocked` }
-      : { tone: levels.includes("error") ? "error" : "warning", text: `${recoveryTitle(cluster.recovery)} in progress` };
+    return {
+      tone: levels.includes("error") ? "error" : "warning",
+      text: `${recoveryTitle(cluster.recovery)} ${isBlocked ? "blocked" : "in progress"}`,
+    };
   }
   if (cluster.writes && cluster.writes.accepted === false) {
     return { tone: "error", text: "Writes blocked" };
