@@ -26,8 +26,8 @@ enum omission { OMISSION_NONE, OMISSION_IN_QUERY, OMISSION_IN_CHANGE };
 struct command {
     const char *name; /* "status"; or two words, "node add", which go before "node". NULL ends a table. */
     const char *arguments;
-    unsigned least, most;             /* How many arguments follow the name. */
-    const struct option_use *options; /* NULL: only those of all commands. */
+    unsigned least, most;                                  /* How many arguments follow the name. */
+    const struct option_use *options;                      /* NULL: only those of all commands. */
     enum omission (*find_omission)(const struct cli *cli); /* NULL: it needs no cluster. */
     unsigned cluster_index; /* The place of CLUSTER among the arguments. run() finds it there. */
     int (*run)(struct cli *cli);
