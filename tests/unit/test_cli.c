@@ -222,6 +222,7 @@ static void on_move(struct world *world)
     struct record *record = &world->core.record;
     uint64_t id = record->recovery.id + 1;
     record->recovery = (struct recovery){.id = id,
+                                         .epoch = record->epoch,
                                          .step = STEP_BEGUN,
                                          .attempts = 1,
                                          .rolled_back = id == 2,
