@@ -65,7 +65,8 @@ void report_hooks(struct report *report)
         const struct hook_result *hook = &record->ledger[i];
         /* Failed repairs are told with their node, and the other events of an earlier step are over. */
         bool is_told = routes_clients(hook) || hook->event == HOOK_NOTIFY || hook->event == HOOK_FENCE;
-        if (!hook->done && hook->attempts > 0 && is_told &&
+        /* `hooks run`, with which `join` ends, marks a hook as not done before it has run. */
+        if (!hook->done && hook->exit_code != 0 && is_told &&
             hook_is_current(record, report->input->members, hook)) {
             report_failure(report, hook);
         }

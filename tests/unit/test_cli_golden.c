@@ -399,6 +399,7 @@ static void test_lost_pooler(void **state)
                              .event = HOOK_REPLICAS,
                              .epoch = record->epoch,
                              .attempts = 3,
+                             .exit_code = 1,
                              .output = "cannot log in to PgBouncer's console"};
     expect_cause(world, "lost-pooler", (struct problems){1, &failed_check}, REASON_POOLER_DOWN, "pg3");
 }

@@ -221,8 +221,8 @@ static void test_a_hook_is_not_retried_for_what_was_removed(void **state)
     };
     record->n_ledger = 1;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        record->ledger[0] =
-            (struct hook_result){.event = HOOK_REPLICAS, .epoch = record->epoch, .attempts = 1};
+        record->ledger[0] = (struct hook_result){
+            .event = HOOK_REPLICAS, .epoch = record->epoch, .attempts = 1, .exit_code = 1};
         (void)snprintf(record->ledger[0].name, NAME_SIZE, "%s", cases[i].name);
         (void)snprintf(record->ledger[0].node, NAME_SIZE, "%s", cases[i].node);
         expect_problems(world, cases[i].problems);
@@ -231,6 +231,8 @@ static void test_a_hook_is_not_retried_for_what_was_removed(void **state)
     record->ledger[0].node[0] = '\0';
     world->core.hooks[HOOK_REPLICAS].state = TASK_DONE;
     expect_member(world, "problems", 0, "hint", "Fix the cause, then run \"pgregent hooks main retry vip\".");
+    record->ledger[0].exit_code = 0; /* An operator has asked for another run. */
+    expect_problems(world, "");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
