@@ -30,7 +30,7 @@ static void report_late(const struct core *core, uint32_t slot, const struct obs
     const struct settings *settings = &core->record.settings;
     const char *name = core->record.nodes[slot].spec.name;
     const bool is_slow = is_behind(&core->time_lags[slot]);
-    char limit[UNITS_TEXT_SIZE], detail[TEXT_SIZE];
+    char limit[UNITS_TEXT_SIZE], detail[TEXT_SIZE], lag[64] = "";
     if (!is_slow && !is_behind(&core->byte_lags[slot])) {
         problem_list_add(
             report->problems, REPORT_NOTICE, name,
@@ -40,8 +40,11 @@ static void report_late(const struct core *core, uint32_t slot, const struct obs
                         duration_format(settings_reads_hysteresis_ms(settings), limit, sizeof limit))));
         return;
     }
-    (void)snprintf(detail, sizeof detail, "It has exceeded %s (%s), and has to get below half of that.",
-                   is_slow ? "reads.max_lag_time" : "reads.max_lag",
+    if (is_slow && seen->replay_lag_known && seen->replay_lag_ms >= 1000) {
+        (void)snprintf(lag, sizeof lag, "It is %.0f s behind. ", (double)seen->replay_lag_ms / 1000);
+    }
+    (void)snprintf(detail, sizeof detail, "%sIt has exceeded %s (%s), and has to get below half of that.",
+                   lag, is_slow ? "reads.max_lag_time" : "reads.max_lag",
                    is_slow ? duration_format(settings_reads_max_lag_ms(settings), limit, sizeof limit)
                            : size_format(settings_reads_max_lag_bytes(settings), limit, sizeof limit));
     const char *hint = seen->replay_paused ? "Replay is paused. Run \"SELECT pg_wal_replay_resume()\" there."
