@@ -701,11 +701,18 @@ static void test_check_shows_what_was_found(void **state)
 {
     struct world *world = *state;
     world->n_findings = 1;
-    world->findings[0] = (struct finding){
-        .node = "pg2", .level = FINDING_WARNING, .what = "old minor version", .mend = "apt-get upgrade"};
-    expect(world, "operator", "POST " CLUSTER "/check", NULL, 200,
-           "{\"level\":\"warning\",\"node\":\"pg2\",\"what\":\"old minor version\","
-           "\"mend\":\"apt-get upgrade\"}");
+    world->findings[0] = (struct finding){.node = "pg2",
+                                          .level = FINDING_WARNING,
+                                          .what = "old minor version",
+                                          .mend = "apt-get upgrade",
+                                          .code = "minor_release_outdated",
+                                          .subject = "pg2"};
+    expect(
+        world, "operator", "POST " CLUSTER "/check", NULL, 200,
+        "{\"reason_code\":\"minor_release_outdated\",\"subject\":\"pg2\",\"message\":\"old minor version\","
+        "\"detail\":null,\"hint\":\"apt-get upgrade\","
+        "\"level\":\"warning\",\"node\":\"pg2\",\"what\":\"old minor version\","
+        "\"mend\":\"apt-get upgrade\"}");
     assert_int_equal(world->checked.n_nodes, 3);
     /* What `apply` would refuse is an error here too. */
     expect(world, "operator", "POST /v1/check", "cluster: new\nnodes: [{name: a, host: b}]\n", 200,
