@@ -716,7 +716,7 @@ static void test_check_shows_what_was_found(void **state)
     assert_int_equal(world->checked.n_nodes, 3);
     /* What `apply` would refuse is an error here too. */
     expect(world, "operator", "POST /v1/check", "cluster: new\nnodes: [{name: a, host: b}]\n", 200,
-           "{\"level\":\"error\",\"node\":null,\"what\":\"new could never fail over");
+           "\"level\":\"error\",\"node\":null,\"what\":\"new could never fail over");
     assert_string_equal(world->checked.settings.cluster, "new");
 }
 

@@ -16,8 +16,10 @@ void run_survey(struct action *action, int step)
     for (unsigned i = 0; i < it->n_findings; i++) {
         const struct finding *finding = &it->findings[i];
         if (finding->level == FINDING_ERROR) {
-            action_fail(action, ERR_REFUSED, "%s%s%s. %s", finding->node,
-                        finding->node[0] == '\0' ? "" : ": ", finding->what, finding->mend);
+            struct kept_problem problem;
+            finding_to_problem(finding, action->record.settings.cluster, &problem);
+            action_report(action, ERR_REFUSED,
+                          PROBLEM(problem.code, problem.subject, problem.message, .hint = finding->mend));
             return;
         }
     }

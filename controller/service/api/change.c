@@ -422,7 +422,8 @@ static void on_checked(void *ctx, const struct finding *findings, unsigned n)
     struct error err = {0};
     if (spec_check(spec, &err) != ERR_OK) { /* `apply` refuses it, unless somebody insists or has done so. */
         struct finding finding = {.level = *spec->settings.forced == '\0' ? FINDING_ERROR : FINDING_WARNING,
-                                  .mend = "Change the specification."};
+                                  .mend = "Change the specification.",
+                                  .code = "specification_unsafe"};
         (void)snprintf(finding.what, sizeof finding.what, "%.255s", err.message);
         (void)json_array_append_new(list, finding_encode(&finding));
     }
