@@ -4,22 +4,22 @@
 
 #include "controller/core/internal.h"
 
-/* Returns the length of what was copied. */
-static size_t copy_part(char *to, size_t size, const char *text)
+static void copy_part(char *to, size_t size, const char *text)
 {
-    const size_t length = text == NULL ? 0 : strnlen(text, size - 1);
-    (void)memcpy(to, length == 0 ? "" : text, length);
-    to[length] = '\0';
-    return length;
+    if (text == NULL) {
+        to[0] = '\0';
+    } else if (memccpy(to, text, '\0', size) == NULL) {
+        to[size - 1] = '\0';
+    }
 }
 
 bool reason_keep(struct kept_problem *kept, struct problem problem)
 {
-    (void)copy_part(kept->code, sizeof kept->code, problem.code);
-    (void)copy_part(kept->subject, sizeof kept->subject, problem.subject);
-    (void)copy_part(kept->message, sizeof kept->message, problem.message);
-    (void)copy_part(kept->detail, sizeof kept->detail, problem.detail);
-    (void)copy_part(kept->hint, sizeof kept->hint, problem.hint);
+    copy_part(kept->code, sizeof kept->code, problem.code);
+    copy_part(kept->subject, sizeof kept->subject, problem.subject);
+    copy_part(kept->message, sizeof kept->message, problem.message);
+    copy_part(kept->detail, sizeof kept->detail, problem.detail);
+    copy_part(kept->hint, sizeof kept->hint, problem.hint);
     return true;
 }
 
@@ -39,9 +39,10 @@ bool reason_block(struct core *core, enum recovery_kind kind, const char *lead, 
         char *message = next->problem.message;
         (void)reason_wait(core, cause);
         next->blocks_switchover = kind == RECOVERY_SWITCHOVER;
-        next->lead_length = copy_part(message, sizeof next->problem.message, lead);
-        (void)copy_part(message + next->lead_length, sizeof next->problem.message - next->lead_length,
-                        cause.message);
+        copy_part(message, sizeof next->problem.message, lead);
+        next->lead_length = strlen(message);
+        copy_part(message + next->lead_length, sizeof next->problem.message - next->lead_length,
+                  cause.message);
     }
     return false;
 }
