@@ -296,6 +296,8 @@ def test_r4_no_standby_follows_a_primary_that_was_restored_from_a_backup(servers
         leader.record["timeline"] = 1
         answer = leader.run("follow", PG2, upstream=PG1)
     assert answer["code"] == "DAMAGED" and "restored from a backup" in answer["result"]["text"]
+    assert answer["result"]["problem"]["code"] == "primary_lost_wal"
+    assert "pgregent failover" in answer["result"]["problem"]["hint"]
     assert not answer["result"].get("diverged"), "it would be cloned, and nobody would hold the table any more"
 
 
