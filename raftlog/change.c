@@ -9,8 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/reasons.h"
-
 static const struct problem not_leader = {.code = "not_leader", .message = "not the leader"};
 
 static int submit(struct change *change, struct consensus *consensus, const struct group *group,
@@ -23,7 +21,7 @@ static int submit(struct change *change, struct consensus *consensus, const stru
     if (rv != ERR_OK) {
         return error_report(err, rv,
                             rv == ERR_REFUSED
-                                ? PROBLEM(.code = REASON_REQUEST_RUNNING,
+                                ? PROBLEM(.code = "request_running",
                                           .message = "another membership change is not committed yet",
                                           .hint = "Try again.")
                                 : not_leader);
