@@ -48,10 +48,10 @@ static void test_a_quorum_that_needs_the_primarys_host_is_no_plain_yes(void **st
 static void test_a_failing_hook_blocks_no_failover(void **state)
 {
     struct world *world = *state;
-    struct finding down = {.level = FINDING_ERROR,
-                           .what = "hook pooler: no console",
-                           .code = REASON_HOOK_CHECK_FAILED,
-                           .subject = "pooler"};
+    static struct finding down = {.level = FINDING_ERROR,
+                                  .what = "hook pooler: no console",
+                                  .code = REASON_HOOK_CHECK_FAILED,
+                                  .subject = "pooler"};
     input.hooks = (struct problems){1, &down};
     expect(READINESS_LIMITED, false, REASON_HOOK_CHECK_FAILED, "pooler");
     world->core.record.paused = true;
@@ -62,7 +62,7 @@ static void test_a_failing_hook_blocks_no_failover(void **state)
 static void test_a_hooks_warning_does_not_send_the_reader_to_check(void **state)
 {
     (void)state;
-    struct finding warning = {.level = FINDING_WARNING, .what = "hook pooler: session pooling"};
+    static struct finding warning = {.level = FINDING_WARNING, .what = "hook pooler: session pooling"};
     input.hooks = (struct problems){1, &warning};
     expect(READINESS_READY, true, "", "");
     assert_int_equal(readiness.n_warnings, 1);
@@ -73,17 +73,17 @@ static void test_a_hooks_warning_does_not_send_the_reader_to_check(void **state)
 static void test_what_blocks_comes_before_what_limits(void **state)
 {
     (void)state;
-    struct finding findings[] = {{.node = "pg2",
-                                  .subject = "pg2",
-                                  .code = "candidate_read_only",
-                                  .effects = EFFECT_UNFIT,
-                                  .what = "read-only"},
-                                 {.node = "pg3",
-                                  .subject = "pg3",
-                                  .code = "missing_privilege",
-                                  .effects = EFFECT_UNUSABLE,
-                                  .what = "no grant",
-                                  .mend = "GRANT;"}};
+    static struct finding findings[] = {{.node = "pg2",
+                                         .subject = "pg2",
+                                         .code = "candidate_read_only",
+                                         .effects = EFFECT_UNFIT,
+                                         .what = "read-only"},
+                                        {.node = "pg3",
+                                         .subject = "pg3",
+                                         .code = "missing_privilege",
+                                         .effects = EFFECT_UNUSABLE,
+                                         .what = "no grant",
+                                         .mend = "GRANT;"}};
     input.nodes = (struct problems){1, findings};
     expect(READINESS_LIMITED, false, "candidate_read_only", "pg2");
     input.nodes.n = 2;
@@ -97,7 +97,7 @@ static void test_what_blocks_comes_before_what_limits(void **state)
 static void test_a_fault_that_the_probes_see_is_not_repeated(void **state)
 {
     struct world *world = *state;
-    struct finding paused = {
+    static struct finding paused = {
         .node = "pg2", .code = REASON_REPLAY_PAUSED, .effects = EFFECT_SHOWN, .what = "paused"};
     input.nodes = (struct problems){1, &paused};
     readiness_judge(&input, &readiness);

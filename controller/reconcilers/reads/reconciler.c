@@ -64,10 +64,9 @@ static bool is_only_late(const struct core *core, uint32_t slot, const struct no
 {
     const struct node *node = &core->record.nodes[slot];
     return status->late && status->streaming && !status->readable && status->verdict == VERDICT_UP &&
-           status->latest != NULL && status->latest->observation.apply_delay_ms == 0 &&
-           !node->spec.no_reads && !node->drained && !node->fenced && node->duty == DUTY_NONE &&
-           slot != record_restarting(&core->record) && (core->stopping & NODE_BIT(slot)) == 0 &&
-           !core_lacks_data(core, slot);
+           status->latest->observation.apply_delay_ms == 0 && !node->spec.no_reads && !node->drained &&
+           !node->fenced && node->duty == DUTY_NONE && slot != record_restarting(&core->record) &&
+           (core->stopping & NODE_BIT(slot)) == 0 && !core_lacks_data(core, slot);
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)
@@ -88,8 +87,8 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
     }
     report_gauge(report, "pgregent_node_readable", "1 if the standby gets readers.",
                  json_pack("{s:s}", "node", name), status.readable);
-    if (is_only_late(core, slot, &status)) {
-        report_late(core, slot, &status.latest->observation, report);
+    if (seen != NULL && is_only_late(core, slot, &status)) {
+        report_late(core, slot, seen, report);
     }
 }
 

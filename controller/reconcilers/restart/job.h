@@ -10,8 +10,8 @@ enum job_state { JOB_IDLE, JOB_RUNNING, JOB_DONE };
 
 struct job {
     enum job_state state;
-    struct action *action; /* Of job_run(), while it runs. */
-    int code;              /* enum error_code */
+    struct action *action;                 /* Of job_run(), while it runs. */
+    int code;                              /* enum error_code */
     struct kept_problem problem;           /* Why it failed. */
     uint64_t patience_ms;                  /* For run_await_readers(). */
     nodeset nodes;                         /* For run_survey_restart(), */

@@ -1,5 +1,6 @@
 #include "controller/reconcilers/restart/order.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,7 @@ static void reply(struct order *order, int code, struct problem problem)
 {
     reconciler_reply_cb done = order->done;
     char *answer = order->answer;
+    assert(done != NULL);
     order->done = NULL;
     order->answer = NULL;
     done(order->ctx, code, problem);
