@@ -81,6 +81,16 @@ char *job_describe(const struct kept_problem *problem, char *ret_text, size_t si
                        problem->detail);
 }
 
+char *job_explain(const struct job *job, char *ret_text, size_t size)
+{
+    const char *cause = DESCRIBE(&job->problem), *hint = job->problem.hint;
+    return text_format(ret_text, size, "%s%s%s", cause,
+                       *hint == '\0'           ? ""
+                       : ends_with(cause, ".") ? " "
+                                               : ". ",
+                       hint);
+}
+
 bool job_may_repeat(const struct job *job)
 {
     return job->code != ERR_REFUSED || strcmp(job->problem.code, REASON_REQUEST_RUNNING) == 0;

@@ -40,6 +40,10 @@ void job_end(void *data, int code, struct problem answer);
 char *job_describe(const struct kept_problem *problem, char *ret_text, size_t size);
 #define DESCRIBE(problem) job_describe(problem, (char[PHRASE_SIZE]){0}, PHRASE_SIZE)
 
+/* The same with its hint, for a server that did not stop or start: only the agent knows what to do about that. */
+char *job_explain(const struct job *job, char *ret_text, size_t size);
+#define EXPLAIN(job) job_explain(job, (char[PHRASE_SIZE]){0}, PHRASE_SIZE)
+
 /* Has the request failed only because of the moment: a change of leader, or another request? */
 bool job_may_repeat(const struct job *job);
 

@@ -222,8 +222,7 @@ static void tick_leaving(const struct turn *turn)
 
 static void note_error(const struct turn *turn)
 {
-    (void)snprintf(turn->rolling->error, sizeof turn->rolling->error, "%.255s",
-                   DESCRIBE(&turn->job->problem));
+    (void)snprintf(turn->rolling->error, sizeof turn->rolling->error, "%.255s", EXPLAIN(turn->job));
 }
 
 /* After any doubt the standby is started: an earlier leader may have stopped it. */
@@ -256,7 +255,7 @@ static void tick_starting(const struct turn *turn)
         note_error(turn);
         enter(turn, RESTART_RETURNING);
     } else {
-        fail(turn, "%s is down and did not start: %s", turn->step->node, DESCRIBE(&turn->job->problem));
+        fail(turn, "%s is down and did not start: %s", turn->step->node, EXPLAIN(turn->job));
     }
 }
 

@@ -259,8 +259,7 @@ static void note_result(struct round *round)
     if (has_failed && !(is_stop ? is_off : verdict_of(core, node) == VERDICT_UP)) {
         if (shutdown->failed == 0) {
             (void)snprintf(shutdown->error, sizeof shutdown->error, "%s did not %s: %.190s",
-                           node_name(core, node), is_stop ? "stop" : "start",
-                           DESCRIBE(&shutdown->job.problem));
+                           node_name(core, node), is_stop ? "stop" : "start", EXPLAIN(&shutdown->job));
         }
         shutdown->failed |= NODE_BIT(node);
     }
