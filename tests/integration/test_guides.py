@@ -106,7 +106,7 @@ def test_point_in_time_recovery(lab):
         machine.path(f"{machine.etc}/conf.d/archive.conf").write_text(ARCHIVING)
     db1.run("pgregent restart main --yes")
     before = site.client()
-    db3.run("runuser -u postgres -- pg_basebackup --pgdata /backup/main --checkpoint fast")  # With db3's stamp and role.
+    db3.run("runuser -u postgres -- pg_basebackup --pgdata /backup/main --checkpoint fast")  # It is of a standby.
     for machine in (db2, db1):  # The way back leads over two more timelines.
         switch_over(site, machine)
     before.wait_write(db1.address)
@@ -144,8 +144,9 @@ def test_point_in_time_recovery(lab):
     check_logins(site)
 
 
-def wait_for_leader(machine):
-    wait_for(lambda: "leader" in machine.run("pgregent controller list"), f"{machine.name} leads", every=0.5)
+def insist(machine, block):
+    """For a change of the group, which the guide says to repeat."""
+    wait_for(lambda: machine.run(block) is not None, block, every=1)
 
 
 def test_controllers_that_lose_their_data(lab):
@@ -163,7 +164,7 @@ def test_controllers_that_lose_their_data(lab):
 
     def add_again(*machines):
         for machine in machines:
-            db1.run(adapt(add, {"db3": machine.name, "10.0.0.13": machine.address}))
+            insist(db1, adapt(add, {"db3": machine.name, "10.0.0.13": machine.address}))
 
     def check_whole():
         site.wait_healthy(can_fail_over=True)
@@ -171,8 +172,7 @@ def test_controllers_that_lose_their_data(lab):
         client.wait_write()
 
     damage(db3)
-    wait_for_leader(db1)
-    db1.run(remove)
+    insist(db1, remove)
     db3.run(empty)
     add_again(db3)
     check_whole()
@@ -180,7 +180,6 @@ def test_controllers_that_lose_their_data(lab):
     damage(db2, db3)
     client.wait_write()
     db1.run(recover)
-    wait_for_leader(db1)
     for machine in (db2, db3):
         machine.run(empty)
     add_again(db2, db3)
@@ -335,6 +334,8 @@ def test_going_back_from_a_major_upgrade(lab):
     db2.sql("ALTER SYSTEM SET synchronous_standby_names = ''; SELECT pg_reload_conf(); SELECT pg_promote()")
     conninfo = db3.value("SHOW primary_conninfo").replace(db1.address, db2.address)
     db3.sql(f"ALTER SYSTEM SET primary_conninfo = $${conninfo}$$; SELECT pg_reload_conf()")
+    for machine in site.machines:  # The reload fails where the agent has closed PgBouncer.
+        machine.run(blocks("without-pgregent.md", "Fail over by hand")[-1], expect=None)
     paste_old = shell(adapt(*repair("Shell variables"), {"10.0.0.11": db2.address, NEWEST: "17"}))
     _, aside, copy, *_ = repair("Copy the primary")
     paste_old(db1, aside + copy)
