@@ -582,7 +582,7 @@ static void test_apply_says_what_changes_and_needs_what_is_missing(void **state)
     expect(world, "operator", "POST /v1/apply", "cluster: main\nnodes: [{name: pg1, host: a}]\n", 409,
            "could never fail over");
     expect(world, "operator", "POST /v1/apply?dry_run=true", SPEC "durability: {acks: 2}\n", 200,
-           "{\"key\":\"durability.acks\",\"before\":\"1\",\"after\":\"2\"}");
+           "{\"key\":\"durability.acks\",\"before\":\"1\",\"after\":\"2\",\"default\":null}");
     assert_int_equal(world->request.kind, REQUEST_NONE);
 
     world->n_findings = 1;
