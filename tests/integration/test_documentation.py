@@ -101,7 +101,7 @@ def test_every_warning_of_the_log_is_documented():
 @pytest.mark.parametrize(("words", "allowed"), [
     pytest.param(r"(?<![\d.])0\.[12]\.0\b", {"upgrading.md"}, id="earlier releases"),
     pytest.param("ssh-node", {"configuration.md", "verification.md"}, id="ssh-node"),
-    pytest.param(r"\bpg\d\b|--username replicator\b", {"manual.md"}, id="names of the set-up by hand")])
+    pytest.param(r"\bpg\d\b(?!-)|--username replicator\b", {"manual.md"}, id="names of the set-up by hand")])
 def test_guides_are_for_present_hosts_from_init(words, allowed):
     references = {"problems.md", "commands.md"}
     pages = {page.name for page in (ROOT / "docs").glob("*.md") if re.search(words, page.read_text())}
