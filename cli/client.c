@@ -275,6 +275,10 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
             reply_release(&old);
             old = *ret_reply;
             *ret_reply = (struct reply){0};
+        } else if (ret_reply->json != NULL &&
+                   old.json == NULL) { /* "No leader" says more than a closed port. */
+            old = *ret_reply;
+            *ret_reply = (struct reply){0};
         }
         cli->endpoint = (cli->endpoint + 1) % cli->n_endpoints;
     }
