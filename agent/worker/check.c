@@ -135,7 +135,8 @@ static void check_configuration(struct job *job)
         check_tls_files(job);
         check_wal_room(job);
     } else {
-        (void)server_run_postgres(job, ARGUMENTS("-C", "port"), NULL, &program); /* With the details. */
+        /* With the details, and without a prefix that would leave no room for them. */
+        (void)server_run_postgres(job, ARGUMENTS("-C", "port", "--log_line_prefix="), NULL, &program);
         warn_would_not_start(job, last_lines(program.output, 2));
     }
 }
