@@ -65,6 +65,8 @@
 #define REASON_FAILOVER_PENDING      "failover_pending"
 #define REASON_COMMITS_WAITING       "commits_waiting"
 #define REASON_REPLICATION_DEGRADED  "replication_degraded"
+/* Anything. */
+#define REASON_LEADER_WAITING "leader_waiting"
 /* A controller. */
 #define REASON_CONTROLLER_DOWN "controller_down"
 /* A hook, by its name in the ledger. */
@@ -81,12 +83,14 @@
 #define REASON_DATA_MISSING "data_missing"
 #define REASON_POOLER_DOWN "pooler_down"
 #define REASON_POOLER_CLOSED "pooler_closed"
-#define REASON_STANDBY_IMPAIRED "standby_impaired"
-#define REASON_REPLAY_PAUSED         "replay_paused"
+#define REASON_STANDBY_IMPAIRED      "standby_impaired"
 #define REASON_SETTINGS_DAMAGED      "settings_damaged"
+#define REASON_LOGIN_REFUSED         "login_refused"
 #define REASON_REPLAY_LAGS "replay_lags"
 #define REASON_SLOT_COPY_FAILED "slot_copy_failed"
 #define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"
+/* A controller. The problem's node is the one that it cannot manage. */
+#define REASON_CANNOT_MANAGE "controller_cannot_manage"
 /* A frontend. */
 #define REASON_FRONTEND_UNREACHABLE "frontend_unreachable"
 #define REASON_FRONTEND_REFUSING    "frontend_refusing"

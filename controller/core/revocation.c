@@ -233,7 +233,9 @@ static bool revoke(struct core *core, struct commands *out)
     if (recovery_is_going_back(core)) {
         return wait_because(
             core, .code = "recovery_running", .subject = view_name(core, recovery->old_primary),
-            .message = PHRASE("rolling back to the old primary %s", view_name(core, recovery->old_primary)));
+            .message = PHRASE("%s %s",
+                              recovery->restarts ? "starting the primary" : "rolling back to the old primary",
+                              view_name(core, recovery->old_primary)));
     }
     bool awaits_fit = !has_fit_candidate(core, frozen) && has_fit_candidate(core, missing);
     if (missing != 0 &&

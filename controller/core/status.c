@@ -116,12 +116,14 @@ bool core_failover_readiness(const struct core *core, nodeset unusable, struct k
                              .detail = reason.detail, .hint = reason.hint));
     }
     if (record_is_unsettled(&core->record)) {
-        return !reason_keep(
-            ret_why,
-            PROBLEM(.code = "recovery_running",
-                    .message = PHRASE("a %s is under way: %.200s",
-                                      recovery_kind_names[core->record.recovery.kind], reason.message),
-                    .detail = reason.detail, .hint = reason.hint));
+        return !reason_keep(ret_why,
+                            PROBLEM(.code = "recovery_running",
+                                    .message = PHRASE("a %s is under way: %.200s",
+                                                      core->record.recovery.restarts
+                                                          ? "restart"
+                                                          : recovery_kind_names[core->record.recovery.kind],
+                                                      reason.message),
+                                    .detail = reason.detail, .hint = reason.hint));
     }
     if (view_usurper(core) != NO_NODE) {
         const char *name = view_name(core, view_usurper(core));

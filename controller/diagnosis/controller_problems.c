@@ -33,7 +33,8 @@ static void report_no_leader(struct report *report, unsigned n_voters, unsigned 
             PROBLEM(.code = REASON_NO_QUORUM,
                     .message = PHRASE("there is no leader: the controllers have no quorum without %s", down),
                     .detail = detail,
-                    .hint = PHRASE("Start pgregentd on %s, or repair the network. If a majority is lost for "
+                    .hint = PHRASE("Bring back %s: start the host or pgregentd, or repair the network. "
+                                   "If a majority is lost for "
                                    "good, use \"pgregentd --recover\".",
                                    down)));
     }
@@ -73,7 +74,8 @@ static void report_down(struct report *report, const struct raftlog_peer_status 
                     PHRASE("It %s at %s.%s", peer->connected ? "does not answer" : "cannot be reached",
                            peer->member.peer,
                            is_quorum_bare ? " If one more controller fails, nothing can fail over." : ""),
-                .hint = PHRASE("Start pgregentd on %s. If it is gone for good, run \"pgregent controller "
+                .hint = PHRASE("Start pgregentd on %s, or let the other controllers reach its port. "
+                               "If it is gone for good, run \"pgregent controller "
                                "remove %s\".",
                                name, name)));
 }
@@ -91,10 +93,13 @@ void report_controllers(struct report *report)
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "even_controllers",
-                    .message =
-                        PHRASE("%u controllers tolerate no more failures than %u", n_voters, n_voters - 1),
-                    .hint = "Run \"pgregent controller add\" or \"pgregent controller remove\" to get an odd "
-                            "number."));
+                    .message = n_voters == 2
+                                   ? "2 controllers have no quorum if either fails"
+                                   : PHRASE("%u controllers survive no more failures than %u controllers do",
+                                            n_voters, n_voters - 1),
+                    .hint =
+                        "Get an odd number: add a host with \"pgregent invite\" and \"pgregent join\", or "
+                        "use \"pgregent controller add\" or \"pgregent controller remove\"."));
         list_as_warning(report);
     }
     report_certificate(report, self != NULL ? self->name : "this controller", raft->certificate_expiry_ms);

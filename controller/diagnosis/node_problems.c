@@ -120,9 +120,15 @@ static char *hint_at_unreachable(const struct report *report, uint32_t slot, enu
                            "Check the storage and the PostgreSQL log on %s, then restart PostgreSQL there.",
                            spec->host);
     }
-    return text_format(ret_hint, PHRASE_SIZE, "%s %s, or check the network path to port %u.",
-                       node_is_silent(report->core, slot) ? "Start the host" : "Start PostgreSQL on",
-                       spec->host, spec->port);
+    if (node_is_silent(report->core, slot)) { /* Its host may well be up. */
+        return text_format(ret_hint, PHRASE_SIZE,
+                           "Check that %s is up, that no firewall blocks port %u, and that PostgreSQL does "
+                           "not hang.",
+                           spec->host, spec->port);
+    }
+    return text_format(ret_hint, PHRASE_SIZE,
+                       "Start PostgreSQL on %s. If that fails, run \"pgregent check %s\" and read its log.",
+                       spec->host, report->cluster);
 }
 
 static void report_unreachable(struct report *report, uint32_t slot, const struct node_status *status)
@@ -231,7 +237,7 @@ static void report_settings(struct report *report, uint32_t slot, const struct o
     struct stamp stamp;
     if (seen->settings_damaged) {
         add(report, REPORT_ERROR, slot,
-            PROBLEM(.code = "settings_damaged",
+            PROBLEM(.code = REASON_SETTINGS_DAMAGED,
                     .message = PHRASE("%s: there is an error in PostgreSQL's configuration files", name),
                     .detail =
                         PHRASE("PostgreSQL ignores every reload until it is fixed, so %s cannot take part "
@@ -259,6 +265,31 @@ static void report_settings(struct report *report, uint32_t slot, const struct o
     }
 }
 
+/* Has a switchover or restart shut it down? A host that falls silent meanwhile is still a problem. */
+static bool is_stopped_as_planned(const struct core *core, uint32_t slot)
+{
+    const struct recovery *recovery = &core->record.recovery;
+    return record_is_unsettled(&core->record) && recovery->kind == RECOVERY_SWITCHOVER &&
+           (recovery->attempts == 1 || recovery->restarts) && slot == recovery->old_primary &&
+           !node_is_silent(core, slot);
+}
+
+static void report_drained(struct report *report, uint32_t slot, bool is_synchronous)
+{
+    const char *name = report_node_name(report, slot);
+    add(report, REPORT_NOTICE, slot,
+        PROBLEM(.code = REASON_NODE_DRAINED,
+                .message =
+                    is_synchronous
+                        ? PHRASE("%s is drained and is not promoted, but is still synchronous", name)
+                        : PHRASE("%s is drained: commits do not wait for it, and it is not promoted", name),
+                .detail = is_synchronous ? "It leaves when other standbys can take its place, or when "
+                                           "durability.on_shortage lets commits go on without."
+                                         : NULL,
+                .hint =
+                    PHRASE("Run \"pgregent node drain %s %s --undo\" to undo this.", report->cluster, name)));
+}
+
 static void report_node(struct report *report, uint32_t slot)
 {
     const struct core *core = report->core;
@@ -267,8 +298,9 @@ static void report_node(struct report *report, uint32_t slot)
     const struct observation *seen = node_recent_answer(core, slot);
     struct node_status status;
     core_node_status(core, slot, &status);
-    if (slot == record_restarting(report->record) && node->duty == DUTY_NONE) {
-        return; /* It is down on purpose, and the restart reports its own problems. */
+    if ((slot == record_restarting(report->record) || is_stopped_as_planned(core, slot)) &&
+        node->duty == DUTY_NONE) {
+        return; /* It is down on purpose, and the operation reports its own problems. */
     }
     if (node->fenced) {
         add(report, REPORT_NOTICE, slot,
@@ -289,12 +321,7 @@ static void report_node(struct report *report, uint32_t slot)
         report_replication(report, slot, seen, &status);
     }
     if (node->drained) {
-        add(report, REPORT_NOTICE, slot,
-            PROBLEM(.code = REASON_NODE_DRAINED,
-                    .message =
-                        PHRASE("%s is drained: commits do not wait for it, and it is not promoted", name),
-                    .hint = PHRASE("Run \"pgregent node drain %s %s --undo\" to undo this.", report->cluster,
-                                   name)));
+        report_drained(report, slot, status.synchronous);
     }
     if (status.latest != NULL) {
         report_settings(report, slot, &status.latest->observation);

@@ -111,7 +111,9 @@ static void report_shortage(struct report *report, const char *primary)
         report->problems, REPORT_ERROR, primary,
         PROBLEM(.code = REASON_COMMITS_WAITING, .subject = primary,
                 .message = PHRASE("%s has too few synchronous standbys to commit", primary), .detail = detail,
-                .hint = "Bring a standby back, or lower durability.acks and run \"pgregent apply\"."));
+                .hint = report->input->raft->leader_id == 0
+                            ? "Bring a standby back. If none can return, see docs/without-pgregent.md."
+                            : "Bring a standby back, or lower durability.acks and run \"pgregent apply\"."));
 }
 
 static void report_degraded(struct report *report, const char *primary, const struct rule *rule)

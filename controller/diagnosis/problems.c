@@ -40,7 +40,7 @@ static void report_waiting(struct report *report)
     if (core->leads && core_is_waiting(core) && !report->is_reason_told && !has_errors_or_warnings(report)) {
         const struct problem reason = core_reason(core);
         problem_list_add(report->problems, REPORT_NOTICE, NULL,
-                         PROBLEM(.code = "leader_waiting", .subject = reason.subject,
+                         PROBLEM(.code = REASON_LEADER_WAITING, .subject = reason.subject,
                                  .message = PHRASE("pgregent is waiting: %s", reason.message),
                                  .detail = reason.detail, .hint = reason.hint));
     }

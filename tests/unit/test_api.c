@@ -167,7 +167,7 @@ static void test_status_names_what_is_not_as_it_should_be(void **state)
                                                         .certificate_expiry_ms = clock_wall_ms() + 90000000};
     expect(world, "viewer", "GET " CLUSTER, NULL, 200, "the certificate of c2 expires in 1 day");
     expect(world, "viewer", "GET " CLUSTER, NULL, 200,
-           "\"warnings\":[\"2 controllers tolerate no more failures than 1");
+           "\"warnings\":[\"2 controllers have no quorum if either fails");
     expect_member(world, "GET " CLUSTER "/explain", "evidence/1/message", "connection refused");
 }
 

@@ -168,6 +168,8 @@ static void test_no_answer_from_a_leader_exits_with_4(void **state)
     world->raft.leader_id = 0;
     pgregent(world, EXIT_UNKNOWN, "resume main");
     expect_text(run.err.text, "there is no leader");
+    pgregent(world, EXIT_UNKNOWN, TEXT("check main --endpoints %s,127.0.0.1:1", world->address));
+    expect_text(run.err.text, "there is no leader");
     pgregent(world, EXIT_UNKNOWN, "status");
     expect_text(run.out.text, "no leader");
     *world->core.cluster = '\0'; /* As after a first start. */
@@ -431,7 +433,7 @@ static void test_a_long_operation_starts_and_can_be_waited_for(void **state)
     struct record *record = &world->core.record;
     pgregent(world, EXIT_DONE, "node reclone main pg3");
     expect_text(run.out.text,
-                "has started in the background\n  HINT: Follow it with \"pgregent status main --wait\".\n");
+                "does that in the background\n  HINT: Follow it with \"pgregent status main --wait\".\n");
     world->on_request = on_reclone;
     pgregent(world, EXIT_DONE, "node reclone main pg3 --wait");
     assert_int_equal(record->nodes[PG3].duty, DUTY_NONE);

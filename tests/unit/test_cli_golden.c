@@ -429,8 +429,9 @@ static void test_blocked_by_stopped_standby(void **state)
     agents.contacts[PG3].news.server = SERVER_STOPPED;
     power_off(world, PG1);
     world_stream(world, 0);
-    fail_pooler(PG2, PATH_PENDING, "");
-    fail_pooler(PG3, PATH_PENDING, "");
+    for (uint32_t node = 0; node < NODES; node++) { /* They are not tested while the primary is down. */
+        fail_pooler(node, PATH_PENDING, "");
+    }
     expect_cause(world, "blocked-by-stopped-standby", (struct problems){0}, REASON_FAILOVER_BLOCKED, "pg1");
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/reasons.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/conninfo.h"
 #include "controller/diagnosis/check/inspection.h"
@@ -138,7 +139,7 @@ static void add_failure(struct action *action)
     const unsigned effects = EFFECT_UNUSABLE | EFFECT_NO_LOGIN;
     struct finding *finding = finding_add(
         action,
-        is_refused ? FINDING(FINDING_ERROR, effects, .code = "login_refused")
+        is_refused ? FINDING(FINDING_ERROR, effects, .code = REASON_LOGIN_REFUSED)
                    : FINDING(FINDING_ERROR, effects, .code = "node_silent"),
         action->command.node, "%s: %.200s", is_refused ? "login refused" : "no answer", err->message);
     finding->is_silent = !is_refused;

@@ -157,7 +157,8 @@ static const struct finding *judge_unusable(const struct readiness_input *input,
     return first;
 }
 
-/* Does `status` show this fault anyway, from the probes or as the obstacle of an impaired standby? */
+/* Does `status` show this fault anyway, from the probes or as the obstacle of an impaired standby? A refused login is
+ * the cause of more than that. */
 static bool is_shown_elsewhere(const struct core *core, const struct finding *finding)
 {
     const uint32_t node = record_find(&core->record, finding->node);
@@ -170,7 +171,7 @@ static bool is_shown_elsewhere(const struct core *core, const struct finding *fi
     return (seen != NULL && seen->replay_paused && strcmp(finding->code, REASON_REPLAY_PAUSED) == 0) ||
            (seen != NULL && seen->settings_damaged && strcmp(finding->code, REASON_SETTINGS_DAMAGED) == 0) ||
            ((finding->effects & EFFECT_NO_FREEZE) != 0 && core->fitness[node].is_impaired &&
-            core->record.nodes[node].spec.sync);
+            core->record.nodes[node].spec.sync && strcmp(finding->code, REASON_LOGIN_REFUSED) != 0);
 }
 
 static void judge_nodes(const struct readiness_input *input, const struct finding *reported,

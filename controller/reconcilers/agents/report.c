@@ -158,7 +158,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
                         .message = PHRASE("the agent of %s is unreachable", contact->name),
                         .detail = contact->trouble,
                         .hint = PHRASE(
-                            "Run \"systemctl status pgregent-agent\" on its host. Until then %s cannot be "
+                            "Run \"systemctl status pgregent-agent\" on its host, and check that its port is open. Until then %s cannot be "
                             "stopped or repaired.",
                             contact->name)));
         }

@@ -1,6 +1,7 @@
 #include "controller/reconcilers/restart/fitness.h"
 
 #include "cluster/reasons.h"
+#include "controller/diagnosis/phase.h"
 
 static bool object(struct kept_problem *ret_why, struct problem problem)
 {
@@ -91,11 +92,11 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_pr
                                        .hint = PHRASE("Run \"pgregent resume %s\".", core->cluster)));
     }
     if (record_is_recovering(record)) {
-        return object(ret_why, PROBLEM(.code = REASON_RECOVERY_RUNNING,
-                                       .message = PHRASE("%s %llu has not finished",
-                                                         recovery_kind_names[record->recovery.kind],
-                                                         (unsigned long long)record->recovery.id),
-                                       .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
+        return object(ret_why,
+                      PROBLEM(.code = REASON_RECOVERY_RUNNING,
+                              .message = PHRASE("%s %llu has not finished", recovery_title(&record->recovery),
+                                                (unsigned long long)record->recovery.id),
+                              .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
     const nodeset nodes = fitness_in_service(core) & ~ignored;
     const struct rule *rule = record_newest_rule(record);

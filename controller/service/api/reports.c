@@ -1,6 +1,8 @@
 /* What the reconcilers report, merged into a cluster's status and into the metrics. */
 #include <string.h>
 
+#include "base/problem_json.h"
+#include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
 void reports_collect(const struct api_source *source, const struct core *core, struct reconciler_report *ret)
@@ -33,6 +35,14 @@ static void show_as_stopped(const struct core *core, json_t *cluster, const json
             writes, "reason",
             is_stopped ? json_sprintf("the cluster was stopped; run \"pgregent start %s\"", core->cluster)
                        : json_sprintf("the cluster is %s", text_of(shutdown, "state")));
+    }
+
+    json_t *readiness = json_object_get(cluster, "failover_ready");
+    if (strcmp(problem_decode(json_object_get(readiness, "problem")).code, REASON_CLUSTER_PAUSED) == 0) {
+        const struct problem problem = {.code = "cluster_stopped",
+                                        .message = PHRASE("the cluster is %s", text_of(shutdown, "state"))};
+        (void)json_object_set_new(readiness, "problem", problem_encode(problem));
+        (void)json_object_set_new(readiness, "reason", json_string(problem.message));
     }
 }
 

@@ -34,7 +34,9 @@ const char *hook_state(const struct api_source *source, const struct record *rec
         return "done";
     }
     read_members(source, &members);
-    return hook->final || !hook_is_current(record, &members, hook) ? "failed" : "retrying";
+    /* A check is run again only for the next request. */
+    return hook->final || hook->event == HOOK_CHECK || !hook_is_current(record, &members, hook) ? "failed"
+                                                                                                : "retrying";
 }
 
 json_t *show_last_recovery(const struct record *record)

@@ -101,7 +101,7 @@ static void tell_peers(const struct watch *watch)
     if (finding != NULL && blocks) {
         readiness_explain_hook(finding, &kept);
     } else if (finding != NULL) {
-        problem_keep(&kept, PROBLEM(.code = "controller_cannot_manage", .subject = options->config->name,
+        problem_keep(&kept, PROBLEM(.code = REASON_CANNOT_MANAGE, .subject = options->config->name,
                                     .message = PHRASE("controller %s cannot manage %s: %s",
                                                       options->config->name, finding->node, finding->what),
                                     .hint = PHRASE("Run \"pgregent check %s\".", watch->cluster)));
@@ -140,7 +140,7 @@ void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json)
     (void)snprintf(report->problem.node, sizeof report->problem.node, "%s", node == NULL ? "" : node);
     struct problem problem = problem_decode(json_object_get(json, "problem"));
     if (problem.code[0] == '\0') { /* From an earlier release. */
-        problem = PROBLEM(.code = "controller_cannot_manage", .message = text);
+        problem = PROBLEM(.code = REASON_CANNOT_MANAGE, .message = text);
         problem.code = report->problem.blocks ? REASON_HOOK_CHECK_FAILED : problem.code;
     }
     problem_keep(&report->problem.problem, problem);

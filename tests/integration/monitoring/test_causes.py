@@ -79,7 +79,8 @@ def test_impaired_standby(site, browser):
     db3.sql("SELECT pg_wal_replay_pause()")
     try:
         db1.sql("CREATE TABLE backlog AS SELECT repeat('x', 1000) FROM generate_series(1, 40000)")
-        expect_causes(site, browser, "impaired", ("replay_paused", "db3"), consequences=["replay_lags"])
+        expect_causes(site, browser, "impaired", ("replay_paused", "db3"),
+                      consequences=["replay_lags", "standby_impaired"])
     finally:
         db3.sql("SELECT pg_wal_replay_resume()")
 
@@ -94,7 +95,7 @@ def test_blocked_failover(site, browser):
     wait_for(lambda: "resumed" in db2.run("pgregent resume main", expect=None), "a leader ends the pause", every=0.5)
     try:
         expect_causes(site, browser, "blocked", ("failover_blocked", "db1"), ("host_down", "db1"),
-                      ("standby_down", "db3"), consequences=["frontend_unreachable"])
+                      ("standby_down", "db3"), consequences=["primary_down"])
         browser.wait_text("[data-node=db1].error", "primary, down")
         browser.wait_text("#problems > li", "A forced failover may lose")
     finally:
@@ -105,7 +106,8 @@ def test_lost_host(site, browser):
     db1 = site.machines[0]
     if db1.is_on:  # Unless the last test has left it off.
         db1.power_off()
-    expect_causes(site, browser, "host", ("host_down", "db1"), consequences=["quorum_beside_primary"])
+    expect_causes(site, browser, "host", ("host_down", "db1"),
+                  consequences=["quorum_beside_primary", "frontend_unreachable"])
     assert "running" not in browser.wait_text("[data-node=db1]", "rejoin waiting")
     browser.wait_text("#readiness.warning", "Limited")
     assert "3 of 3" not in browser.wait_text("#controllers", "no report")

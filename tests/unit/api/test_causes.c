@@ -163,6 +163,8 @@ static void test_a_missing_quorum_comes_first(void **state)
     expect_problems(
         world,
         "no_quorum() >frontend_unreachable(db1) >pooler_closed(pg1) host_down(pg2) >standby_down(pg2)");
+    assert_int_equal(json_array_remove(reported_problems, 1), 0); /* No agent is asked without a leader. */
+    expect_problems(world, "no_quorum() >frontend_unreachable(db1) host_down(pg2) >standby_down(pg2)");
 }
 
 static void test_only_a_lost_host_takes_the_level_of_its_consequences(void **state)
@@ -233,6 +235,58 @@ static void test_a_hook_is_not_retried_for_what_was_removed(void **state)
     expect_member(world, "problems", 0, "hint", "Fix the cause, then run \"pgregent hooks main retry vip\".");
     record->ledger[0].exit_code = 0; /* An operator has asked for another run. */
     expect_problems(world, "");
+
+    record->ledger[0].event = HOOK_CHECK;
+    expect_member(world, "hooks", 0, "state", "failed");
+}
+
+static void test_a_primary_that_a_switchover_has_stopped_is_no_problem(void **state)
+{
+    struct world *world = *state;
+    struct recovery *recovery = &world->core.record.recovery;
+    *recovery = (struct recovery){.id = 1,
+                                  .kind = RECOVERY_SWITCHOVER,
+                                  .step = STEP_BEGUN,
+                                  .attempts = 1,
+                                  .old_primary = PG1,
+                                  .old_primary_name = "pg1"};
+    world->core.step_since_ms = world->core.now_ms;
+    world_see(world, PG1, VERDICT_DOWN, 0);
+    expect_problems(world, "recovery_running(pg1)");
+
+    recovery->attempts = 2; /* It is being rolled back, and needs that server. */
+    expect_problems(world, "primary_down(pg1) recovery_running(pg1)");
+    recovery->restarts = true;
+    expect_problems(world, "recovery_running(pg1)");
+    world_silence(world, PG1);
+    expect_problems(world, "primary_down(pg1) recovery_running(pg1)");
+}
+
+static void test_what_keeps_the_controllers_from_a_server_is_the_cause(void **state)
+{
+    struct world *world = *state;
+    add(REPORT_WARNING, "pg2", REASON_STANDBY_IMPAIRED, "pg2");
+    add(REPORT_WARNING, "pg2", REASON_CANNOT_MANAGE, "c3");
+    add(REPORT_WARNING, "pg2", REASON_LOGIN_REFUSED, "pg2");
+    add(REPORT_WARNING, "pg3", REASON_STANDBY_IMPAIRED, "pg3");
+    add(REPORT_WARNING, "pg3", REASON_SETTINGS_DAMAGED, "pg3");
+    expect_problems(world, "login_refused(pg2) >standby_impaired(pg2) >controller_cannot_manage(c3) "
+                           "settings_damaged(pg3) >standby_impaired(pg3)");
+}
+
+static void test_a_rolling_restart_explains_the_missing_standby(void **state)
+{
+    add(REPORT_WARNING, NULL, REASON_NO_SPARE_STANDBY, NULL);
+    add(REPORT_NOTICE, "pg3", REASON_RESTART_RUNNING, "pg3");
+    expect_problems(*state, "restart_running(pg3) >no_spare_standby()");
+}
+
+static void test_a_drained_standby_is_synchronous_until_it_has_left(void **state)
+{
+    struct world *world = *state;
+    world->core.record.nodes[PG3].drained = true;
+    expect_member(world, "problems", 0, "message",
+                  "pg3 is drained and is not promoted, but is still synchronous");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -249,6 +303,10 @@ int main(void)
         TEST(test_an_asynchronous_standby_explains_no_shortage),
         TEST(test_a_node_is_being_rewound_only_while_it_is),
         TEST(test_a_hook_is_not_retried_for_what_was_removed),
+        TEST(test_a_primary_that_a_switchover_has_stopped_is_no_problem),
+        TEST(test_what_keeps_the_controllers_from_a_server_is_the_cause),
+        TEST(test_a_rolling_restart_explains_the_missing_standby),
+        TEST(test_a_drained_standby_is_synchronous_until_it_has_left),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
