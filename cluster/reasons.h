@@ -86,6 +86,7 @@
 #define REASON_STANDBY_IMPAIRED      "standby_impaired"
 #define REASON_SETTINGS_DAMAGED      "settings_damaged"
 #define REASON_LOGIN_REFUSED         "login_refused"
+#define REASON_REPLICATION_LOGIN_FAILS "replication_login_fails"
 #define REASON_REPLAY_LAGS "replay_lags"
 #define REASON_SLOT_COPY_FAILED "slot_copy_failed"
 #define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"

@@ -45,6 +45,9 @@ void pools_tick(const struct agent *agent);
 /* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
 void own_roles_tick(const struct agent *agent);
 
+/* Is this the primary, with another password for the replication role than the host's passfile? */
+bool own_roles_are_locked_out(void);
+
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports to and from the other agents. */
 void old_lookup_tick(const struct agent *agent);
 void old_lookup_report(json_t *report);

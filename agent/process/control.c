@@ -77,6 +77,8 @@ static void answer_status(struct client *client)
     (void)json_object_set_new(json_object_get(answer, "result"), "startup", restarter_describe_startup());
     (void)json_object_set_new(json_object_get(answer, "result"), "suspect",
                               archiver_describe_suspects(&client->agent->config));
+    (void)json_object_set_new(json_object_get(answer, "result"), "locked_out",
+                              json_boolean(own_roles_are_locked_out()));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

@@ -2,7 +2,7 @@
  *
  * Every cluster from `pgregent init` has the same roles, so the output of another one's pg_dumpall sets their passwords.
  * Controllers and standbys would be locked out at their next login. Only `init` makes verifiers of one iteration, which
- * tells such a restore from an operator's change. */
+ * tells such a restore from an operator's change. That is only reported, if it leaves the passfile behind. */
 #include <string.h>
 
 #include "agent/files.h"
@@ -34,18 +34,45 @@ static struct {
     struct asker asker;
     const struct agent *agent;
     bool is_busy, has_complained;
+    bool is_locked_out; /* The replication role has another password than the passfile. */
     struct state last, good;
 } roles;
 
-static bool fits_passfile(const char *verifier)
+/* Remembers its last answer: an operator's verifier has thousands of iterations, and this is asked every second. */
+static bool accepts(const char *verifier, const char *password)
+{
+    static struct {
+        char verifier[SQL_SIZE], password[PASSFILE_SIZE];
+        bool accepts;
+    } last;
+    if (strcmp(last.verifier, verifier) != 0 || strcmp(last.password, password) != 0) {
+        (void)text_format(last.verifier, sizeof last.verifier, "%s", verifier);
+        (void)text_format(last.password, sizeof last.password, "%s", password);
+        last.accepts = scram_accepts(verifier, password);
+    }
+    return last.accepts;
+}
+
+enum match { MATCH_UNKNOWN, MATCH_FITS, MATCH_DIFFERS };
+
+static enum match compare_with_passfile(const char *verifier)
 {
     static const char user[] = ":" INIT_REPLICATION_ROLE ":";
-    char text[PASSFILE_SIZE], *password = strstr(file_head(PASSFILE, text, sizeof text), user);
-    if (password == NULL) {
-        return false;
+    char text[PASSFILE_SIZE], *rest = strstr(file_head(PASSFILE, text, sizeof text), user);
+    if (rest == NULL || !starts_with(verifier, SCRAM_PREFIX)) {
+        return MATCH_UNKNOWN;
     }
-    password += strlen(user);
-    return scram_accepts(verifier, strsep(&password, "\n"));
+    rest += strlen(user);
+    const char *password = strsep(&rest, "\n");
+    if (accepts(verifier, password)) {
+        return MATCH_FITS;
+    }
+    /* libpq unescapes and normalizes other passwords first, and may take another line. */
+    bool is_plain = rest == NULL || strstr(rest, user) == NULL;
+    for (const char *at = password; *at != '\0'; at++) {
+        is_plain &= *at > ' ' && *at < 0x7f && *at != '\\' && *at != ':';
+    }
+    return is_plain ? MATCH_DIFFERS : MATCH_UNKNOWN;
 }
 
 static void on_restored(const PGresult *result, const struct error *err)
@@ -76,12 +103,15 @@ static void on_state(const PGresult *result, const struct error *err)
     (void)text_format(now.sql, sizeof now.sql, "%s", PQgetvalue(result, 0, 1));
     bool is_steady = strcmp(now.sql, roles.last.sql) == 0; /* A restore changes one role after another. */
     roles.last = now;
+    const enum match match = compare_with_passfile(now.verifier);
+    roles.is_locked_out = match == MATCH_DIFFERS && is_steady;
     if (strcmp(now.sql, roles.good.sql) == 0) {
         return;
     }
-    if (fits_passfile(now.verifier)) {
+    if (match == MATCH_FITS) {
         roles.good = is_steady ? now : roles.good;
-    } else if (starts_with(now.verifier, SCRAM_PREFIX "1:") && fits_passfile(roles.good.verifier)) {
+    } else if (starts_with(now.verifier, SCRAM_PREFIX "1:") &&
+               compare_with_passfile(roles.good.verifier) == MATCH_FITS) {
         roles.is_busy = true;
         asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.good.sql, on_restored);
     }
@@ -98,9 +128,15 @@ void own_roles_tick(const struct agent *agent)
     }
     if (!routing_is_primary(health_routing(), clock_now_ms()) || !path_exists(PASSFILE)) {
         asker_hang_up(&roles.asker);
+        roles.is_locked_out = false;
         roles.good = (struct state){0}; /* It would miss what an operator changes on another primary. */
         return;
     }
     roles.is_busy = true;
     asker_ask_local(&roles.asker, &agent->config, NULL, state_sql, on_state);
+}
+
+bool own_roles_are_locked_out(void)
+{
+    return roles.is_locked_out;
 }

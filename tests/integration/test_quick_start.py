@@ -61,6 +61,16 @@ def check_the_roles_of_another_cluster_are_restored_harmlessly(primary):
     assert primary.sql(query) == before
 
 
+def check_a_forgotten_passfile_is_noticed(primary):
+    verifier = primary.value("SELECT rolpassword FROM pg_authid WHERE rolname = 'pgregent_replicator'")
+    primary.sql("SET password_encryption = 'scram-sha-256'; ALTER ROLE pgregent_replicator PASSWORD 'new'")
+    wait_for(lambda: "replication_login_fails" in primary.run("pgregent status --json"), "status reports it", every=0.3)
+    assert primary.status()["failover_ready"]["state"] == "limited"
+    assert "replication.pgpass" in primary.run("pgregent switchover --yes", expect=3)
+    primary.sql(f"ALTER ROLE pgregent_replicator PASSWORD '{verifier}'")
+    wait_for(lambda: "replication_login_fails" not in primary.run("pgregent status --json"), "it has passed", every=0.3)
+
+
 @pytest.mark.main
 @pytest.mark.versions
 def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
@@ -83,6 +93,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     pools.check_changes_reach_every_pooler(site, db1)
     pools.check_a_password_that_is_set_again_strands_no_client(site, db1)
     check_the_roles_of_another_cluster_are_restored_harmlessly(db1)
+    check_a_forgotten_passfile_is_noticed(db1)
     assert client.failures() == []
     assert site.wait_healthy(can_fail_over=True) is db1
     with site.without_power(db1):

@@ -276,10 +276,19 @@ static bool note_request(void *self, const struct core *core, const struct reque
     return false;
 }
 
-const struct reconciler agents_reconciler = {.state_size = sizeof(struct watch),
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why)
+{
+    (void)candidate;
+    return watch_find_lockout(self, core, ret_why);
+}
+
+const struct reconciler agents_reconciler = {.name = "agent",
+                                             .state_size = sizeof(struct watch),
                                              .open = open_agents,
                                              .tick = tick,
                                              .report = report_agents,
+                                             .bars_switchover = bars_switchover,
                                              .request = note_request,
                                              .forget = forget,
                                              .close = forget};

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "cluster/probe_role.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/agents/watch.h"
 
@@ -129,8 +130,38 @@ static json_t *show_agent(const struct contact *contact)
                      show_state(pooler_state_names[news->pooler], news->pooler_reason));
 }
 
+bool watch_find_lockout(const struct watch *watch, const struct core *core, struct kept_problem *ret_why)
+{
+    const struct record *record = &core->record;
+    if (record->primary >= NODES_MAX ||
+        strcmp(record->settings.replication_user, INIT_REPLICATION_ROLE) != 0) {
+        return false;
+    }
+    const struct contact *contact = &watch->contacts[record->primary];
+    if (!contact->has_answered || !contact->news.is_locked_out) {
+        return false;
+    }
+    problem_keep(
+        ret_why,
+        PROBLEM(.code = REASON_REPLICATION_LOGIN_FAILS, .subject = contact->name,
+                .message = PHRASE("the password of " INIT_REPLICATION_ROLE
+                                  " is not the one in replication.pgpass on %s",
+                                  contact->name),
+                .detail =
+                    "Standbys cannot connect anew, so commits would wait after a failover or switchover.",
+                .hint =
+                    "Put it into /etc/pgregent/replication.pgpass on every host; see \"Change passwords\" "
+                    "in docs/maintenance.md."));
+    return true;
+}
+
 void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report)
 {
+    struct kept_problem lockout;
+    if (watch_find_lockout(watch, core, &lockout)) {
+        problem_list_add(report->problems, REPORT_ERROR, lockout.subject, problem_borrow(&lockout));
+        report_finding(report, REPORT_ERROR, problem_borrow(&lockout));
+    }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
         struct node_status status;

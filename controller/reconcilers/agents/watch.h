@@ -38,6 +38,8 @@ struct news {
     uint64_t free_bytes, total_bytes; /* Of the data directory's disk; both 0 if unknown. */
     uint64_t full_since_ms;           /* 0: it has room. */
 
+    bool is_locked_out; /* The replication role of `init` has another password than this host's passfile. */
+
     /* The WAL files whose archive_command it has killed, or empty, and where it keeps their copies. */
     char suspects[REASON_SIZE / 2], suspect_directory[REASON_SIZE / 2];
 };
@@ -96,5 +98,7 @@ void discarded_report(const struct watch *watch, const struct core *core, struct
 
 /* report.c */
 void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report);
+/* Would no standby be able to log in to a new primary? @ret_why then says why. */
+bool watch_find_lockout(const struct watch *watch, const struct core *core, struct kept_problem *ret_why);
 
 #endif

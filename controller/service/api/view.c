@@ -90,6 +90,21 @@ static json_t *show_last_hooks(const struct api_source *source, const struct rec
     return hooks;
 }
 
+/* No check of the controllers can see this, because they may not read the standbys' passfile. */
+static void consider_lockout(const struct api_source *source, const struct core *core,
+                             struct readiness *readiness)
+{
+    struct reconciler_report report;
+    reports_collect(source, core, &report);
+    for (size_t i = 0; i < json_array_size(report.problems); i++) {
+        const struct problem problem = problem_decode(json_array_get(report.problems, i));
+        if (strcmp(problem.code, REASON_REPLICATION_LOGIN_FAILS) == 0) {
+            readiness_set_obstacle(readiness, READINESS_LIMITED, problem);
+        }
+    }
+    report_release(&report);
+}
+
 void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
 {
     (void)memset(ret, 0, sizeof *ret);
@@ -104,6 +119,9 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
         readiness_set_obstacle(
             ret, READINESS_BLOCKED,
             PROBLEM(.code = REASON_NO_LEADER, .message = "the controllers have no leader"));
+    }
+    if (ret->is_ready) {
+        consider_lockout(source, core, ret);
     }
 }
 
