@@ -113,8 +113,9 @@ static struct problem find_problem(const struct agent_hook *hook, const struct a
 /* Of the warnings, those that bar a restart matter most. */
 static unsigned weigh(const char *code)
 {
-    return strcmp(code, REASON_SERVER_WOULD_NOT_START) == 0 ? 3
-           : strcmp(code, REASON_AGENT_TOO_OLD) == 0        ? 2
+    return strcmp(code, REASON_SERVER_WOULD_NOT_START) == 0 ? 4
+           : strcmp(code, REASON_AGENT_TOO_OLD) == 0        ? 3
+           : strcmp(code, REASON_AGENT_UNREACHABLE) == 0    ? 2
                                                             : code[0] != '\0';
 }
 

@@ -26,6 +26,17 @@ def expect_started(site):
     return status
 
 
+def test_a_restart_does_not_begin_without_an_agent_that_it_needs(site):
+    db1 = site.machines[0]
+    db1.run("systemctl stop pgregent-agent")
+    try:
+        assert "the agent of db1 is unreachable" in db1.run("pgregent restart --yes", expect=3)
+        assert "1. standby db2" in db1.run("pgregent restart --node db2 --dry-run")
+    finally:
+        db1.run("systemctl start pgregent-agent")
+    site.wait_healthy(can_fail_over=True)
+
+
 def test_stop_leaves_all_wal_on_the_standbys_and_start_follows_a_reboot(site):
     db1, db2, db3 = site.machines
     client = site.client()

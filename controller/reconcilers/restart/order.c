@@ -286,6 +286,15 @@ static void begin(struct order *order, const struct reconciler_host *host, const
         refuse_because(order, &why);
         return;
     }
+    for (unsigned i = 0; i < plan.n_steps; i++) {
+        const char *node = plan.steps[i].node;
+        if (strcmp(node, order->job.agentless) == 0) {
+            refuse(order, PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = node,
+                                  .message = PHRASE("cannot restart: the agent of %s is unreachable", node),
+                                  .hint = "Run \"systemctl status pgregent-agent\" on its host."));
+            return;
+        }
+    }
     identify_plan(core, &plan, identity, sizeof identity);
     if (order->confirmed[0] != '\0' && strcmp(order->confirmed, identity) != 0) {
         refuse(order, PROBLEM(.code = "state_changed", .message = "the plan has changed since it was shown",

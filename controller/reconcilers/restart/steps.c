@@ -108,6 +108,8 @@ void run_survey_restart(struct action *action, int step)
  * each may be that one. Returns false after failing @action. */
 static bool would_all_start(struct action *action)
 {
+    struct job *job = action->data;
+    job->agentless[0] = '\0';
     for (unsigned i = 0; i < action->result.n_hooks; i++) {
         struct problem problem = hooks_problem(action, action->result.hooks[i].name);
         if (strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0) {
@@ -116,6 +118,10 @@ static bool would_all_start(struct action *action)
             problem.detail = "Its agent is too old to say whether that would keep the server from starting.";
             problem.hint = "Fix that, or upgrade pgregent on its host and restart pgregent-agent.";
         } else {
+            if (strcmp(problem.code, REASON_AGENT_UNREACHABLE) ==
+                0) { /* The plan may do without that node. */
+                (void)text_format(job->agentless, sizeof job->agentless, "%s", problem.subject);
+            }
             continue;
         }
         action_report(action, ERR_REFUSED, problem);
