@@ -100,6 +100,21 @@ bool node_is_silent(const struct core *core, uint32_t slot)
            (node_is_down(core, slot) || node_recent_answer(core, slot) == NULL);
 }
 
+unsigned nodes_count_able(const struct core *core)
+{
+    unsigned n = 0;
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        const struct node *node = &core->record.nodes[slot];
+        struct node_status status;
+        if (*node->spec.name != '\0' && node->spec.sync && !node->drained && !node->fenced &&
+            !node->leaving) {
+            core_node_status(core, slot, &status);
+            n += status.streaming;
+        }
+    }
+    return n;
+}
+
 enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
 {
     const struct record *record = &core->record;

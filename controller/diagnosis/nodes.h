@@ -22,6 +22,9 @@ const struct opinion *node_complaint(const struct core *core, uint32_t slot);
 /* Is it down without even a refusal from its host? That is so without power or network. */
 bool node_is_silent(const struct core *core, uint32_t slot);
 
+/* How many standbys are in service, stream, and may be synchronous. */
+unsigned nodes_count_able(const struct core *core);
+
 /* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
 enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
 /* @ret_failure: why the last attempt failed, or "". */

@@ -1,5 +1,7 @@
 #include "controller/diagnosis/problems.h"
 
+#include <string.h>
+
 #include "base/fields.h"
 #include "controller/diagnosis/internal.h"
 
@@ -37,8 +39,11 @@ static bool has_errors_or_warnings(const struct report *report)
 static void report_waiting(struct report *report)
 {
     const struct core *core = report->core;
-    if (core->leads && core_is_waiting(core) && !report->is_reason_told && !has_errors_or_warnings(report)) {
-        const struct problem reason = core_reason(core);
+    const struct problem reason = core_reason(core);
+    /* The core leaves out a drained standby that still acknowledges. report_commits() goes by the primary. */
+    const bool is_moot = strcmp(reason.code, REASON_COMMITS_WAITING) == 0;
+    if (core->leads && core_is_waiting(core) && !is_moot && !report->is_reason_told &&
+        !has_errors_or_warnings(report)) {
         problem_list_add(report->problems, REPORT_NOTICE, NULL,
                          PROBLEM(.code = REASON_LEADER_WAITING, .subject = reason.subject,
                                  .message = PHRASE("pgregent is waiting: %s", reason.message),

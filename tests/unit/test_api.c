@@ -533,6 +533,17 @@ static void test_the_parts_of_an_answer_stay_apart(void **state)
     forget(&reply);
 }
 
+static void test_draining_the_last_standby_warns(void **state)
+{
+    struct world *world = *state;
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    world->core.record.nodes[PG3].drained = true;
+    expect(world, "operator", "POST " CLUSTER "/nodes/pg3/drain", NULL, 200, "\"warning\":null");
+    world->core.record.nodes[PG2].drained = true;
+    expect(world, "operator", "POST " CLUSTER "/nodes/pg2/drain", NULL, 200,
+           "without pg2, 0 of the 1 required");
+}
+
 static void test_a_specification_may_come_with_arguments(void **state)
 {
     struct world *world = *state;
@@ -838,6 +849,7 @@ int main(void)
         TEST(test_arguments_in_a_body_are_honoured),
         TEST(test_unclear_arguments_are_refused),
         TEST(test_the_parts_of_an_answer_stay_apart),
+        TEST(test_draining_the_last_standby_warns),
         TEST(test_a_specification_may_come_with_arguments),
         TEST(test_a_follower_forwards_arguments_in_the_query),
         TEST(test_only_existing_hooks_and_frontends_are_skipped),

@@ -7,11 +7,33 @@
 
 #include "base/address.h"
 #include "base/units.h"
+#include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 #include "controller/service/config/specification.h"
 
 /* --- Requests about a cluster */
+
+/* The member "warning" after a node was drained. */
+static json_t *warn_of_shortage(const struct exchange *exchange, const struct core *core)
+{
+    const struct settings *settings = &core->record.settings;
+    const uint32_t slot = record_find(&core->record, exchange->item);
+    const unsigned n_able = nodes_count_able(core);
+    if (slot == NO_NODE || !core->record.nodes[slot].drained || n_able >= settings->acks) {
+        return json_null();
+    }
+    return problem_encode(
+        PROBLEM(.code = REASON_NO_SPARE_STANDBY, .subject = exchange->item,
+                .message = PHRASE("without %s, %u of the %u required synchronous standbys are left",
+                                  exchange->item, n_able, settings->acks),
+                .detail =
+                    settings->on_shortage == ON_SHORTAGE_DEGRADE
+                        ? "After durability.degrade_after, commits wait for fewer standbys, or for none."
+                        : "It stays synchronous until another standby can take its place.",
+                .hint = PHRASE("To undo this, run \"pgregent node drain %s %s --undo\".", core->cluster,
+                               exchange->item)));
+}
 
 static void on_request_done(void *ctx, int code, struct problem answer)
 {
@@ -34,7 +56,10 @@ static void on_request_done(void *ctx, int code, struct problem answer)
     answer_json(exchange, 200,
                 json_pack("{s:o, s:o, s:o}", "message",
                           fields_encode_text(answer.message, strlen(answer.message) + 1), "recovery",
-                          recovery, "warning", api_show_warning(answer)));
+                          recovery, "warning",
+                          exchange->route->what == REQUEST_DRAIN && core != NULL
+                              ? warn_of_shortage(exchange, core)
+                              : api_show_warning(answer)));
 }
 
 /* false: answered that there is no such hook or event. */

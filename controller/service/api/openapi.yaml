@@ -682,7 +682,7 @@ components:
         warning:
           type: object
           nullable: true
-          description: The warning with which the message ends, if it has one.
+          description: A side effect of the accepted request.
           required: [reason_code, subject, message, detail, hint]
           properties:
             reason_code: {type: string}
