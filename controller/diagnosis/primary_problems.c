@@ -177,8 +177,9 @@ void report_commits(struct report *report)
                     .message =
                         "after the forced failover, a former primary may still acknowledge commits that "
                         "will be lost",
-                    .hint = PHRASE("Shut down the former primary. \"pgregent history %s\" names it.",
-                                   report->cluster)));
+                    .hint = PHRASE(
+                        "Shut down the former primary. \"pgregent history %s\" names it. If it is gone for good, see docs/repair.md.",
+                        report->cluster)));
         list_as_warning(report);
     }
 }

@@ -207,7 +207,7 @@ def test_loss_of_two_hosts_with_the_primary(lab):
     db1, db2, db3 = site.machines
     switch_over(site, db2)
     client = site.client()
-    recover, force, remove, invite, join, refresh = repair("The majority is lost for good")
+    recover, force, remove, invite, join, refresh, readopt = repair("The majority is lost for good")
     db2.run("systemctl stop pgregentd")
     db3.power_off()
     client.wait_write()  # So db1 has every commit, though no controller can know that.
@@ -227,6 +227,8 @@ def test_loss_of_two_hosts_with_the_primary(lab):
     assert "can fail over now: yes" in output
     db1.run(refresh)
     assert "10.0.0.15" in db1.path("/etc/pgregent/cli.yaml").read_text()
+    assert "former primary" in db1.run("pgregent status")
+    db1.run(readopt)
 
     switch_over(site, site.machines[1])
     client.wait_write(site.machines[1].address)
