@@ -30,8 +30,9 @@ __attribute__((format(printf, 3, 4))) static void add(json_t *problems, struct i
     problem_list_add(problems, impact.is_notice ? REPORT_NOTICE : REPORT_WARNING, impact.node,
                      PROBLEM(impact.code, impact.subject != NULL ? impact.subject : impact.node, message,
                              impact.detail, impact.hint));
-    (void)json_object_set_new(json_array_get(problems, json_array_size(problems) - 1), "kind",
-                              json_string(impact.kind));
+    json_t *added = json_array_get(problems, json_array_size(problems) - 1);
+    (void)json_object_set_new(added, "kind", json_string(impact.kind));
+    (void)json_object_del(added, "cause"); /* A forecast is not grouped. */
 }
 
 /* --- Sessions */
