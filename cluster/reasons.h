@@ -75,21 +75,21 @@
 /* --- What the reconcilers and the readiness report, and controller/diagnosis/causes.c groups. */
 
 /* The subject is a node. */
-#define REASON_AGENT_UNREACHABLE "agent_unreachable"
-#define REASON_SERVER_STOPPED "server_stopped"
-#define REASON_SERVER_DOES_NOT_START "server_does_not_start"
-#define REASON_SERVER_KEEPS_CRASHING "server_keeps_crashing"
-#define REASON_DISK_FULL "disk_full"
-#define REASON_DATA_MISSING "data_missing"
-#define REASON_POOLER_DOWN "pooler_down"
-#define REASON_POOLER_CLOSED "pooler_closed"
-#define REASON_STANDBY_IMPAIRED      "standby_impaired"
-#define REASON_SETTINGS_DAMAGED      "settings_damaged"
-#define REASON_LOGIN_REFUSED         "login_refused"
+#define REASON_AGENT_UNREACHABLE       "agent_unreachable"
+#define REASON_SERVER_STOPPED          "server_stopped"
+#define REASON_SERVER_DOES_NOT_START   "server_does_not_start"
+#define REASON_SERVER_KEEPS_CRASHING   "server_keeps_crashing"
+#define REASON_DISK_FULL               "disk_full"
+#define REASON_DATA_MISSING            "data_missing"
+#define REASON_POOLER_DOWN             "pooler_down"
+#define REASON_POOLER_CLOSED           "pooler_closed"
+#define REASON_STANDBY_IMPAIRED        "standby_impaired"
+#define REASON_SETTINGS_DAMAGED        "settings_damaged"
+#define REASON_LOGIN_REFUSED           "login_refused"
 #define REASON_REPLICATION_LOGIN_FAILS "replication_login_fails"
-#define REASON_REPLAY_LAGS "replay_lags"
-#define REASON_SLOT_COPY_FAILED "slot_copy_failed"
-#define REASON_QUORUM_BESIDE_PRIMARY "quorum_beside_primary"
+#define REASON_REPLAY_LAGS             "replay_lags"
+#define REASON_SLOT_COPY_FAILED        "slot_copy_failed"
+#define REASON_QUORUM_BESIDE_PRIMARY   "quorum_beside_primary"
 /* A controller. The problem's node is the one that it cannot manage. */
 #define REASON_CANNOT_MANAGE "controller_cannot_manage"
 /* A frontend. */
@@ -101,8 +101,8 @@
 /* A slot. The problem's node is the standby that lacks it. */
 #define REASON_SLOT_LEFT_BEHIND "slot_left_behind"
 /* No subject. */
-#define REASON_NO_QUORUM "no_quorum"
-#define REASON_NO_LEADER "no_leader"
+#define REASON_NO_QUORUM        "no_quorum"
+#define REASON_NO_LEADER        "no_leader"
 #define REASON_NO_SPARE_STANDBY "no_spare_standby"
 
 #endif

@@ -436,7 +436,7 @@ static void test_blocked_by_stopped_standby(void **state)
 }
 
 #define INSTALLED(name) cmocka_unit_test_setup_teardown(name, set_up_installation, world_close)
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, world_close)
+#define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up, world_close)
 
 int main(void)
 {
