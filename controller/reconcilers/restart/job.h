@@ -10,12 +10,12 @@ enum job_state { JOB_IDLE, JOB_RUNNING, JOB_DONE };
 
 struct job {
     enum job_state state;
-    struct action *action;                 /* Of job_run(), while it runs. */
-    int code;                              /* enum error_code */
-    struct kept_problem problem;           /* Why it failed. */
-    char agentless[NAME_SIZE]; /* From run_preflight_restart(): a node whose agent does not answer. */
-    uint64_t patience_ms;                  /* For run_await_readers(). */
-    nodeset nodes;                         /* For run_survey_restart(), */
+    struct action *action;       /* Of job_run(), while it runs. */
+    int code;                    /* enum error_code */
+    struct kept_problem problem; /* Why it failed. */
+    char agentless[NAME_SIZE];   /* From run_preflight_restart(): a node whose agent does not answer. */
+    uint64_t patience_ms;        /* For run_await_readers(). */
+    nodeset nodes;               /* For run_survey_restart(), */
     struct restart_facts facts[NODES_MAX]; /* and its result. */
 };
 
