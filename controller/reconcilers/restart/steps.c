@@ -25,7 +25,7 @@ enum {
 const struct problem cannot_stop_servers = {
     .code = "hook_missing",
     .message = "pgregent cannot stop and start the servers",
-    .hint = "Set up pgregent-agent, or a hook such as ssh-node for the events demote and start."};
+    .hint = "Set up pgregent-agent, or a hook for the events demote and start."};
 
 /* --- All nodes */
 
