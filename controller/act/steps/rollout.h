@@ -8,7 +8,7 @@
 
 struct executor;
 
-/* @code is an enum error_code. @text tells an operator why it failed, and is borrowed for the call. */
+/* @code is an enum error_code. @answer tells an operator why it failed, and is borrowed for the call. */
 typedef void (*rollout_cb)(void *data, int code, struct problem answer);
 
 /* Tries @spec on one standby at a time, and changes the standbys if all of them stream with it. Only the leader
