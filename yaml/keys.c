@@ -343,6 +343,9 @@ static int read_key(struct reader *reader, const struct key *key, const yaml_nod
                     const yaml_node_t *map, void *object)
 {
     void *member = (char *)object + key->offset;
+    if (key->shape == KEY_TREE) {
+        return ERR_OK;
+    }
     if (key->shape == KEY_SINGLE) {
         return read_single(reader, key, node, map, member);
     }

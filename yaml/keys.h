@@ -20,6 +20,7 @@ enum key_shape {
     KEY_LIST,   /* An array; each element is a mapping of .keys, or a value of .type where there are none. */
     KEY_SET,    /* A list of .type.words; a bit for each in a uint32_t. */
     KEY_PAIRS,  /* A mapping of names that are free to text; an array of "name=text". */
+    KEY_TREE,   /* Anything. It has no member, and is left to tree_read(). */
 };
 
 struct key {

@@ -62,6 +62,9 @@ static const void *element_at(const struct key *key, const void *object, unsigne
 static bool is_empty(const struct key *key, const void *object)
 {
     char text[VALUE_TEXT_SIZE];
+    if (key->shape == KEY_TREE) {
+        return true;
+    }
     if (key->shape == KEY_LIST) {
         return count_elements(key, object) == 0;
     }
@@ -254,7 +257,7 @@ static void compare_maps(const struct comparison *c, const char *path)
             struct comparison inner = *c;
             inner.keys = key->keys;
             compare_maps(&inner, inner_path);
-        } else if (strcmp(format_for_comparison(key, c->before, before),
+        } else if (key->shape != KEY_TREE && strcmp(format_for_comparison(key, c->before, before),
                           format_for_comparison(key, c->after, after)) != 0) {
             c->report(c->data, inner_path, before, after, key->implied);
         }
