@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/file.h"
 #include "base/memory.h"
 #include "cluster/spec.h"
 
@@ -31,7 +32,7 @@ static const struct reserved {
      "Use the section replication of the specification."},
     {"primary_slot_name", NULL, "pgregent sets it on each standby.", NULL},
     {"synchronous_standby_names", NULL, "pgregent chooses the synchronous standbys.",
-     "Use the section synchronous of the specification."},
+     "Use the section durability of the specification."},
     {"synchronized_standby_slots", NULL, "pgregent sets it on the primary.", NULL},
     {"default_transaction_read_only", NULL, "pgregent sets it on a former primary.",
      "Set it for a role or a database."},
@@ -149,6 +150,14 @@ static bool is_identifier(const char *text, size_t length)
     return length > 0 && strchr(LETTERS, *text) != NULL && strspn(text, LETTERS DIGITS) == length;
 }
 
+char *declaration_fold_name(char *name)
+{
+    for (char *c = name; *c != '\0'; c++) {
+        *c = isascii(*c) ? (char)tolower(*c) : *c;
+    }
+    return name;
+}
+
 /* A configuration file takes one dot at most. */
 static bool is_parameter_name(const char *name)
 {
@@ -162,6 +171,9 @@ static int check_line(const char *subject, const char *what, const char *text, s
     if (strlen(text) > DECLARATION_VALUE_MAX) {
         return refuse_invalid(err, subject, PHRASE("%s is longer than %d bytes", what, DECLARATION_VALUE_MAX),
                               NULL);
+    }
+    if (strstr(text, FILE_BAD_BYTE) != NULL) {
+        return refuse_invalid(err, subject, PHRASE("%s is not valid UTF-8", what), NULL);
     }
     for (const unsigned char *c = (const unsigned char *)text; *c != '\0'; c++) {
         if ((*c < ' ' && *c != '\t') || *c == 0x7f) {
@@ -285,6 +297,11 @@ static json_t *iterable(const json_t *json)
         .plain;
 }
 
+static bool is_absent(const json_t *json)
+{
+    return json == NULL || json_is_null(json);
+}
+
 static bool is_text(const json_t *json)
 {
     return json_is_string(json) && strlen(json_string_value(json)) == json_string_length(json);
@@ -298,31 +315,51 @@ static void put_unless_empty(json_t *object, const char *key, json_t *value)
     json_decref(value);
 }
 
-static int read_parameter(const char *key, const json_t *value, bool is_for_node, json_t *parameters,
+/* A list stands for its items, separated by commas. NULL: it is neither text nor a list of texts. */
+static json_t *read_value(const json_t *value)
+{
+    if (!json_is_array(value)) {
+        return is_text(value) ? json_deep_copy(value) : NULL;
+    }
+    json_t *joined = json_string("");
+    for (size_t i = 0; i < json_array_size(value) && json_string_length(joined) <= DECLARATION_VALUE_MAX;
+         i++) {
+        const json_t *item = json_array_get(value, i);
+        json_t *longer = !is_text(item) ? NULL
+                                        : json_sprintf("%s%s%s", json_string_value(joined),
+                                                       i == 0 ? "" : ", ", json_string_value(item));
+        json_decref(joined);
+        joined = longer;
+        if (joined == NULL) {
+            break;
+        }
+    }
+    return joined;
+}
+
+static int read_parameter(const char *key, const json_t *given, bool is_for_node, json_t *parameters,
                           struct error *err)
 {
-    char *name = PHRASE("%s", key);
-    for (char *c = name; *c != '\0'; c++) {
-        *c = isascii(*c) ? (char)tolower(*c) : *c;
-    }
-    int rv =
-        declaration_check_parameter(name, is_text(value) ? json_string_value(value) : "", is_for_node, err);
-    if (!is_text(value) && rv != ERR_INVALID) {
-        return refuse_invalid(err, name, PHRASE("the value of %s is not a string", name), NULL);
-    }
+    char *name = declaration_fold_name(PHRASE("%s", key));
+    json_t *value = read_value(given);
+    int rv = value == NULL && is_parameter_name(name)
+                 ? refuse_invalid(err, name, PHRASE("the value of %s is missing or is not text", name),
+                                  "An empty value is written as ''.")
+                 : declaration_check_parameter(name, json_string_value(value), is_for_node, err);
     if (rv == ERR_OK && json_object_get(parameters, name) != NULL) {
-        return refuse_invalid(err, name, PHRASE("parameter %s is declared twice", name),
-                              "Names are not case-sensitive.");
+        rv = refuse_invalid(err, name, PHRASE("parameter %s is declared twice", name),
+                            "Names are not case-sensitive.");
     }
     if (rv == ERR_OK) {
-        (void)json_object_set_new(parameters, name, json_deep_copy(value));
+        (void)json_object_set(parameters, name, value);
     }
+    json_decref(value);
     return rv;
 }
 
 static int read_parameters(const json_t *json, bool is_for_node, json_t *scope, struct error *err)
 {
-    if (!json_is_object(json)) {
+    if (!is_absent(json) && !json_is_object(json)) {
         return refuse_invalid(err, NULL, "\"parameters\" is not a mapping of names to values", NULL);
     }
     json_t *parameters = json_object(), *value;
@@ -349,7 +386,7 @@ static json_t *trim(const char *text)
 static int read_rules(const json_t *json, const char *section, json_t *scope, struct error *err)
 {
     json_t *rules = json_array();
-    bool is_list = json_is_array(json);
+    bool is_list = is_absent(json) || json_is_array(json);
     int rv = ERR_OK;
     for (size_t i = 0; rv == ERR_OK && is_list && i < json_array_size(json); i++) {
         is_list = is_text(json_array_get(json, i));
@@ -359,13 +396,17 @@ static int read_rules(const json_t *json, const char *section, json_t *scope, st
         }
     }
     put_unless_empty(scope, section, rules);
-    return is_list ? rv : refuse_invalid(err, NULL, PHRASE("\"%s\" is not a list of lines", section), NULL);
+    return is_list
+               ? rv
+               : refuse_invalid(
+                     err, NULL, PHRASE("\"%s\" is not a list of lines", section),
+                     "In YAML, begin each line with \"- \", and quote one that has a colon before a space.");
 }
 
 /* Leaves out the cluster's member "nodes". */
 static int read_scope(const json_t *json, bool is_for_node, json_t *scope, struct error *err)
 {
-    if (json != NULL && !json_is_object(json)) {
+    if (!is_absent(json) && !json_is_object(json)) {
         return refuse_invalid(err, NULL, "the declared settings are not a mapping", NULL);
     }
     const char *key;
@@ -419,7 +460,7 @@ static int check_size(const json_t *declaration, size_t parameters_max, struct e
 
 static int read_nodes(const json_t *json, json_t *declaration, struct error *err)
 {
-    if (json != NULL && (!json_is_object(json) || json_object_size(json) > NODES_MAX)) {
+    if (!is_absent(json) && (!json_is_object(json) || json_object_size(json) > NODES_MAX)) {
         return refuse_invalid(err, NULL, PHRASE("\"nodes\" is not a mapping of up to %d nodes", NODES_MAX),
                               NULL);
     }

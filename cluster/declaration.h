@@ -34,6 +34,9 @@ int declaration_check_parameter(const char *name, const char *value, bool is_for
 /* @section is "hba" or "ident". */
 int declaration_check_rule(const char *section, const char *rule, struct error *err);
 
+/* Turns a parameter's name into lower case, in place. */
+char *declaration_fold_name(char *name);
+
 /* Whether a parameter's value, or a rule (@name NULL), looks as if it held a password or a key. */
 bool declaration_is_secret(const char *name, const char *value);
 
