@@ -6,7 +6,8 @@
 static const char controller_grants[] =
     "GRANT pg_monitor, pg_signal_backend, pg_checkpoint TO " CONTROLLER_ROLE ";"
     "GRANT EXECUTE ON FUNCTION pg_promote(boolean, integer), pg_reload_conf(), pg_wal_replay_resume(),"
-    " pg_show_all_file_settings(), pg_hba_file_rules(), pg_switch_wal() TO " CONTROLLER_ROLE ";"
+    " pg_show_all_file_settings(), pg_hba_file_rules(), pg_ident_file_mappings(), pg_switch_wal()"
+    " TO " CONTROLLER_ROLE ";"
     "GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO " CONTROLLER_ROLE ";"
     "GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_name,"
     " synchronous_standby_names, wal_receiver_timeout, wal_receiver_status_interval,"

@@ -68,7 +68,7 @@ GRANT pg_monitor, pg_signal_backend, pg_checkpoint TO pgregent;
 GRANT EXECUTE ON FUNCTION pg_promote(boolean, integer), pg_reload_conf(), pg_wal_replay_pause(), pg_wal_replay_resume(),
     pg_show_all_file_settings(), pg_switch_wal() TO pgregent;
 GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO pgregent;
-GRANT EXECUTE ON FUNCTION pg_hba_file_rules() TO pgregent;
+GRANT EXECUTE ON FUNCTION pg_hba_file_rules(), pg_ident_file_mappings() TO pgregent;
 GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_name, synchronous_standby_names,
     wal_receiver_timeout, wal_receiver_status_interval, wal_retrieve_retry_interval, recovery_min_apply_delay,
     max_standby_streaming_delay, default_transaction_read_only, session_preload_libraries TO pgregent;
