@@ -32,6 +32,7 @@ TARGETS = {
     "apply": "apply_rule accept_loss settle apply_closed apply_chased apply_hooks apply_to_node",
     "cli": "show_changes show_findings show_nodes show_recovery show_events state_price warn_of_hooks warn_of_strays",
     "config": "check_hook read_pairs",
+    "drift": "add_address normalize_number",
     "format1": "why_apart free_numbers record_convert forget_freezes",
     "group": "group_encode",
     "hello": "on_frame on_answer check_dialler",

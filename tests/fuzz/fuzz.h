@@ -30,6 +30,7 @@ void fuzz_words(const uint8_t *bytes,
 void fuzz_conninfo(const uint8_t *bytes, size_t length); /* A node's primary_conninfo. */
 void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent reads. */
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */
+void fuzz_drift(const uint8_t *bytes, size_t length);    /* Access rules, or a value of a parameter. */
 void fuzz_timestamp(const uint8_t *bytes, size_t length); /* The time of a scheduled switchover. */
 void fuzz_probe(const uint8_t *bytes,
                 size_t length); /* What a server answers to a probe, as COPY writes it. */

@@ -31,6 +31,7 @@ static const struct target {
     {"conninfo", fuzz_conninfo, NULL},
     {"agent", fuzz_agent, NULL},
     {"setup", fuzz_setup, NULL},
+    {"drift", fuzz_drift, NULL},
     {"timestamp", fuzz_timestamp, NULL},
     {"probe", fuzz_probe, NULL},
     {"peers", fuzz_peers, &fuzz_peers_schema},

@@ -20,6 +20,7 @@ LAYERS = [
     "controller/service/api controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness",
+    "controller/reconcilers/drift",
     "controller/service/daemon",
 ]
 # These use the product, and the product does not use them.

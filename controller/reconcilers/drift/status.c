@@ -1,0 +1,153 @@
+#include "controller/reconcilers/drift/status.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json_stream.h"
+#include "base/names.h"
+#include "base/problem_json.h"
+
+enum { NAMES_SHOWN = 30, RULES_SHOWN = 3, LINE_SIZE = 2048 };
+
+/* What the differences of one problem are about, each once. */
+struct summary {
+    struct names nodes, names, rules;
+};
+
+static void add_once(struct names *names, const char *name)
+{
+    if (*name != '\0' && !names_have(names, name)) {
+        names_add(names, name);
+    }
+}
+
+static bool is_reported(const json_t *difference)
+{
+    return !json_is_true(json_object_get(difference, "checked"));
+}
+
+static struct summary summarize(const json_t *drift, const char *candidate, bool wants_overridden)
+{
+    const json_t *differences = json_object_get(drift, "differences");
+    struct summary summary = {0};
+    for (size_t i = 0; i < json_array_size(differences); i++) {
+        const json_t *it = json_array_get(differences, i);
+        if (is_reported(it) && (strcmp(json_text_at(it, "kind"), "overridden") == 0) == wants_overridden &&
+            (candidate == NULL || strcmp(json_text_at(it, "node"), candidate) == 0)) {
+            add_once(&summary.nodes, json_text_at(it, "node"));
+            add_once(&summary.names, json_text_at(it, "name"));
+            add_once(&summary.rules, json_text_at(it, "rule"));
+        }
+    }
+    return summary;
+}
+
+static void release_summary(struct summary *summary)
+{
+    names_release(&summary->nodes);
+    names_release(&summary->names);
+    names_release(&summary->rules);
+}
+
+/* "a, b and c", or "a, b and 7 more" */
+static const char *join(const struct names *names, size_t most, const char *quote, char ret_text[LINE_SIZE])
+{
+    *ret_text = '\0';
+    for (size_t i = 0, used = 0; i < names->n && i <= most; i++, used = strlen(ret_text)) {
+        const char *separator = i == 0 ? "" : i + 1 == names->n || i == most ? " and " : ", ";
+        (void)text_format(ret_text + used, LINE_SIZE - used, "%s%s", separator,
+                          i == most ? PHRASE("%zu more", names->n - most)
+                                    : PHRASE("%s%s%s", quote, names->list[i], quote));
+    }
+    return ret_text;
+}
+#define JOIN(names, most, quote) join((names), (most), (quote), (char[LINE_SIZE]){0})
+
+static void add_drift(const struct summary *it, const char *primary, const char *cluster,
+                      const char *candidate, json_t *problems)
+{
+    const char *node = it->nodes.n == 1 ? it->nodes.list[0] : NULL;
+    problem_list_add(
+        problems, REPORT_WARNING, node,
+        PROBLEM(.code = "config_drift", .subject = node,
+                .message = TEXT("%s differ%s from primary %s in %s", JOIN(&it->nodes, NAMES_SHOWN, ""),
+                                node != NULL ? "s" : "", primary, JOIN(&it->names, NAMES_SHOWN, "")),
+                .detail = TEXT("%s would change that for the clients.%s%s%s",
+                               candidate != NULL ? "The switchover" : "A failover or switchover",
+                               it->rules.n == 0 ? "" : " Rules that differ: ",
+                               JOIN(&it->rules, RULES_SHOWN, "\""), it->rules.n == 0 ? "" : "."),
+                .hint = PHRASE(
+                    "Run \"pgregent config diff %s\" to see the values, and \"pgregent config adopt %s\" "
+                    "to give all nodes the primary's.",
+                    cluster, cluster)));
+}
+
+static void add_overridden(const struct summary *it, const char *cluster, json_t *problems)
+{
+    const char *node = it->nodes.n == 1 ? it->nodes.list[0] : NULL;
+    problem_list_add(
+        problems, REPORT_WARNING, node,
+        PROBLEM(.code = "declared_value_overridden", .subject = node,
+                .message = TEXT("%s %s not have the declared %s", JOIN(&it->nodes, NAMES_SHOWN, ""),
+                                node != NULL ? "does" : "do", JOIN(&it->names, NAMES_SHOWN, "")),
+                .detail =
+                    "ALTER SYSTEM, the command line and later lines of postgresql.conf override a declared value.",
+                .hint = PHRASE(
+                    "Run \"pgregent config diff %s\" to see where the other value is set, and remove it.",
+                    cluster)));
+}
+
+void drift_list_problems(const json_t *drift, const char *cluster, const char *candidate, json_t *problems)
+{
+    struct summary differing = summarize(drift, candidate, false),
+                   overridden = summarize(drift, candidate, true);
+    if (differing.names.n > 0) {
+        add_drift(&differing, json_text_at(drift, "primary"), cluster, candidate, problems);
+    }
+    if (overridden.names.n > 0) {
+        add_overridden(&overridden, cluster, problems);
+    }
+    release_summary(&differing);
+    release_summary(&overridden);
+}
+
+static void report_count(const json_t *drift, const char *node, struct reconciler_report *report)
+{
+    const json_t *differences = json_object_get(drift, "differences");
+    unsigned n = 0;
+    for (size_t i = 0; i < json_array_size(differences); i++) {
+        const json_t *it = json_array_get(differences, i);
+        n += is_reported(it) && strcmp(json_text_at(it, "node"), node) == 0;
+    }
+    report_gauge(
+        report, "pgregent_config_drift",
+        "Parameters and rules in which the node differs from the primary or from the declared settings.",
+        json_pack("{s:s}", "node", node), n);
+}
+
+void drift_report(const json_t *drift, const char *cluster, struct reconciler_report *report)
+{
+    const json_t *compared = json_object_get(drift, "compared"),
+                 *differences = json_object_get(drift, "differences");
+    const size_t first = json_array_size(report->problems);
+    struct names nodes = {0};
+    drift_list_problems(drift, cluster, NULL, report->problems);
+    for (size_t i = first; i < json_array_size(report->problems); i++) {
+        report_finding(report, REPORT_WARNING, problem_decode(json_array_get(report->problems, i)));
+    }
+    for (size_t i = 0; i < json_array_size(compared); i++) {
+        add_once(&nodes, json_string_value(json_array_get(compared, i)));
+    }
+    if (nodes.n > 0 && json_array_size(differences) == 0) {
+        report_finding(report, REPORT_NOTICE,
+                       PROBLEM(.message = TEXT("no drift was found on %s", JOIN(&nodes, NAMES_SHOWN, ""))));
+    }
+    for (size_t i = 0; i < json_array_size(differences); i++) {
+        add_once(&nodes, json_text_at(json_array_get(differences, i), "node"));
+    }
+    for (size_t i = 0; i < nodes.n; i++) {
+        report_count(drift, nodes.list[i], report);
+    }
+    names_release(&nodes);
+}
