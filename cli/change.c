@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cli.h"
+#include "cli/config.h"
 
 /* Asks for a change. On success prints the answer as JSON, or else the given text. */
 __attribute__((format(printf, 3, 4))) static int change(struct cli *cli, const char *target,
@@ -57,27 +57,41 @@ static void show_changes(const json_t *changes)
     }
 }
 
-static void name_application(const struct cli *cli, const char *dry_run, char *ret_target, size_t size)
+static int name_application(const struct cli *cli, const char *dry_run, char *ret_target, size_t size)
 {
     (void)snprintf(ret_target, size, "/v1/apply");
     target_add(ret_target, size, "dry_run", dry_run);
     target_add(ret_target, size, "force", cli->options[OPTION_FORCE] == NULL ? NULL : "true");
     target_add(ret_target, size, "take_over", cli->options[OPTION_TAKE_OVER]);
+    return config_add_restart(cli, ret_target, size);
+}
+
+/* Follows the new version of the settings, if the apply has made one. */
+static int follow_settings(struct cli *cli, json_t *answer)
+{
+    json_t *settings = json_object_get(answer, "settings"), *outcome = NULL;
+    const int64_t version = number_of(settings, "version");
+    int exit_code =
+        version <= 0 ? EXIT_DONE : config_follow(cli, text_of(answer, "cluster"), version, &outcome);
+    (void)json_object_set_new(settings, "outcome", outcome);
+    return exit_code;
 }
 
 /* Shows what would change, then changes it. */
 static int apply(struct cli *cli, const char *specification)
 {
     json_t *answer;
-    char target[192];
-    name_application(cli, "true", target, sizeof target);
-    int exit_code = ask_about_specification(cli, &answer, specification, target);
+    char target[256];
+    int exit_code = name_application(cli, "true", target, sizeof target);
+    exit_code =
+        exit_code == EXIT_DONE ? ask_about_specification(cli, &answer, specification, target) : exit_code;
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     bool is_trial = cli->options[OPTION_DRY_RUN] != NULL;
     if (cli->output == OUTPUT_TEXT) {
         show_changes(json_object_get(answer, "changes"));
+        config_show_plan(json_object_get(answer, "settings"));
         show_findings(cli, answer);
     } else if (is_trial) {
         print_json(answer);
@@ -96,7 +110,7 @@ static int apply(struct cli *cli, const char *specification)
         exit_code = confirm(
             cli, "With --force, the specification is applied even if the cluster could never fail over.");
     }
-    name_application(cli, "false", target, sizeof target);
+    exit_code = exit_code == EXIT_DONE ? name_application(cli, "false", target, sizeof target) : exit_code;
     exit_code =
         exit_code == EXIT_DONE ? ask_about_specification(cli, &answer, specification, target) : exit_code;
     if (exit_code != EXIT_DONE) {
@@ -104,10 +118,16 @@ static int apply(struct cli *cli, const char *specification)
     }
     const char *cluster = text_of(answer, "cluster");
     bool is_change = json_array_size(json_object_get(answer, "changes")) > 0;
-    if (!print_answer(cli, answer)) {
+    if (cli->output == OUTPUT_TEXT) {
         say("applied to %s\n%s", cluster, is_change ? "pgregent has started to update the servers\n" : "");
     }
-    if (is_change) {
+    exit_code = follow_settings(cli, answer);
+    if (exit_code != EXIT_DONE) {
+        json_decref(answer);
+        return exit_code;
+    }
+    (void)print_answer(cli, answer);
+    if (is_change && !json_is_object(json_object_get(answer, "settings"))) {
         suggest_wait(cli, cluster);
     }
     if (cli->options[OPTION_WAIT] != NULL) {

@@ -60,6 +60,9 @@ enum exit_code {
     X(CANCEL, "cancel", "", "cancel the scheduled switchover")                                               \
     X(NODE, "node", "NODE", "only this node")                                                                \
     X(PENDING, "pending", "", "only the nodes with a setting that waits for a restart")                      \
+    X(RESTART, "restart", "", "restart the servers that need it, one at a time")                             \
+    X(HBA, "hba", "RULE", "a line of pg_hba.conf")                                                           \
+    X(IDENT, "ident", "RULE", "a line of pg_ident.conf")                                                     \
     X(FOLLOW, "follow", "", "print events as they happen, until interrupted")                                \
     X(PORT, "port", "PORT", "the port on 127.0.0.1; default: a free one")                                    \
     X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
@@ -69,7 +72,7 @@ enum option_id { OPTION_MAP(X) OPTION_NR };
 #undef X
 #define GLOBAL_OPTIONS (OPTION_VERSION + 1) /* The first ones are known to every command. */
 
-enum { ENDPOINTS_MAX = 9, ARGUMENTS_MAX = 4 };
+enum { ENDPOINTS_MAX = 9, ARGUMENTS_MAX = 130 };
 
 enum output { OUTPUT_TEXT, OUTPUT_JSON };
 
@@ -237,6 +240,8 @@ bool has_errors(const json_t *findings);
 
 /* --- schedule.c */
 
+/* The value of --at, which must lie after @now_ms. EXIT_DONE, or EXIT_USAGE after a message. */
+int read_time(const char *text, int64_t now_ms, int64_t *ret_ms);
 /* @target asks for the same switchover now. */
 int schedule_switchover(struct cli *cli, const char *target);
 /* --cancel. @command: "switchover" or "restart". */

@@ -50,6 +50,8 @@ int supply_cluster(const struct command *command, struct cli *cli);
 
 /* The commands of both tables, in the order of --help; NULL after the last. */
 const struct command *command_at(unsigned index);
+/* Lists the commands that begin with @word. false, without output: there are not several. */
+bool show_family(const char *word, FILE *out);
 /* @command NULL: the list of commands. */
 void show_help(const struct command *command);
 

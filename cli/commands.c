@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cli/command.h"
+#include "cli/config.h"
 
 static enum omission query_without_arguments(const struct cli *cli)
 {
@@ -42,6 +43,30 @@ static enum omission omission_in_node(const struct cli *cli)
 {
     return cli->n_arguments == 2 ? OMISSION_IN_CHANGE : OMISSION_NONE;
 }
+
+static enum omission omission_in_set(const struct cli *cli)
+{
+    return cli->n_arguments == 0 || strchr(cli->arguments[0], '=') != NULL ? OMISSION_IN_CHANGE
+                                                                           : OMISSION_NONE;
+}
+
+/* The name of a parameter looks like that of a cluster. */
+static enum omission omission_in_unset(const struct cli *cli)
+{
+    (void)cli;
+    return OMISSION_IN_CHANGE;
+}
+
+static enum omission omission_in_get(const struct cli *cli)
+{
+    (void)cli;
+    return OMISSION_IN_QUERY;
+}
+
+#define USE_RESTART_AT USE_AS(AT, "restart them at this time: 02:30, \"2027-01-31 02:30\" or +2h")
+#define CHANGE_OPTIONS                                                                                       \
+    USE_AS(DRY_RUN, "show what would change on each node, and whether that needs a restart"), USE(RESTART),  \
+        USE_RESTART_AT
 
 const struct command operation_commands[] = {
     {.name = "status",
@@ -115,6 +140,64 @@ const struct command operation_commands[] = {
          "max_connections falls. The primary is restarted in place, while the poolers hold its clients.\n"
          "The leader does the work: if you interrupt the command, run it again to follow the rest.\n"
          "Exits with 1 if a server does not come back. No further server is restarted then."},
+    {.name = "config set",
+     .arguments = "[CLUSTER] [NAME=VALUE...]",
+     .most = ARGUMENTS_MAX - 1,
+     .find_omission = omission_in_set,
+     .options = OPTIONS(USE_AS(HBA, "add this line of pg_hba.conf, above the other declared ones"),
+                        USE_AS(IDENT, "add this line of pg_ident.conf"), USE(NODE), CHANGE_OPTIONS),
+     .run = run_config_set,
+     .summary = "declare parameters or an access rule for all servers",
+     .more =
+         "Each server checks the change. Then one standby tries it, and the others follow. If a server fails or\n"
+         "refuses logins, all go back, and the command exits with 1. Write values as in postgresql.conf.\n"
+         "The leader does the work: if you interrupt the command, run it again to follow the rest.",
+     .takes_any_text = true},
+    {.name = "config unset",
+     .arguments = "[CLUSTER] [NAME...]",
+     .most = ARGUMENTS_MAX - 1,
+     .find_omission = omission_in_unset,
+     .options = OPTIONS(USE_AS(HBA, "remove this line of pg_hba.conf"),
+                        USE_AS(IDENT, "remove this line of pg_ident.conf"),
+                        USE_AS(NODE, "remove what was declared for this node"), CHANGE_OPTIONS),
+     .run = run_config_unset,
+     .summary = "remove declared parameters or an access rule",
+     .more = "Each server returns to what its own files say. Exits with 3 if something is not declared.",
+     .takes_any_text = true},
+    {.name = "config get",
+     .arguments = "[CLUSTER] [NAME...]",
+     .most = ARGUMENTS_MAX - 1,
+     .find_omission = omission_in_get,
+     .options = OPTIONS(USE_AS(NODE, "what this node gets, with its overrides")),
+     .run = run_config_get,
+     .summary = "print the declared settings",
+     .more = "With names, prints only their values, one on each line. Exits with 3 if one is not declared.",
+     .takes_any_text = true},
+    {.name = "config edit",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = change_without_arguments,
+     .options = OPTIONS(USE_AS(FILE, "take the settings from this file, or - for standard input (short: -f)"),
+                        CHANGE_OPTIONS),
+     .run = run_config_edit,
+     .summary = "change the declared settings in an editor",
+     .more =
+         "Runs $VISUAL or $EDITOR on what \"pgregent config get\" prints, and then continues like \"config set\".\n"
+         "What another operator has changed meanwhile is kept. With -f, the file replaces all that is declared."},
+    {.name = "config diff",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = query_without_arguments,
+     .options = OPTIONS(USE(NODE)),
+     .run = run_config_diff,
+     .summary = "show where the servers' settings differ"},
+    {.name = "config history",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = query_without_arguments,
+     .run = run_config_history,
+     .summary = "list the latest changes of the declared settings",
+     .more = "Shows who changed what and when, and why a change was rolled back."},
     {.name = "stop",
      .arguments = "[CLUSTER]",
      .most = 1,
@@ -207,12 +290,13 @@ const struct command operation_commands[] = {
      .more = "Prints the problems and a summary. Exits with 3 if there are errors; warnings do not count."},
     {.name = "apply",
      .arguments = "-f FILE",
-     .options =
-         OPTIONS(USE(FILE), USE(DRY_RUN), USE(FORCE), USE(TAKE_OVER), USE(VERBOSE), USE(WAIT), USE(YES)),
+     .options = OPTIONS(USE(FILE), USE(DRY_RUN), USE(FORCE), USE(TAKE_OVER), USE(RESTART), USE_RESTART_AT,
+                        USE(VERBOSE), USE(WAIT), USE(YES)),
      .run = run_apply,
      .summary = "apply a cluster specification",
      .more =
          "Shows the differences, then applies them. The first time, pgregent adopts the running cluster.\n"
+         "A change of the section postgresql is followed to its end, as by \"pgregent config set\".\n"
          "--force and --take-over ask for confirmation on a terminal."},
     {.name = "spec",
      .arguments = "[CLUSTER]",

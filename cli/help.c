@@ -61,6 +61,27 @@ static void show_overview(void)
         "  4  no answer from a leader; a change may have been made\n");
 }
 
+bool show_family(const char *word, FILE *out)
+{
+    const struct command *command;
+    const char *prefix = PHRASE("%s ", word);
+    unsigned n = 0;
+    for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
+        n += starts_with(command->name, prefix);
+    }
+    if (n < 2) {
+        return false;
+    }
+    (void)fprintf(out, "Usage: pgregent %s COMMAND [ARGUMENT...] [OPTION...]\n\nCommands:\n", word);
+    for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
+        if (starts_with(command->name, prefix)) {
+            (void)fprintf(out, "  %-19s  %s\n", command->name, command->summary);
+        }
+    }
+    (void)fprintf(out, "\nRun \"pgregent %s COMMAND --help\" for details.\n", word);
+    return true;
+}
+
 void show_help(const struct command *command)
 {
     if (command == NULL) {

@@ -187,6 +187,9 @@ int main(int argc, char **argv)
         const struct command *longer = command_at(i);
         size_t length = strlen(argv[optind]);
         if (strncmp(longer->name, argv[optind], length) == 0 && longer->name[length] == ' ') {
+            if (show_family(argv[optind], asks_help ? stdout : stderr)) {
+                return asks_help ? EXIT_DONE : EXIT_USAGE;
+            }
             if (!asks_help) {
                 return complain(EXIT_USAGE, "usage: pgregent %s %s", longer->name, longer->arguments);
             }

@@ -1,14 +1,15 @@
 curl = dependency('libcurl')
 
 # What reads the answers of a controller: tests/fuzz has these, too.
-cli_commands = files('answers.c', 'change.c', 'client.c', 'confirm.c', 'discarded.c', 'follow.c', 'history.c',
+cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_change.c', 'config_edit.c',
+  'config_follow.c', 'config_show.c', 'config_values.c', 'confirm.c', 'discarded.c', 'follow.c', 'history.c',
   'move.c', 'output.c', 'restart.c', 'schedule.c', 'show.c', 'shutdown.c', 'status.c', 'table.c', 'wait.c')
 
-cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c', 'setup/invite.c',
-  'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
+cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c',
+  'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
 
 pgregent = executable('pgregent', cli_commands, cli_setup, 'cluster_name.c', 'commands.c', 'help.c', 'main.c',
   'settings.c', 'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
-  dependencies: [curl, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
+  dependencies: [curl, declaration_dep, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
   include_directories: root, install: true)

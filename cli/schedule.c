@@ -26,7 +26,7 @@ int cancel_planned_work(struct cli *cli, const char *command)
     return EXIT_DONE;
 }
 
-static int read_time(const char *text, int64_t now_ms, int64_t *ret_ms)
+int read_time(const char *text, int64_t now_ms, int64_t *ret_ms)
 {
     enum timestamp_result result = timestamp_resolve(text, now_ms, ret_ms);
     if (result == TIMESTAMP_INVALID) {

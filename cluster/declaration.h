@@ -14,6 +14,8 @@
 
 #include "base/error.h"
 
+#define DECLARATION_KEY "postgresql"
+
 enum {
     DECLARATION_NAME_MAX = 127,       /* Bytes of a parameter's name, */
     DECLARATION_VALUE_MAX = 2000,     /* and of a value or a rule. */

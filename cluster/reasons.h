@@ -17,6 +17,7 @@
 
 #define REASON_REQUEST_RUNNING       "request_running" /* Another one. The same request may succeed in a moment. */
 #define REASON_SPECIFICATION_CHANGED "specification_changed"
+#define REASON_SETTINGS_CHANGED      "settings_changed"
 #define REASON_CHECK_FAILED          "check_failed"
 #define REASON_UNKNOWN_ARGUMENT      "unknown_argument"
 

@@ -1,0 +1,191 @@
+/* Follows a version of the settings from node to node. The leader does the work, so interrupting this stops nothing. */
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "cli/config.h"
+#include "cluster/reasons.h"
+
+enum {
+    POLL_MS = 200,
+    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
+    PATIENCE_MS = 3000,     /* After so long without progress, the user is told what is waited for. */
+    STALL_MAX_MS = 900000,  /* Longer than a server may take to restart. */
+};
+
+struct watch {
+    struct cli *cli;
+    const char *cluster;
+    int64_t version;
+    json_t *told; /* The nodes that have the version, as keys. */
+    char state[32], waits_for[PHRASE_SIZE], restarting[64];
+    uint64_t answered_ms, progress_ms;
+};
+
+static bool is_in(const json_t *entry, const char *state)
+{
+    return strcmp(text_of(entry, "state"), state) == 0;
+}
+
+static bool is_under_way(const json_t *entry)
+{
+    return is_in(entry, "trying") || is_in(entry, "restarting") || is_in(entry, "rolling_back");
+}
+
+/* Remembers @text. true: it is neither empty nor the last one. */
+static bool is_news(const char *text, char *last, size_t size)
+{
+    bool is_new = *text != '\0' && strncmp(text, last, size - 1) != 0;
+    if (is_new) {
+        (void)snprintf(last, size, "%s", text);
+    }
+    return is_new;
+}
+
+static void note_progress(struct watch *watch, const char *line)
+{
+    watch->progress_ms = clock_now_ms();
+    if (watch->cli->output == OUTPUT_TEXT) {
+        say("%s\n", line);
+        (void)fflush(stdout);
+    }
+}
+
+static void report_progress(struct watch *watch, const json_t *cluster)
+{
+    const json_t *entry = json_object_get(cluster, "settings"), *node;
+    size_t i;
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        const char *name = text_of(node, "name");
+        if (number_of(node, "settings_version") == watch->version &&
+            json_object_get(watch->told, name) == NULL) {
+            (void)json_object_set_new(watch->told, name, json_true());
+            note_progress(watch, PHRASE("%s has version %lld", name, (long long)watch->version));
+        }
+    }
+    const char *restarting = is_under_way(entry) ? text_of(json_object_get(cluster, "restart"), "node") : "";
+    if (is_news(restarting, watch->restarting, sizeof watch->restarting)) {
+        note_progress(watch, PHRASE("restarting %s", restarting));
+    }
+    if (is_news(text_of(entry, "state"), watch->state, sizeof watch->state) && is_in(entry, "rolling_back")) {
+        note_progress(watch, "rolling back");
+    }
+    if (watch->cli->output == OUTPUT_TEXT && is_under_way(entry) &&
+        clock_now_ms() - watch->progress_ms > PATIENCE_MS &&
+        is_news(text_of(entry, "waits_for"), watch->waits_for, sizeof watch->waits_for)) {
+        say("  waiting: %s\n", watch->waits_for);
+        (void)fflush(stdout);
+    }
+}
+
+static int conclude(const struct watch *watch, const json_t *entry)
+{
+    const char *cluster = watch->cluster, *node = text_of(entry, "node");
+    const char *what = PHRASE("version %lld of the settings", (long long)watch->version);
+    const char *restart_hint = PHRASE("Run \"pgregent restart %s --pending\".", cluster);
+    if (is_in(entry, "rolled_back")) {
+        return complain_of(EXIT_FAILED, PROBLEM(.code = "settings_rolled_back", .subject = node,
+                                                .message = PHRASE("%s failed%s%s, and was rolled back", what,
+                                                                  *node == '\0' ? "" : " on ", node),
+                                                .detail = text_of(entry, "reason")));
+    }
+    if (!is_in(entry, "applied") && !is_in(entry, "restart_pending") && !is_in(entry, "scheduled")) {
+        return complain_of(
+            EXIT_UNKNOWN,
+            PROBLEM(.code = "settings_superseded",
+                    .message = PHRASE("%s was replaced by a later one before it was applied", what),
+                    .hint = PHRASE("Run \"pgregent config history %s\".", cluster)));
+    }
+    if (is_in(entry, "restart_pending") && *text_of(entry, "reason") != '\0') {
+        return complain_of(EXIT_FAILED,
+                           PROBLEM(.code = "settings_not_restarted",
+                                   .message = PHRASE("the servers have %s, but were not all restarted", what),
+                                   .detail = text_of(entry, "reason"), .hint = restart_hint));
+    }
+    if (watch->cli->output != OUTPUT_TEXT) {
+        return EXIT_DONE;
+    }
+    if (is_in(entry, "applied")) {
+        say_in(stdout, COLOR_GREEN, "%s is in effect", what);
+        say("\n");
+    } else if (is_in(entry, "scheduled")) {
+        say("%s waits for the restart at %s\n", what, text_of(entry, "restart_at"));
+    } else {
+        say("%s waits for a restart\n", what);
+        say_hint(stdout, "%s", restart_hint);
+    }
+    return EXIT_DONE;
+}
+
+/* The cluster's status has only the newest version. NULL: no answer. Empty: it is no longer listed. */
+static json_t *find_in_history(const struct watch *watch)
+{
+    struct reply reply;
+    json_t *entry, *found = NULL;
+    size_t i;
+    client_call(watch->cli, PHRASE("/v1/clusters/%s/settings", watch->cluster), NULL, &reply);
+    json_array_foreach(json_object_get(reply.json, "history"), i, entry)
+    {
+        found = number_of(entry, "version") == watch->version ? entry : found;
+    }
+    found = found != NULL ? json_incref(found) : reply.exit_code == EXIT_DONE ? json_object() : NULL;
+    reply_release(&reply);
+    return found;
+}
+
+/* -1: it goes on. */
+static int judge(struct watch *watch, const json_t *cluster, json_t **ret_outcome)
+{
+    json_t *newest = json_object_get(cluster, "settings"), *entry = NULL;
+    const char *hint = PHRASE("Run \"pgregent status %s\".", watch->cluster);
+    if (*text_of(cluster, "leader") != '\0' && number_of(newest, "version") >= watch->version) {
+        entry = number_of(newest, "version") == watch->version ? json_incref(newest) : find_in_history(watch);
+    }
+    if (entry == NULL) {
+        return clock_now_ms() - watch->answered_ms <= SILENCE_MAX_MS
+                   ? -1
+                   : complain_of(EXIT_UNKNOWN,
+                                 PROBLEM(.code = REASON_NO_LEADER,
+                                         .message = "no leader answers; the next one continues the change",
+                                         .hint = hint));
+    }
+    watch->answered_ms = clock_now_ms();
+    if (entry == newest) {
+        report_progress(watch, cluster);
+    }
+    if (!is_under_way(entry)) {
+        *ret_outcome = entry;
+        return conclude(watch, entry);
+    }
+    int exit_code = -1;
+    if (clock_now_ms() - watch->progress_ms > STALL_MAX_MS) {
+        exit_code = complain_of(EXIT_UNKNOWN,
+                                PROBLEM(.code = "settings_stalled",
+                                        .message = "the change makes no progress; the leader keeps trying",
+                                        .detail = text_of(entry, "waits_for"), .hint = hint));
+    }
+    json_decref(entry);
+    return exit_code;
+}
+
+int config_follow(struct cli *cli, const char *cluster, int64_t version, json_t **ret_outcome)
+{
+    struct watch watch = {.cli = cli, .cluster = cluster, .version = version, .told = json_object()};
+    int exit_code = -1;
+    watch.answered_ms = watch.progress_ms = clock_now_ms();
+    *ret_outcome = NULL;
+    while (exit_code < 0) {
+        struct reply reply;
+        client_call(cli, PHRASE("/v1/clusters/%s", cluster), NULL, &reply);
+        exit_code = reply.exit_code == EXIT_DONE || reply.exit_code == EXIT_UNKNOWN
+                        ? judge(&watch, reply.json, ret_outcome)
+                        : tell_error(cli, &reply);
+        reply_release(&reply);
+        if (exit_code < 0) {
+            (void)usleep(POLL_MS * 1000);
+        }
+    }
+    json_decref(watch.told);
+    return exit_code;
+}
