@@ -78,3 +78,9 @@ const char *spec_remove(const char *spec, const char *list, const char *name)
     }
     return text_end(&text);
 }
+
+const char *spec_without_settings(const char *spec)
+{
+    const char *section = strstr(spec, "\npostgresql:");
+    return section == NULL ? spec : text_printf("%.*s", (int)(section + 1 - spec), spec);
+}

@@ -12,4 +12,7 @@ bool spec_has(const char *spec, const char *list, const char *name);
 const char *spec_add(const char *spec, const char *list, const char *name, const char *members);
 const char *spec_remove(const char *spec, const char *list, const char *name);
 
+/* Without the section "postgresql", which comes last. Applying that leaves the declared settings as they are. */
+const char *spec_without_settings(const char *spec);
+
 #endif

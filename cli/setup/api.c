@@ -165,7 +165,7 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
                         "the controllers run an older release, which cannot detect a concurrent change",
                     .hint = "Upgrade them, or edit the specification and run \"pgregent apply\"."));
     } else {
-        *ret_spec = edit(text_of(current, "specification"), change);
+        *ret_spec = edit(spec_without_settings(text_of(current, "specification")), change);
     }
     if (*ret_spec == NULL) {
         return ERR_OK;
