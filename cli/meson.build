@@ -5,7 +5,7 @@ cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_ch
   'config_follow.c', 'config_show.c', 'config_values.c', 'confirm.c', 'discarded.c', 'follow.c', 'history.c',
   'move.c', 'output.c', 'restart.c', 'schedule.c', 'show.c', 'shutdown.c', 'status.c', 'table.c', 'wait.c')
 
-cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c',
+cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c', 'setup/import.c',
   'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
 
 pgregent = executable('pgregent', cli_commands, cli_setup, 'cluster_name.c', 'commands.c', 'help.c', 'main.c',

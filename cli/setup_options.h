@@ -12,6 +12,7 @@
     X(NO_PGBOUNCER, "no-pgbouncer", "", "leave PgBouncer alone")                                             \
     X(PGBOUNCER_FOLLOWS, "pgbouncer-follows", "",                                                            \
       "let PgBouncer's entries for this server follow the primary")                                          \
+    X(NO_IMPORT, "no-import", "", "do not declare the settings of Patroni's dynamic configuration")          \
     X(SERVER_CERT, "server-cert", "FILE", "PostgreSQL's certificate, if the primary has one of your own")    \
     X(SERVER_KEY, "server-key", "FILE", "its key")                                                           \
     X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \

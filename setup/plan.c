@@ -55,6 +55,7 @@ int setup_load(struct setup *setup, struct error *err)
     (void)keep_json(setup->host.settings);
     setup->host.keeps_local_pools = json_is_true(json_object_get(state, "keeps_local_pools"));
     setup->host.former = json_object_get(state, "former");
+    setup->host.imported = json_object_get(state, "imported");
     if (failed != 0 || !json_is_object(setup->done) ||
         bundle_decode(json_object_get(state, "bundle"), &setup->bundle, NULL) != ERR_OK) {
         return error_report(err, ERR_REFUSED,
@@ -71,10 +72,10 @@ int setup_load(struct setup *setup, struct error *err)
 
 int setup_save(const struct setup *setup, struct error *err)
 {
-    json_t *state =
-        keep_json(json_pack("{s:o, s:b, s:O*, s:O, s:O}", "host", json_pack(LAYOUT, MEMBERS(setup->host.)),
-                            "keeps_local_pools", setup->host.keeps_local_pools, "former", setup->host.former,
-                            "done", setup->done, "bundle", bundle_encode(&setup->bundle)));
+    json_t *state = keep_json(json_pack(
+        "{s:o, s:b, s:O*, s:O*, s:O, s:O}", "host", json_pack(LAYOUT, MEMBERS(setup->host.)),
+        "keeps_local_pools", setup->host.keeps_local_pools, "former", setup->host.former, "imported",
+        setup->host.imported, "done", setup->done, "bundle", bundle_encode(&setup->bundle)));
     if (state == NULL) {
         return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
     }

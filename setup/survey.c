@@ -5,6 +5,7 @@
 
 #include "cluster/old_lookup.h"
 #include "cluster/reasons.h"
+#include "cluster/declaration.h"
 #include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/network.h"
@@ -12,6 +13,7 @@
 #include "setup/server_tls.h"
 #include "setup/takeover.h"
 #include "setup/tuning.h"
+#include "yaml/tree.h"
 
 enum { PASSWORD_BYTES = 24, VERSION_LEAST = 13 };
 
@@ -439,6 +441,11 @@ int survey_origin(struct setup *setup, struct error *err)
     bundle->origin_address = bundle->address;
     bundle->origin_port = (int)session_number(&session, "port");
     bundle->specification = first_specification(setup);
+    if (setup->host.defers_adoption && setup->host.imported != NULL) {
+        json_t *section = keep_json(json_pack("{s:O}", DECLARATION_KEY, setup->host.imported));
+        bundle->specification =
+            text_printf("%s%s", bundle->specification, (char *)keep_memory(tree_write(section)));
+    }
     credentials_reread(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &bundle->controller_password);
     credentials_reread(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &bundle->replication_password);
     const char *lookup_password = user_list_find(file_text(POOLER_USERS), LOOKUP_ROLE);

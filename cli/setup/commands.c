@@ -13,7 +13,7 @@ const struct command setup_commands[] = {
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(DATA_DIR), USE(SERVICE),
                         USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(PGBOUNCER_FOLLOWS),
-                        USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE(NO_IMPORT), USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_init,
      .summary = "set up the first host of a cluster, and print a token for the others",
      .more =

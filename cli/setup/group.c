@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "cli/setup/internal.h"
 #include "setup/pooler.h"
+#include "setup/spec_edit.h"
 
 enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
 
@@ -100,7 +101,8 @@ static int run_node_step(struct setup *setup, struct error *err)
         .node = setup->bundle.name,
         .members = node_members(setup),
         .frontend = frontend_members(setup),
-        .first = setup->host.is_founder ? first_specification(setup) : setup->bundle.specification,
+        .first = setup->host.is_founder ? first_specification(setup)
+                                        : spec_without_settings(setup->bundle.specification),
         .is_forced = true, /* The first node cannot fail over, and one more is never worse. */
         .is_patient = true};
     json_t *answer = NULL;

@@ -10,6 +10,7 @@
 #include "cli/setup/internal.h"
 #include "setup/exchange.h"
 #include "setup/network.h"
+#include "setup/patroni.h"
 
 enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
 
@@ -18,7 +19,7 @@ static const struct step *const steps[] = {
     &settings_step,      &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,
     &refit_step,         &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step,
     &agent_step,         &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,
-    &node_step,          &endpoints_step, &routes_step};
+    &node_step,          &endpoints_step, &routes_step,      &import_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 /* --- The command line */
@@ -111,6 +112,7 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     };
     bool differs = (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
                    (setup->wishes.pooler_follows && host->keeps_local_pools) ||
+                   (options[OPTION_NO_IMPORT] != NULL && host->imported != NULL) ||
                    (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
                    options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
@@ -160,7 +162,8 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
                     .hint = "Pass --network."));
     }
     setup->host.is_founder = setup->host.is_controller = true;
-    return survey_founder(setup, err);
+    rv = survey_founder(setup, err);
+    return rv == ERR_OK && cli->options[OPTION_NO_IMPORT] == NULL ? patroni_survey(setup, err) : rv;
 }
 
 static int fetch_bundle(const struct cli *cli, const struct token *token, const char **ret_text,
@@ -295,7 +298,8 @@ static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *er
     setup->host.is_controller = cli->options[OPTION_WITH_CONTROLLER] != NULL ||
                                 (cli->options[OPTION_NO_CONTROLLER] == NULL &&
                                  json_array_size(json_object_get(group, "controllers")) < GROUP_SIZE);
-    return survey_joiner(setup, stash(setup, "server-ca.crt"), err);
+    rv = survey_joiner(setup, stash(setup, "server-ca.crt"), err);
+    return rv == ERR_OK && cluster == NULL ? import_inherit(setup, err) : rv;
 }
 
 static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct error *err)

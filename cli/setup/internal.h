@@ -87,6 +87,12 @@ void survey_peers(struct setup *setup);
 /* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
 json_t *await_readiness(struct cli *cli, const struct setup *setup);
 
+/* --- import.c */
+
+extern const struct step import_step;
+/* For the standby that has the cluster adopted: sets host.imported from the bundle. */
+int import_inherit(struct setup *setup, struct error *err);
+
 /* --- invite.c */
 
 /* From --expires. EXIT_DONE, or EXIT_USAGE after a message. */

@@ -79,6 +79,10 @@ def test_migration_from_patroni_loses_no_commit(lab):
         writer.wait_write(db1.address)
         print(machine.run(join, typed=f"{TOKEN.search(output)[1]}\ny\n"))
     assert "can fail over now: yes" in db2.run(verify)
+    assert "Declare Patroni's settings" in output
+    wait_for(lambda: json.loads(db2.run("pgregent config history --json"))[0]["state"] == "applied",
+             "Patroni's settings are declared", every=0.5)
+    assert "host all app 10.0.0.0/8 md5" in json.loads(db2.run("pgregent config get --json"))["hba"]
     assert inodes == [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
     wait_for(lambda: db1.value("SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots")
              == "pgregent_db2 pgregent_db3", "Patroni's slots are gone", every=0.5)

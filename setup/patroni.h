@@ -1,0 +1,20 @@
+/* What `init` can declare of Patroni's dynamic configuration. The import must not change how the server behaves, so it
+ * takes only what the server's files say too: Patroni's local file, ALTER SYSTEM or `init` may have overridden the rest. */
+#ifndef SETUP_PATRONI_H
+#define SETUP_PATRONI_H
+
+#include "setup/setup.h"
+
+struct patroni_source {
+    const char *dynamic;     /* The text of patroni.dynamic.json, */
+    const char *hba, *ident; /* and of the server's files. */
+    json_t *settings;        /* The last value of each parameter in its files, as text. */
+};
+
+/* A declaration in normal form, kept as by keep_json(). Adds a text to the array @left_out for each omission. */
+json_t *patroni_select(const struct patroni_source *source, json_t *left_out);
+
+/* Sets host.imported, and warns of what is left out. It comes after the other decisions. */
+int patroni_survey(struct setup *setup, struct error *err);
+
+#endif
