@@ -14,18 +14,25 @@ static bool has_option(const struct pg_conninfo *dsn, const char *keyword, const
     return given != NULL && strcmp(given, value) == 0;
 }
 
-static bool use_probe_role(const struct executor_options *options, const struct settings *settings,
-                           struct pg_conninfo dsn, struct frontend_login *login)
+bool probe_role_find_passfile(const struct executor_options *options, const char *cluster, char *ret_path,
+                              size_t size)
 {
     const char *slash = strrchr(options->passfile, '/');
     if (slash == NULL) {
         return false;
     }
-    (void)snprintf(login->passfile, sizeof login->passfile, "%.*s/" PROBE_PASSFILE_FORMAT,
-                   (int)(slash - options->passfile), options->passfile, settings->cluster);
+    (void)snprintf(ret_path, size, "%.*s/" PROBE_PASSFILE_FORMAT, (int)(slash - options->passfile),
+                   options->passfile, cluster);
+    return access(ret_path, F_OK) == 0;
+}
+
+static bool use_probe_role(const struct executor_options *options, const struct settings *settings,
+                           struct pg_conninfo dsn, struct frontend_login *login)
+{
     /* PgBouncer has no channel binding. */
     bool refuses_clear = options->requires_binding && PQlibVersion() >= LIBPQ_WITH_REQUIRE_AUTH;
-    return access(login->passfile, F_OK) == 0 && pg_conninfo_set(&dsn, "user", PROBE_ROLE) &&
+    return probe_role_find_passfile(options, settings->cluster, login->passfile, sizeof login->passfile) &&
+           pg_conninfo_set(&dsn, "user", PROBE_ROLE) &&
            pg_conninfo_set(&dsn, "passfile", login->passfile) &&
            (!refuses_clear || pg_conninfo_set(&dsn, "require_auth", "!password,!md5")) &&
            pg_conninfo_format(&dsn, login->dsn, sizeof login->dsn);

@@ -15,6 +15,10 @@ struct frontend_login {
     bool is_from_init; /* The frontend is one that `init` or `join` has added. */
 };
 
+/* Where this controller has the password of the probe role. false: it has none. */
+bool probe_role_find_passfile(const struct executor_options *options, const char *cluster, char *ret_path,
+                              size_t size);
+
 /* With @may_use_probe_role, that role stands in if this controller has its passfile. The target borrows @ret_login. */
 struct pg_target frontend_login_choose(const struct executor_options *options,
                                        const struct settings *settings, const struct frontend_spec *frontend,

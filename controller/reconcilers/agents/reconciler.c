@@ -22,8 +22,9 @@ static void hang_up(struct contact *contact)
     }
     json_decref(contact->progress);
     json_decref(contact->discarded);
+    json_decref(contact->settings);
     contact->link = NULL;
-    contact->progress = contact->discarded = NULL;
+    contact->progress = contact->discarded = contact->settings = NULL;
     contact->is_asking = contact->has_answered = false;
 }
 
@@ -281,6 +282,13 @@ static bool bars_switchover(void *self, const struct core *core, uint32_t candid
 {
     (void)candidate;
     return watch_find_lockout(self, core, ret_why);
+}
+
+const json_t *agents_find_settings(const void *self, uint32_t node, uint64_t *ret_asked_ms)
+{
+    const struct contact *contact = &((const struct watch *)self)->contacts[node];
+    *ret_asked_ms = contact->settings_asked_ms;
+    return !contact->has_answered ? NULL : contact->settings == NULL ? json_null() : contact->settings;
 }
 
 const struct reconciler agents_reconciler = {.name = "agent",

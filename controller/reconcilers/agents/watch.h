@@ -68,6 +68,8 @@ struct contact {
     char version[32];
     char trouble[sizeof((struct error *)0)->message];
     json_t *progress;
+    json_t *settings;           /* As it has sent them, */
+    uint64_t settings_asked_ms; /* in answer to the request of that time. */
     json_t *discarded; /* Its reports, which it sends when they have changed. NULL: it has sent none. */
     struct news news;
     struct stop stop;

@@ -7,6 +7,14 @@
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
+#include "hooks/agent_call.h"
+
+void job_release(struct job *job)
+{
+    json_decref(job->arguments);
+    json_decref(job->result);
+    job->arguments = job->result = NULL;
+}
 
 void job_end(void *data, int code, struct problem answer)
 {
@@ -19,7 +27,13 @@ void job_end(void *data, int code, struct problem answer)
 
 static void conclude(struct action *action, int code)
 {
-    job_end(action->data, code, error_problem(&action->error));
+    struct job *job = action->data;
+    if (job->call != NULL) { /* Its callback frees it. */
+        job->call->data = NULL;
+        agent_call_cancel(job->call);
+        job->call = NULL;
+    }
+    job_end(job, code, error_problem(&action->error));
     executor_leave(action);
 }
 

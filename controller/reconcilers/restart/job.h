@@ -17,7 +17,13 @@ struct job {
     uint64_t patience_ms;        /* For run_await_readers(). */
     nodeset nodes;               /* For run_survey_restart(), */
     struct restart_facts facts[NODES_MAX]; /* and its result. */
+    bool needs_probe, has_probe;           /* For run_prove_logins(), */
+    char passfile[PATH_SIZE_MAX + 2 * NAME_SIZE];
+    json_t *arguments, *result; /* and for run_agent_configure(). Owned. */
+    struct agent_call *call;
 };
+
+void job_release(struct job *job);
 
 /* Gives an action of the leader what its hooks are told about the cluster. */
 void job_equip(struct action *action, const struct core *core);

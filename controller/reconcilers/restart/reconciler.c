@@ -73,6 +73,7 @@ static bool is_busy(const void *data)
 
 static void on_close(void *data)
 {
+    job_release(&((struct work *)data)->rolling.job);
     order_abandon(&((struct work *)data)->order,
                   PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
                           .hint = "Check the outcome with \"pgregent status\"."));

@@ -5,9 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/log.h"
 #include "controller/diagnosis/check/check.h"
+#include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/restart/steps.h"
 
 enum {
@@ -115,6 +118,71 @@ static bool is_primary_step(const struct turn *turn)
     return strcmp(turn->step->node, turn->restart->primary) == 0;
 }
 
+/* --- The trial of a node's files */
+
+/* Where the primary has to restart first, a standby still tries the files before it. */
+static uint32_t find_tried_node(const struct turn *turn)
+{
+    const struct restart *restart = turn->restart;
+    bool has_stand_in = restart->phase == RESTART_WAITING && is_primary_step(turn) && restart->n_done == 0 &&
+                        restart->n_steps > 1;
+    uint32_t node = has_stand_in ? record_find(&turn->core->record, restart->steps[1].node) : NO_NODE;
+    return node == NO_NODE ? turn->node : node;
+}
+
+static const json_t *find_agent_settings(const struct turn *turn, uint64_t *ret_asked_ms)
+{
+    return turn->host->agent_settings(turn->host->data, turn->core, turn->node, ret_asked_ms);
+}
+
+/* Stored first: a leader that found the old files back would go on with the next node. */
+static void condemn_files(const struct turn *turn)
+{
+    struct restart next = *turn->restart;
+    (void)text_format(next.failure, sizeof next.failure, "%.200s", turn->job->problem.message);
+    store(turn, &next, "");
+}
+
+static void tick_restoring(const struct turn *turn)
+{
+    const char *failure = turn->restart->failure;
+    const uint32_t node = find_tried_node(turn);
+    if (turn->has_result && turn->job->code == ERR_OK) {
+        fail(turn, "%s. Its last good files are back", failure);
+    } else if (!config_has_agents(turn->host->config, turn->core->cluster) ||
+               (turn->has_result && ++turn->rolling->failures >= START_ATTEMPTS) ||
+               (turn->has_result && turn->job->code == ERR_REFUSED)) {
+        fail(turn, "%s. Correct its files and reload it", failure);
+    } else if (turn->has_result) {
+        retry_after(turn, START_RETRY_MS);
+    } else {
+        configure_prepare(turn->job,
+                          json_pack("{s:s, s:o}", "action", "restore", "reason", json_printable(failure)));
+        job_run(turn->job, turn->host, turn->core, run_agent_configure, node, PATIENCE_MS, false);
+    }
+}
+
+/* Returns false unless the node runs with the files that it was restarted for. The restart has then ended or waits. */
+static bool has_kept_files(const struct turn *turn)
+{
+    uint64_t asked_ms;
+    const json_t *settings = find_agent_settings(turn, &asked_ms),
+                 *edits = json_object_get(settings, "edits");
+    const bool is_restored = strcmp(json_text_at(edits, "state"), "restored") == 0;
+    if (json_is_object(settings) && asked_ms < turn->rolling->returned_ms) {
+        wait_for(turn, PATIENCE_MS, "its agent has not said how the start went");
+        return false;
+    }
+    if (is_restored || configure_blames(settings, turn->rolling->guarded_version)) {
+        json_t *reason = json_printable(json_text_at(is_restored ? edits : settings, "reason"));
+        fail(turn, "%s has its last good files back: %s", turn->step->node,
+             reason == NULL ? "its PostgreSQL log has the cause" : json_string_value(reason));
+        json_decref(reason);
+        return false;
+    }
+    return true;
+}
+
 /* --- WAITING: for a fit cluster, and a last look at the files */
 
 /* Clients stay held until standbys follow the restarted primary, so the controllers must be able to manage them. */
@@ -151,39 +219,89 @@ static void begin_step(const struct turn *turn)
     store(turn, &next, notice);
 }
 
+enum { FIT, SURVEYED, TRIED, PREPARED, GUARDED }; /* The stages. */
+
+/* Taking a standby out of the synchronous set reloads the primary, whose files may have the same edit. So a standby
+ * reloads first. For the primary itself this only finds out whether the probe role gets in. */
+static void try_files(const struct turn *turn)
+{
+    const uint32_t node = find_tried_node(turn);
+    const bool is_standby = node != turn->core->record.primary;
+    turn->rolling->stage = TRIED;
+    turn->job->needs_probe = false;
+    job_run(turn->job, turn->host, turn->core, is_standby ? run_try_files : run_prove_logins, node,
+            SQL_TIMEOUT_MS, is_standby);
+}
+
+static void prepare(const struct turn *turn)
+{
+    turn->rolling->stage = PREPARED;
+    turn->job->needs_probe = turn->job->has_probe;
+    if (is_primary_step(turn)) {
+        turn->job->state = JOB_RUNNING;
+        executor_recheck(turn->host->executor, turn->core, NULL, on_rechecked, turn->job);
+    } else {
+        run(turn, run_prepare_standby, LONG_PATIENCE_MS, false, "it catches up and writes a restartpoint");
+    }
+}
+
+/* Lets the agent restore the files by itself, should the server not start with them. */
+static void guard(const struct turn *turn)
+{
+    uint64_t asked_ms;
+    const json_t *settings = find_agent_settings(turn, &asked_ms);
+    turn->rolling->guarded_version = (int64_t)json_count_at(settings, "version");
+    if (json_is_null(settings) || !config_has_agents(turn->host->config, turn->core->cluster)) {
+        begin_step(turn);
+        return;
+    }
+    turn->rolling->stage = GUARDED;
+    configure_prepare(turn->job, json_pack("{s:s}", "action", "guard"));
+    job_run(turn->job, turn->host, turn->core, run_agent_configure, turn->node, CONFIGURE_DEADLINE_MS, false);
+}
+
 static void tick_waiting(const struct turn *turn)
 {
-    enum { FIT, SURVEYED, PREPARED };
     struct rolling *rolling = turn->rolling;
     const struct plan_input input = {.record = &turn->core->record, .facts = turn->job->facts};
     struct kept_problem why;
+    const bool was_refused = turn->has_result && rolling->stage == TRIED && logins_were_refused(turn->job);
+    if (was_refused && find_tried_node(turn) != turn->core->record.primary) {
+        condemn_files(turn);
+        return;
+    }
     if (end_if_interrupted(turn)) {
         return;
     }
     if (!fitness_of_cluster(turn->core, 0, &why)) {
-        rolling->since_ms = rolling->stage == PREPARED ? turn->core->now_ms : rolling->since_ms;
+        rolling->since_ms = rolling->stage >= PREPARED ? turn->core->now_ms : rolling->since_ms;
         rolling->stage = FIT;
         wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
     } else if (!turn->has_result) {
         rolling->stage = SURVEYED;
         turn->job->nodes = fitness_in_service(turn->core);
         run(turn, run_survey_restart, SQL_TIMEOUT_MS, false, "reading the configuration files");
-    } else if (turn->job->code != ERR_OK && rolling->stage == SURVEYED) {
+    } else if (was_refused) { /* The primary has not read the files yet, and they may be the cure. */
+        prepare(turn);
+    } else if (turn->job->code != ERR_OK && rolling->stage == GUARDED &&
+               ++rolling->failures < START_ATTEMPTS) {
+        rolling->since_ms = turn->core->now_ms;
+        retry_after(turn, START_RETRY_MS);
+    } else if (turn->job->code != ERR_OK && rolling->stage < PREPARED) {
         retry_after(turn, RETRY_MS);
         wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
     } else if (turn->job->code != ERR_OK) {
         fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     } else if (!plan_allows(&input, turn->step, &why)) {
         fail(turn, "%s", DESCRIBE(&why));
+    } else if (rolling->stage == SURVEYED) {
+        try_files(turn);
+    } else if (rolling->stage == TRIED) {
+        prepare(turn);
     } else if (rolling->stage == PREPARED) {
-        begin_step(turn);
-    } else if (is_primary_step(turn)) {
-        rolling->stage = PREPARED;
-        turn->job->state = JOB_RUNNING;
-        executor_recheck(turn->host->executor, turn->core, NULL, on_rechecked, turn->job);
+        guard(turn);
     } else {
-        rolling->stage = PREPARED;
-        run(turn, run_prepare_standby, LONG_PATIENCE_MS, false, "it catches up and writes a restartpoint");
+        begin_step(turn);
     }
 }
 
@@ -305,6 +423,8 @@ static void judge_postmaster(const struct turn *turn)
     const char *cause = is_primary_step(turn) ? turn->core->record.recovery.again : turn->rolling->error;
     if (turn->job->code == ERR_OK) {
         turn->rolling->stage = CATCHING_UP;
+    } else if (logins_were_refused(turn->job)) {
+        condemn_files(turn);
     } else if (turn->job->code != ERR_REFUSED) {
         retry_after(turn, RETRY_MS);
         wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
@@ -338,6 +458,7 @@ static void tick_returning(const struct turn *turn)
     const struct record *record = &core->record;
     if (is_primary_step(turn) && record_is_unsettled(record)) {
         turn->rolling->since_ms = core->now_ms; /* The core has its own deadlines. */
+        turn->rolling->returned_ms = uv_now(turn->host->loop);
         wait_for(turn, PATIENCE_MS, "it stops and starts");
     } else if (is_primary_step(turn) && record->primary != turn->node) {
         fail(turn, "%s did not come back, so %s is the primary now. The PostgreSQL log of %s has the cause",
@@ -346,6 +467,8 @@ static void tick_returning(const struct turn *turn)
         judge_postmaster(turn);
     } else if (turn->rolling->stage == UNVERIFIED) {
         run(turn, run_verify_restart, SQL_TIMEOUT_MS, false, "");
+    } else if (!has_kept_files(turn)) {
+        return;
     } else if (turn->restart->is_cancelled || find_interruption(record) != NULL) {
         complete_step(turn); /* The next step, if any, says why it ends. */
     } else {
@@ -389,6 +512,10 @@ static void tick_phase(const struct turn *turn)
         fail(turn, "%s was removed from the specification", turn->step->node);
         return;
     }
+    if (restart->phase != RESTART_NONE && restart->failure[0] != '\0') {
+        tick_restoring(turn);
+        return;
+    }
     switch (restart->phase) {
     case RESTART_WAITING: tick_waiting(turn); return;
     case RESTART_LEAVING: tick_leaving(turn); return;
@@ -405,7 +532,8 @@ static void tick_phase(const struct turn *turn)
 void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core)
 {
     const struct restart *restart = &core->record.restart;
-    bool is_preparing = restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING;
+    bool is_preparing = (restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING) &&
+                        restart->failure[0] == '\0';
     if (is_preparing && (restart->is_cancelled || find_interruption(&core->record) != NULL)) {
         job_cancel(&rolling->job); /* A new primary may need the standby that is leaving. */
     }
@@ -413,9 +541,14 @@ void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, c
         return;
     }
     if (rolling->term != core->term || rolling->version != restart->version) {
+        if (rolling->term != core->term) { /* Another leader may have gone on to the next node. */
+            rolling->guarded_version = 0;
+            rolling->job.needs_probe = false;
+        }
         rolling->term = core->term;
         rolling->version = restart->version;
         rolling->since_ms = core->now_ms;
+        rolling->returned_ms = uv_now(host->loop);
         rolling->retry_ms = rolling->stage = rolling->failures = 0;
         rolling->waits_for[0] = '\0';
         rolling->job.state = JOB_IDLE;

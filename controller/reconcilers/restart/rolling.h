@@ -5,7 +5,10 @@
  *     primary:  WAITING ────────────► STOPPING ────────────────► RETURNING
  *
  * Each phase is in the Raft log before its first action, so the next leader continues it. The primary is restarted by
- * the core, as a switchover that turns back: that holds and releases the clients, and suspends failure detection. */
+ * the core, as a switchover that turns back: that holds and releases the clients, and suspends failure detection.
+ *
+ * A node's files are on trial: it must admit new logins after a reload, and after its start. If it does not, the failure
+ * is stored while the phase stays, its agent is asked for the last good files, and the restart ends. */
 #ifndef RESTART_ROLLING_H
 #define RESTART_ROLLING_H
 
@@ -19,6 +22,8 @@ struct rolling {
     uint64_t retry_ms;      /* Nothing is done before. */
     unsigned stage;         /* Within the phase. */
     unsigned failures;
+    uint64_t returned_ms;      /* uv_now() by which the node's start was over. */
+    int64_t guarded_version;   /* Of the declared settings with which it stopped; 0: none, or unknown. */
     bool is_storing;           /* The job is a change of record.restart. */
     char waits_for[TEXT_SIZE]; /* For `status`. */
     char error[TEXT_SIZE];     /* Of stopping or starting the present node. */

@@ -13,6 +13,7 @@
 #include "controller/act/steps/hooks.h"
 #include "controller/act/steps/notes.h"
 #include "controller/reconcilers/restart/job.h"
+#include "controller/reconcilers/restart/logins.h"
 
 enum {
     SURVEY_TIMEOUT_MS = 10000,
@@ -21,6 +22,8 @@ enum {
     /* Poolers close their idle connections when they learn that a standby has left. Other clients stay. */
     ROUTING_GRACE_MS = 2000,
 };
+
+#define LOADED_US_SQL "(extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint"
 
 const struct problem cannot_stop_servers = {
     .code = "hook_missing",
@@ -151,6 +154,42 @@ void run_preflight_restart(struct action *action, int step)
 }
 
 /* --- Before a standby stops */
+
+/* Once this session has the signal, the postmaster has it too, and admits nobody before it has read the files. */
+void run_try_files(struct action *action, int step)
+{
+    enum { START, BEFORE, RELOAD, RELOADED, LOOK, SEEN, DONE };
+    struct job *job = action->data;
+    switch (step) {
+    case START: action_call(action, run_claim, BEFORE); return;
+    case BEFORE:
+        job->needs_probe = false;
+        action_rescue(action, RELOAD); /* The edit may be the cure. */
+        action_call(action, run_prove_logins, RELOAD);
+        return;
+    case RELOAD:
+        job->needs_probe = job->has_probe;
+        action_ask(action, action->server->session, RELOADED, "SELECT " LOADED_US_SQL ", pg_reload_conf()");
+        return;
+    case RELOADED:
+        action->since = strtoull(action_text(action, 0, 0), NULL, 10);
+        action_go(action, LOOK);
+        return;
+    case LOOK:
+        action_ask(action, action->server->session, SEEN, "SELECT " LOADED_US_SQL " <> %" PRIu64,
+                   action->since);
+        return;
+    case SEEN:
+        if (action_true(action, 0, 0)) {
+            (void)FAILPOINT("restart.reloaded");
+            action_call(action, run_prove_logins, DONE);
+        } else {
+            action_wait(action, POLL_MS, LOOK, "it has not reloaded its files");
+        }
+        return;
+    default: action_return(action); return;
+    }
+}
 
 /* A standby starts with the limits in its control file, and replays from its last restartpoint. Both must be past the
  * WAL record with which the primary announced its lower limits. A restartpoint also keeps the shutdown short. */
@@ -371,7 +410,7 @@ void run_verify_restart(struct action *action, int step)
 {
     enum { START, OPENED, SEEN };
     switch (step) {
-    case START: action_open(action, action->spec, OPENED); return;
+    case START: action_call(action, run_prove_logins, OPENED); return;
     case OPENED: action_ask(action, action->look, SEEN, "SELECT " STARTED_US_SQL); return;
     default:
         if (is_same_postmaster(action)) {

@@ -13,12 +13,14 @@ void run_survey_restart(struct action *action, int step);
 void run_preflight_restart(struct action *action, int step);
 
 /* These are about one standby. */
+/* Claims. Reloads its files, and proves that the logins (logins.h) still work. */
+void run_try_files(struct action *action, int step);
 void run_prepare_standby(struct action *action, int step); /* Needs the facts of a survey. */
 void run_await_readers(struct action *action, int step);
 void run_restart_standby(struct action *action, int step); /* Claims. */
 void run_release_limits(struct action *action, int step);  /* Claims. Undoes restart.held. */
 
-/* ERR_REFUSED: the node's postmaster is still that of restart.started_us. */
+/* ERR_REFUSED: the node's postmaster is still that of restart.started_us. Also proves the logins. */
 void run_verify_restart(struct action *action, int step);
 
 /* These are about any node, also for `pgregent stop` and `pgregent start`. */

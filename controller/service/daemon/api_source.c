@@ -325,6 +325,12 @@ static const struct finding *find_problem(void *data, const struct core *core, u
     return monitor_find_problem(parts->monitor, core, node, effects);
 }
 
+static const json_t *get_agent_settings(void *data, const struct core *core, uint32_t node, uint64_t *ret_asked_ms)
+{
+    const struct api_parts *parts = data;
+    return reconcilers_agent_settings(parts->reconcilers, core, node, ret_asked_ms);
+}
+
 static bool has_leader(void *data)
 {
     const struct api_parts *parts = data;
@@ -344,5 +350,6 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .set_replaying = set_replaying,
                                     .set_fitness = set_fitness,
                                     .find_problem = find_problem,
+                                    .agent_settings = get_agent_settings,
                                     .has_leader = has_leader};
 }

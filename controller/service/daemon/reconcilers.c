@@ -193,6 +193,21 @@ void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *cor
     on_prepared(preparation);
 }
 
+static void *find_self(struct reconcilers *reconcilers, const struct core *core, const struct reconciler *which)
+{
+    unsigned i = 0;
+    while (all[i] != which) {
+        i++;
+    }
+    return need_states(reconcilers, core)[i];
+}
+
+const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core, uint32_t node,
+                                         uint64_t *ret_asked_ms)
+{
+    return agents_find_settings(find_self(reconcilers, core, &agents_reconciler), node, ret_asked_ms);
+}
+
 static bool is_listed(const struct reconciler *reconciler, const char *names)
 {
     return reconciler->name != NULL && skip_list_has(names, reconciler->name);

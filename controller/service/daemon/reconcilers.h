@@ -21,6 +21,10 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
 void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
                                     void (*done)(void *ctx), void *ctx);
 
+/* As reconciler_host.agent_settings(). */
+const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core, uint32_t node,
+                                         uint64_t *ret_asked_ms);
+
 /* Is @name one that --skip-hook can name? */
 bool reconcilers_include(const char *name);
 
