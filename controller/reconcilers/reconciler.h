@@ -47,7 +47,8 @@ struct reconciler_host {
     /* At the leader: the member "settings" of the last status of @node's agent (cluster/agent_protocol.h), and the
      * uv_now() at which that was asked for. JSON null: the agent is too old. NULL: it does not answer. Valid until the
      * caller returns to the loop. */
-    const json_t *(*agent_settings)(void *data, const struct core *core, uint32_t node, uint64_t *ret_asked_ms);
+    const json_t *(*agent_settings)(void *data, const struct core *core, uint32_t node,
+                                    uint64_t *ret_asked_ms);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
 };

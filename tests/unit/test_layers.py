@@ -17,10 +17,11 @@ LAYERS = [
     "controller/diagnosis/check",
     "controller/diagnosis controller/act/executor",
     "controller/reconcilers",
-    "controller/service/api controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
+    "controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness",
-    "controller/reconcilers/drift",
+    "controller/reconcilers/settings",
+    "controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",
 ]
 # These use the product, and the product does not use them.

@@ -32,8 +32,7 @@ static bool use_probe_role(const struct executor_options *options, const struct 
     /* PgBouncer has no channel binding. */
     bool refuses_clear = options->requires_binding && PQlibVersion() >= LIBPQ_WITH_REQUIRE_AUTH;
     return probe_role_find_passfile(options, settings->cluster, login->passfile, sizeof login->passfile) &&
-           pg_conninfo_set(&dsn, "user", PROBE_ROLE) &&
-           pg_conninfo_set(&dsn, "passfile", login->passfile) &&
+           pg_conninfo_set(&dsn, "user", PROBE_ROLE) && pg_conninfo_set(&dsn, "passfile", login->passfile) &&
            (!refuses_clear || pg_conninfo_set(&dsn, "require_auth", "!password,!md5")) &&
            pg_conninfo_format(&dsn, login->dsn, sizeof login->dsn);
 }

@@ -16,6 +16,7 @@
 #include "controller/diagnosis/check/check.h"
 #include "controller/diagnosis/check/readiness.h"
 #include "controller/reconcilers/report.h"
+#include "controller/reconcilers/settings/proposal.h"
 #include "controller/service/api/feed.h"
 #include "controller/service/api/stream.h"
 #include "controller/service/config/config.h"
@@ -70,6 +71,9 @@ struct api_source {
     /* Decided by the core; only at the leader. The request's id is the source's to choose. A restart and
      * the dry run of a switchover are answered in JSON. */
     void (*request)(void *data, const struct request *request, api_reply_cb done, void *ctx);
+    /* Only at the leader. The answer is JSON. */
+    void (*declare)(void *data, const struct core *core, const struct settings_proposal *proposal,
+                    api_reply_cb done, void *ctx);
     void (*check)(void *data, const struct spec *spec, executor_check_cb done, void *ctx);
     /* TRANSFER: an empty name leaves the choice to the Raft group. */
     void (*member_change)(void *data, enum api_member_change change, const struct raftlog_member *member,

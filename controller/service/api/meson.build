@@ -1,5 +1,5 @@
 websockets = dependency('libwebsockets')
-api_needs = [config_dep, core_schema_dep, net_dep, reconcile_dep, websockets, yaml]
+api_needs = [config_dep, core_schema_dep, net_dep, reconcile_dep, settings_memo_dep, websockets, yaml]
 
 openapi_files = custom_target('openapi_files', input: 'openapi.yaml', output: 'openapi_files.c',
   command: [find_program('../../../tools/embed.py'), '@OUTPUT@', 'openapi_files', '@INPUT@'])

@@ -142,6 +142,19 @@ static void request(void *data, const struct request *asked, api_reply_cb done, 
     requests_ask(parts->requests, asked, done, ctx);
 }
 
+static void declare(void *data, const struct core *core, const struct settings_proposal *proposal,
+                    api_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
+                     .hint = "Run the command again."));
+    } else {
+        reconcilers_declare(parts->reconcilers, core, proposal, done, ctx);
+    }
+}
+
 static void get_readiness(void *data, const struct core *core, struct readiness *ret_readiness)
 {
     const struct api_parts *parts = data;
@@ -280,6 +293,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .memo = get_memo,
                                .recheck = recheck,
                                .request = request,
+                               .declare = declare,
                                .check = check,
                                .member_change = change_member,
                                .revoke = save_revocation,
@@ -325,7 +339,8 @@ static const struct finding *find_problem(void *data, const struct core *core, u
     return monitor_find_problem(parts->monitor, core, node, effects);
 }
 
-static const json_t *get_agent_settings(void *data, const struct core *core, uint32_t node, uint64_t *ret_asked_ms)
+static const json_t *get_agent_settings(void *data, const struct core *core, uint32_t node,
+                                        uint64_t *ret_asked_ms)
 {
     const struct api_parts *parts = data;
     return reconcilers_agent_settings(parts->reconcilers, core, node, ret_asked_ms);

@@ -12,11 +12,12 @@
 #include "controller/reconcilers/path/reconciler.h"
 #include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/reconciler.h"
+#include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
 
 static const struct reconciler *const all[] = {&slots_reconciler,   &archive_reconciler, &reads_reconciler,
                                                &restart_reconciler, &agents_reconciler,  &path_reconciler,
-                                               &fitness_reconciler};
+                                               &fitness_reconciler, &settings_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
@@ -193,7 +194,8 @@ void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *cor
     on_prepared(preparation);
 }
 
-static void *find_self(struct reconcilers *reconcilers, const struct core *core, const struct reconciler *which)
+static void *find_self(struct reconcilers *reconcilers, const struct core *core,
+                       const struct reconciler *which)
 {
     unsigned i = 0;
     while (all[i] != which) {
@@ -202,10 +204,16 @@ static void *find_self(struct reconcilers *reconcilers, const struct core *core,
     return need_states(reconcilers, core)[i];
 }
 
-const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core, uint32_t node,
-                                         uint64_t *ret_asked_ms)
+const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core,
+                                         uint32_t node, uint64_t *ret_asked_ms)
 {
     return agents_find_settings(find_self(reconcilers, core, &agents_reconciler), node, ret_asked_ms);
+}
+
+void reconcilers_declare(struct reconcilers *reconcilers, const struct core *core,
+                         const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx)
+{
+    settings_propose(find_self(reconcilers, core, &settings_reconciler), core, proposal, done, ctx);
 }
 
 static bool is_listed(const struct reconciler *reconciler, const char *names)

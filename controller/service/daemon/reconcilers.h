@@ -5,6 +5,7 @@
 #include "controller/reconcilers/reconciler.h"
 
 struct reconcilers;
+struct settings_proposal;
 
 /* @host is copied. */
 struct reconcilers *reconcilers_new(const struct reconciler_host *host);
@@ -22,8 +23,11 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
                                     void (*done)(void *ctx), void *ctx);
 
 /* As reconciler_host.agent_settings(). */
-const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core, uint32_t node,
-                                         uint64_t *ret_asked_ms);
+const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core,
+                                         uint32_t node, uint64_t *ret_asked_ms);
+
+void reconcilers_declare(struct reconcilers *reconcilers, const struct core *core,
+                         const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx);
 
 /* Is @name one that --skip-hook can name? */
 bool reconcilers_include(const char *name);

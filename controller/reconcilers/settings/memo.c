@@ -1,0 +1,235 @@
+#include "controller/reconcilers/settings/memo.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/fields.h"
+#include "base/json_stream.h"
+#include "cluster/declaration.h"
+
+enum { HISTORY_ENTRIES_MAX = 50, HISTORY_BYTES_MAX = 128 * 1024 };
+
+#define X(name, text) text,
+const char *const version_state_names[VERSION_STATE_NR] = {VERSION_STATE_MAP(X)};
+#undef X
+
+/* --- Reading */
+
+const json_t *memo_trial(const json_t *memo)
+{
+    return json_object_get(memo, "trial");
+}
+
+const json_t *memo_fallback(const json_t *memo)
+{
+    const json_t *previous = json_object_get(memo_trial(memo), "previous");
+    return previous != NULL ? previous : json_object_get(memo, "good");
+}
+
+int64_t memo_version(const json_t *object)
+{
+    return (int64_t)json_count_at(object, "version");
+}
+
+enum version_state memo_state(const json_t *object)
+{
+    for (enum version_state state = 0; state < VERSION_STATE_NR; state++) {
+        if (strcmp(json_text_at(object, "state"), version_state_names[state]) == 0) {
+            return state;
+        }
+    }
+    return VERSION_APPLIED;
+}
+
+static json_t *find_entry(const json_t *memo, int64_t version)
+{
+    const json_t *history = json_object_get(memo, "history");
+    for (size_t i = 0; i < json_array_size(history); i++) {
+        if (memo_version(json_array_get(history, i)) == version) {
+            return json_array_get(history, i);
+        }
+    }
+    return NULL;
+}
+
+const json_t *memo_find_entry(const json_t *memo, int64_t version)
+{
+    return find_entry(memo, version);
+}
+
+static const json_t *find_declared(const json_t *memo)
+{
+    const json_t *trial = memo_trial(memo);
+    return trial == NULL || memo_state(trial) == VERSION_ROLLING_BACK ? memo_fallback(memo) : trial;
+}
+
+const json_t *settings_declaration(const json_t *memo)
+{
+    return json_object_get(find_declared(memo), "declaration");
+}
+
+int64_t settings_version(const json_t *memo)
+{
+    return memo_version(find_declared(memo));
+}
+
+json_t *memo_show_entry(const json_t *entry)
+{
+    char time[CLOCK_TEXT_SIZE];
+    return json_pack("{s:I, s:s, s:s, s:O?, s:s, s:O?, s:O?}", "version", (json_int_t)memo_version(entry),
+                     "operator", json_text_at(entry, "operator"), "time",
+                     clock_format((int64_t)json_count_at(entry, "time_ms"), time, sizeof time), "changes",
+                     json_object_get(entry, "changes"), "state", json_text_at(entry, "state"), "node",
+                     json_object_get(entry, "node"), "reason", json_object_get(entry, "reason"));
+}
+
+json_t *settings_history(const json_t *memo)
+{
+    const json_t *history = json_object_get(memo, "history");
+    json_t *shown = json_array();
+    for (size_t i = 0; i < json_array_size(history); i++) {
+        (void)json_array_append_new(shown, memo_show_entry(json_array_get(history, i)));
+    }
+    return shown;
+}
+
+/* --- Changing a copy */
+
+static void set_text(json_t *object, const char *key, const char *text)
+{
+    if (text == NULL) {
+        (void)json_object_del(object, key);
+    } else {
+        (void)json_object_set_new(object, key, fields_encode_text(text, strlen(text) + 1));
+    }
+}
+
+static void set_number(json_t *object, const char *key, int64_t number)
+{
+    (void)json_object_set_new(object, key, json_integer(number));
+}
+
+static void set_state(json_t *memo, json_t *trial, enum version_state state)
+{
+    set_text(trial, "state", version_state_names[state]);
+    set_text(find_entry(memo, memo_version(trial)), "state", version_state_names[state]);
+}
+
+static void set_wish(json_t *trial, const struct settings_proposal *proposal, uint64_t restart_id)
+{
+    set_text(trial, "operator", proposal->operator_name);
+    (void)json_object_set_new(trial, "restarts", json_boolean(proposal->restarts || proposal->at_ms != 0));
+    set_number(trial, "at_ms", proposal->at_ms);
+    set_number(trial, "restart_id", (int64_t)restart_id);
+}
+
+static void finish_rollback(json_t *memo, json_t *trial)
+{
+    json_t *previous = json_object_get(trial, "previous");
+    set_state(memo, trial, VERSION_ROLLED_BACK);
+    (void)(previous != NULL ? json_object_set(memo, "trial", previous) : json_object_del(memo, "trial"));
+}
+
+static void supersede_previous(json_t *memo, json_t *trial)
+{
+    json_t *previous = json_object_get(trial, "previous");
+    if (previous != NULL) {
+        set_state(memo, previous, VERSION_SUPERSEDED);
+        (void)json_object_del(trial, "previous");
+        (void)json_object_set_new(trial, "supersedes", json_true());
+    }
+}
+
+static void append_entry(json_t *memo, json_t *entry)
+{
+    json_t *history = json_object_get(memo, "history");
+    (void)json_array_append_new(history, entry);
+    while (json_array_size(history) > HISTORY_ENTRIES_MAX ||
+           (json_array_size(history) > 1 && json_dumpb(history, NULL, 0, JSON_COMPACT) > HISTORY_BYTES_MAX)) {
+        (void)json_array_remove(history, 0);
+    }
+}
+
+json_t *memo_begin(const json_t *memo, const struct new_trial *new)
+{
+    const struct settings_proposal *proposal = new->proposal;
+    json_t *next = memo != NULL ? json_deep_copy(memo) : json_pack("{s:[]}", "history");
+    json_t *earlier = json_object_get(next, "trial"), *parameters = json_deep_copy(new->parameters);
+    (void)json_object_update(parameters, json_object_get(earlier, "parameters"));
+    if (earlier != NULL && memo_state(earlier) == VERSION_ROLLING_BACK) {
+        finish_rollback(next, earlier);
+        earlier = json_object_get(next, "trial");
+    }
+    json_t *trial = json_pack("{s:I, s:o, s:o, s:o, s:O*}", "version", (json_int_t) new->version,
+                              "declaration", json_deep_copy(proposal->declaration), "parameters", parameters,
+                              "probed", json_deep_copy(new->probed), "previous", earlier);
+    json_t *entry = json_pack("{s:I, s:I, s:o}", "version", (json_int_t) new->version, "time_ms",
+                              (json_int_t) new->time_ms, "changes",
+                              declaration_differences(settings_declaration(memo), proposal->declaration));
+    set_text(entry, "operator", proposal->operator_name);
+    set_wish(trial, proposal, new->restart_id);
+    if (!proposal->restarts && proposal->at_ms == 0 && earlier != NULL &&
+        memo_state(earlier) == VERSION_SCHEDULED) {
+        (void)json_object_set_new(trial, "restarts", json_true()); /* Another change does not cancel it. */
+        (void)json_object_set(trial, "at_ms", json_object_get(earlier, "at_ms"));
+    }
+    append_entry(next, entry);
+    set_state(next, trial, VERSION_TRYING);
+    set_number(next, "last", new->version);
+    (void)json_object_set_new(next, "trial", trial);
+    return next;
+}
+
+json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *proposal, uint64_t restart_id)
+{
+    json_t *next = json_deep_copy(memo), *trial = json_object_get(next, "trial");
+    set_wish(trial, proposal, restart_id);
+    set_state(next, trial, proposal->at_ms != 0 ? VERSION_SCHEDULED : VERSION_RESTARTING);
+    set_text(find_entry(next, memo_version(trial)), "reason", NULL);
+    return next;
+}
+
+/* An agent takes back one version only, and cannot be given version 0. So the empty declaration gets a number. */
+static void number_the_empty_version(json_t *memo)
+{
+    const int64_t version = (int64_t)json_count_at(memo, "last") + 1;
+    set_number(memo, "last", version);
+    (void)json_object_set_new(memo, "good",
+                              json_pack("{s:I, s:{}}", "version", (json_int_t)version, "declaration"));
+}
+
+json_t *memo_enter(const json_t *memo, const struct transition *to)
+{
+    const enum version_state state = to->state;
+    json_t *next = json_deep_copy(memo), *trial = json_object_get(next, "trial");
+    json_t *entry = find_entry(next, memo_version(trial));
+    const bool was_trying = memo_state(trial) == VERSION_TRYING;
+    if (state == VERSION_ROLLED_BACK) {
+        finish_rollback(next, trial);
+        return next;
+    }
+    set_state(next, trial, state);
+    set_text(entry, "node", to->node);
+    set_text(entry, "reason", to->reason);
+    set_number(trial, "restart_id", (int64_t)to->restart_id);
+    if (state == VERSION_ROLLING_BACK) {
+        set_number(entry, "failed_ms", to->time_ms);
+        (void)json_object_set_new(trial, "restarts", json_boolean(!was_trying));
+        set_number(trial, "at_ms", 0);
+        if (memo_fallback(next) == NULL && json_is_true(json_object_get(trial, "supersedes"))) {
+            number_the_empty_version(next);
+        }
+        return next;
+    }
+    supersede_previous(next, trial);
+    if (state == VERSION_RESTART_PENDING) {
+        (void)json_object_set_new(trial, "restarts", json_false());
+        set_number(trial, "at_ms", 0);
+    } else if (state == VERSION_APPLIED) {
+        (void)json_object_set_new(next, "good",
+                                  json_pack("{s:O, s:O}", "version", json_object_get(trial, "version"),
+                                            "declaration", json_object_get(trial, "declaration")));
+        (void)json_object_del(next, "trial");
+    }
+    return next;
+}

@@ -1,0 +1,409 @@
+/* A proposal: every node's agent checks it, then it goes on trial. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/failpoint.h"
+#include "base/json_stream.h"
+#include "base/log.h"
+#include "cluster/agent_protocol.h"
+#include "cluster/declaration.h"
+#include "cluster/probe_role.h"
+#include "cluster/reasons.h"
+#include "controller/reconcilers/restart/configure.h"
+#include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/settings/state.h"
+
+enum {
+    SETTINGS_FORMAT = 3,
+    CONTACT_PATIENCE_MS = 3000, /* A new leader has yet to hear the agents. */
+    CHECK_DEADLINE_MS = 15000,
+    VERSION_MAX = 1000000000, /* Of those that an agent is believed to know. */
+};
+
+/* --- Answers */
+
+static void reply(struct settings_order *order, int code, struct problem problem)
+{
+    order->done(order->ctx, code, problem);
+    order->done = NULL;
+    order->is_storing = false;
+    json_decref(order->declaration);
+    json_decref(order->answer);
+    json_decref(order->parameters);
+    json_decref(order->probed);
+    order->declaration = order->answer = order->parameters = order->probed = NULL;
+}
+
+static bool refuse(struct settings_order *order, struct problem problem)
+{
+    reply(order, ERR_REFUSED, problem);
+    return false;
+}
+
+static void set_outcome(struct settings_order *order, int64_t version, const char *message)
+{
+    (void)json_object_set_new(order->answer, "message", json_string(message));
+    (void)json_object_set_new(order->answer, "version", version == 0 ? json_null() : json_integer(version));
+}
+
+static void send_answer(struct settings_order *order)
+{
+    char *text = json_dumps(order->answer, JSON_COMPACT);
+    if (text == NULL) {
+        abort();
+    }
+    reply(order, ERR_OK, PROBLEM(.message = text));
+    free(text);
+}
+
+static void warn(struct settings_order *order, const char *text)
+{
+    (void)json_array_append_new(json_object_get(order->answer, "warnings"), json_printable(text));
+}
+
+void settings_order_abandon(struct settings_order *order, struct problem why)
+{
+    if (order->done != NULL) {
+        reply(order, order->is_storing ? ERR_UNKNOWN : ERR_REFUSED, why);
+    }
+}
+
+/* --- Preconditions. Each returns false after refusing. */
+
+static bool wants_restart(const struct settings_order *order)
+{
+    return order->proposal.restarts || order->proposal.at_ms != 0;
+}
+
+static bool awaits_restart(const json_t *trial)
+{
+    return memo_state(trial) == VERSION_RESTART_PENDING || memo_state(trial) == VERSION_SCHEDULED;
+}
+
+static bool is_current(struct settings_order *order, const json_t *memo)
+{
+    return order->proposal.based_on == settings_version(memo) ||
+           refuse(order, PROBLEM(.code = "settings_changed",
+                                 .message = PHRASE("the settings have changed meanwhile, to version %" PRId64,
+                                                   settings_version(memo)),
+                                 .hint = "Run the command again."));
+}
+
+static bool is_supported(struct settings_state *state, const struct core *core)
+{
+    if (core->format < SETTINGS_FORMAT) {
+        return refuse(
+            &state->order,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message = "declared settings are not supported by every controller",
+                    .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions."));
+    }
+    if (!config_has_agents(state->host->config, core->cluster)) {
+        return refuse(&state->order,
+                      PROBLEM(.code = "agents_needed",
+                              .message = "declared settings need pgregent-agent on every node",
+                              .hint = "Set up the agents, or edit the servers' files by hand."));
+    }
+    return (core->record.adopted && !core->record.released) ||
+           refuse(&state->order, PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
+                                         .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
+}
+
+static bool has_standby_to_try(struct settings_order *order, const struct core *core)
+{
+    const nodeset standbys = fitness_in_service(core) & ~NODE_BIT(core->record.primary);
+    struct kept_problem why;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if ((standbys & NODE_BIT(i)) != 0 && fitness_of_node(core, i, &why)) {
+            return true;
+        }
+    }
+    if (standbys == 0) {
+        return true;
+    }
+    struct problem problem = problem_borrow(&why);
+    problem.message = PHRASE("no standby can try the settings: %s", why.message);
+    return refuse(order, problem);
+}
+
+/* A rollback that is stuck gives way, or nothing could be corrected. */
+static bool can_begin(struct settings_state *state, const struct core *core)
+{
+    struct settings_order *order = &state->order;
+    const json_t *trial = memo_trial(settings_memo(state, core));
+    const char *follow =
+        PHRASE("Follow it with \"pgregent status %s\", then run the command again.", core->cluster);
+    const bool restarts_now = order->proposal.restarts && order->proposal.at_ms == 0 &&
+                              json_is_true(json_object_get(order->answer, "needs_restart"));
+    struct kept_problem why;
+    if (trial != NULL && !awaits_restart(trial) &&
+        !(memo_state(trial) == VERSION_ROLLING_BACK && world_is_overdue(state))) {
+        return refuse(order,
+                      PROBLEM(.code = REASON_REQUEST_RUNNING,
+                              .message = PHRASE("version %" PRId64 " of the settings, by %s, is under way",
+                                                memo_version(trial), json_text_at(trial, "operator")),
+                              .hint = follow));
+    }
+    if (core->record.restart.phase != RESTART_NONE) {
+        return refuse(order, PROBLEM(.code = REASON_RESTART_RUNNING,
+                                     .message = "a rolling restart is in progress", .hint = follow));
+    }
+    if ((world_is_suspended(core) || restarts_now) && !fitness_of_cluster(core, 0, &why)) {
+        return refuse(order, problem_borrow(&why));
+    }
+    return has_standby_to_try(order, core);
+}
+
+/* --- The check */
+
+static json_t *show_value(const json_t *change, const char *key)
+{
+    const char *value = json_string_value(json_object_get(change, key));
+    return value == NULL                                                ? json_null()
+           : declaration_is_secret(json_text_at(change, "name"), value) ? json_string("(hidden)")
+                                                                        : json_string(value);
+}
+
+/* @result is NULL for a node that was not checked. */
+static void add_node(struct settings_order *order, const char *name, const json_t *result)
+{
+    const json_t *changes = json_object_get(result, "changes");
+    json_t *parameters = json_array();
+    for (size_t i = 0; i < json_array_size(changes) && i < (size_t)4 * DECLARATION_PARAMETERS_MAX; i++) {
+        const json_t *change = json_array_get(changes, i);
+        const char *parameter = json_text_at(change, "name");
+        const bool needs_restart = json_is_true(json_object_get(change, "restart"));
+        (void)json_array_append_new(parameters,
+                                    json_pack("{s:s, s:o, s:o, s:b}", "name", parameter, "from",
+                                              show_value(change, "from"), "to", show_value(change, "to"),
+                                              "restart", needs_restart));
+        if (needs_restart && strlen(parameter) <= DECLARATION_NAME_MAX) {
+            (void)json_object_set_new(order->parameters, parameter, json_true());
+        }
+    }
+    if (json_is_true(json_object_get(result, "restart"))) {
+        (void)json_object_set_new(order->answer, "needs_restart", json_true());
+    }
+    (void)json_array_append_new(json_object_get(order->answer, "nodes"),
+                                json_pack("{s:s, s:b, s:b, s:b, s:o}", "node", name, "checked",
+                                          result != NULL, "hba", json_is_true(json_object_get(result, "hba")),
+                                          "ident", json_is_true(json_object_get(result, "ident")),
+                                          "parameters", parameters));
+}
+
+static void pass_over(struct settings_order *order, const struct core *core, struct problem why)
+{
+    const char *name = core->record.nodes[order->node].spec.name;
+    if (order->node == core->record.primary) {
+        (void)refuse(order, why);
+        return;
+    }
+    warn(order, PHRASE("%s was not checked, and gets the settings when it can: %s", name, why.message));
+    add_node(order, name, NULL);
+    order->node++;
+}
+
+static void end_check(struct settings_order *order, const struct core *core)
+{
+    const struct job *job = &order->job;
+    const char *name = core->record.nodes[order->node].spec.name;
+    const bool is_verdict = strcmp(job->problem.code, SETTINGS_NOT_PERMITTED) == 0 ||
+                            strcmp(job->problem.code, SETTINGS_REJECTED) == 0;
+    if (job->code != ERR_OK && is_verdict) {
+        (void)refuse(order, problem_borrow(&job->problem));
+    } else if (job->code != ERR_OK) {
+        pass_over(order, core, problem_borrow(&job->problem));
+    } else {
+        add_node(order, name, job->result);
+        if (job->has_probe) {
+            (void)json_object_set_new(order->probed, name, json_true());
+        } else if (json_is_true(json_object_get(job->result, "hba"))) {
+            warn(order, PHRASE("%s does not admit " PROBE_ROLE
+                               " from this controller, so the trial cannot tell whether "
+                               "the rules lock out ordinary roles there",
+                               name));
+        }
+        order->node++;
+    }
+}
+
+static void note_versions(struct settings_order *order, const json_t *said)
+{
+    static const char *const keys[] = {"version", "failed"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        const int64_t version = (int64_t)json_count_at(said, keys[i]);
+        order->last = version > order->last && version < VERSION_MAX ? version : order->last;
+    }
+}
+
+static void begin_check(struct settings_state *state, const struct core *core)
+{
+    struct settings_order *order = &state->order;
+    const char *name = core->record.nodes[order->node].spec.name;
+    uint64_t asked_ms;
+    const json_t *said = state->host->agent_settings(state->host->data, core, order->node, &asked_ms);
+    if (said == NULL && core->now_ms - order->since_ms < CONTACT_PATIENCE_MS) {
+        return;
+    }
+    if (said == NULL) {
+        pass_over(order, core,
+                  PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = name,
+                          .message = PHRASE("the agent of %s is unreachable", name),
+                          .hint = "Run \"systemctl status pgregent-agent\" on its host."));
+    } else if (json_is_null(said)) {
+        (void)refuse(order,
+                     PROBLEM(.code = REASON_AGENT_TOO_OLD, .subject = name,
+                             .message = PHRASE("the agent of %s is too old for declared settings", name),
+                             .hint = "Upgrade pgregent on its host and restart pgregent-agent."));
+    } else {
+        note_versions(order, said);
+        configure_prepare(&order->job, json_pack("{s:s, s:I, s:o}", "action", "check", "version",
+                                                 (json_int_t)order->last + 1, "settings",
+                                                 declaration_for_node(order->declaration, name)));
+        order->job.has_probe = false;
+        job_run(&order->job, state->host, core, run_check_settings, order->node, CHECK_DEADLINE_MS, false);
+    }
+}
+
+/* --- Storing */
+
+static bool is_unchanged(const struct settings_order *order, const json_t *memo)
+{
+    const json_t *present = settings_declaration(memo);
+    return present == NULL ? json_object_size(order->declaration) == 0
+                           : json_equal(present, order->declaration);
+}
+
+/* The operator may have removed what kept a node from taking a version. */
+static void wake_nodes(struct settings_state *state)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        state->nodes[i].rests_until_ms = 0;
+    }
+}
+
+static void store(struct settings_state *state, const struct core *core)
+{
+    struct settings_order *order = &state->order;
+    const json_t *memo = settings_memo(state, core);
+    const bool is_new = !is_unchanged(order, memo);
+    const struct new_trial trial = {.proposal = &order->proposal,
+                                    .version = is_new ? order->last + 1 : settings_version(memo),
+                                    .time_ms = core->wall_ms,
+                                    .restart_id = core->record.restart.id,
+                                    .parameters = order->parameters,
+                                    .probed = order->probed};
+    json_t *next =
+        is_new ? memo_begin(memo, &trial) : memo_ask_restart(memo, &order->proposal, trial.restart_id);
+    set_outcome(order, trial.version,
+                PHRASE("version %" PRId64 " of the settings is on trial", trial.version));
+    log_info("settings.proposed", "cluster=%s version=%" PRId64 " operator=\"%s\"", core->cluster,
+             trial.version, order->operator_name);
+    (void)FAILPOINT("settings.checked");
+    wake_nodes(state);
+    state->progress_ms = uv_now(state->host->loop);
+    state->surveyed_ms = 0;
+    order->is_storing = true;
+    order->job.state = JOB_RUNNING;
+    state->host->save_memo(state->host->data, core->cluster, SETTINGS_MEMO, next, job_end, &order->job);
+}
+
+/* Returns whether it has answered: the declaration is the present one, and no restart for it is asked for. */
+static bool answer_if_unchanged(struct settings_state *state, const json_t *memo)
+{
+    struct settings_order *order = &state->order;
+    const json_t *trial = memo_trial(memo);
+    const bool is_under_way =
+        trial != NULL && !awaits_restart(trial) && memo_state(trial) != VERSION_ROLLING_BACK;
+    if (!is_unchanged(order, memo) || (awaits_restart(trial) && wants_restart(order))) {
+        return false;
+    }
+    if (!order->proposal.is_dry_run) {
+        wake_nodes(state);
+    }
+    (void)json_object_set_new(order->answer, "needs_restart", json_boolean(awaits_restart(trial)));
+    set_outcome(order, is_under_way && !order->proposal.is_dry_run ? memo_version(trial) : 0,
+                "these settings are declared already");
+    send_answer(order);
+    return true;
+}
+
+static void conclude(struct settings_state *state, const struct core *core)
+{
+    struct settings_order *order = &state->order;
+    const json_t *memo = settings_memo(state, core);
+    if (order->proposal.is_dry_run) {
+        set_outcome(order, 0, "nothing was changed");
+        send_answer(order);
+    } else if (state->work.job.state != JOB_IDLE) {
+        return; /* Its result may change the memo. */
+    } else if (is_current(order, memo) && !answer_if_unchanged(state, memo) && can_begin(state, core)) {
+        store(state, core);
+    }
+}
+
+void settings_order_take(struct settings_state *state, const struct core *core,
+                         const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx)
+{
+    struct settings_order *order = &state->order;
+    const json_t *memo = settings_memo(state, core);
+    if (order->done != NULL || order->job.state == JOB_RUNNING) {
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "other settings are being checked",
+                     .hint = "Try again in a moment."));
+        return;
+    }
+    job_release(&order->job);
+    *order = (struct settings_order){
+        .done = done,
+        .ctx = ctx,
+        .proposal = *proposal,
+        .declaration = proposal->declaration == NULL ? json_object() : json_deep_copy(proposal->declaration),
+        .since_ms = core->now_ms,
+        .last = (int64_t)json_count_at(memo, "last"),
+        .answer = json_pack("{s:n, s:n, s:b, s:[], s:[]}", "message", "version", "needs_restart", false,
+                            "warnings", "nodes"),
+        .parameters = json_object(),
+        .probed = json_object()};
+    (void)snprintf(order->operator_name, sizeof order->operator_name, "%s", proposal->operator_name);
+    order->proposal.declaration = order->declaration;
+    order->proposal.operator_name = order->operator_name;
+    order->proposal.based_on =
+        proposal->based_on == BASED_ON_ANY ? settings_version(memo) : proposal->based_on;
+    if (is_current(order, memo) && !answer_if_unchanged(state, memo) && is_supported(state, core) &&
+        !proposal->is_dry_run) {
+        (void)can_begin(state, core);
+    }
+}
+
+void settings_order_tick(struct settings_state *state, const struct core *core)
+{
+    struct settings_order *order = &state->order;
+    struct job *job = &order->job;
+    const bool has_result = job->state == JOB_DONE;
+    if (order->done == NULL || job->state == JOB_RUNNING) {
+        return;
+    }
+    job->state = JOB_IDLE;
+    if (order->is_storing && job->code == ERR_OK) {
+        (void)FAILPOINT("settings.trying");
+        send_answer(order);
+    } else if (order->is_storing) {
+        reply(order, job->code, problem_borrow(&job->problem));
+    } else if (!core->leads) {
+        (void)refuse(order,
+                     PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
+                             .hint = "Run the command again."));
+    } else if (has_result) {
+        end_check(order, core);
+    } else {
+        const struct node *nodes = core->record.nodes;
+        while (order->node < NODES_MAX &&
+               (nodes[order->node].spec.name[0] == '\0' || nodes[order->node].leaving)) {
+            order->node++;
+        }
+        (order->node < NODES_MAX ? begin_check : conclude)(state, core);
+    }
+}
