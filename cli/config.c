@@ -226,7 +226,8 @@ static json_t *list_lagging_nodes(const struct cli *cli, const json_t *cluster, 
     {
         json_t *pending = json_object_get(node, "pending_restart");
         if ((only == NULL || strcmp(only, text_of(node, "name")) == 0) &&
-            (number_of(node, "settings_version") != version || json_array_size(pending) > 0)) {
+            ((version > 0 && number_of(node, "settings_version") != version) ||
+             json_array_size(pending) > 0)) {
             (void)json_array_append_new(
                 lagging, json_pack("{s:s, s:O?, s:o}", "node", text_of(node, "name"), "version",
                                    json_object_get(node, "settings_version"), "pending_restart",
@@ -242,7 +243,7 @@ static void show_lagging_nodes(const json_t *lagging, int64_t version)
     size_t i, j;
     json_array_foreach(lagging, i, node)
     {
-        if (number_of(node, "version") != version) {
+        if (version > 0 && number_of(node, "version") != version) {
             say("%s has not confirmed version %lld\n", text_of(node, "node"), (long long)version);
         }
         json_array_foreach(json_object_get(node, "pending_restart"), j, name)

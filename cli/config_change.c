@@ -156,35 +156,22 @@ static int attempt(struct change *change)
     return exit_code;
 }
 
-/* The same declaration may be on trial already, as after an interrupted command. 0: there is nothing to follow. */
-static int64_t find_version_on_trial(struct cli *cli)
-{
-    struct reply reply;
-    client_call(cli, PHRASE("/v1/clusters/%s", cli->arguments[0]), NULL, &reply);
-    const json_t *newest = json_object_get(reply.json, "settings");
-    const char *state = text_of(newest, "state");
-    bool is_over = strcmp(state, "applied") == 0 || strcmp(state, "rolled_back") == 0 ||
-                   strcmp(state, "rolling_back") == 0;
-    /* An earlier restart that failed is no failure of this command. */
-    is_over |= strcmp(state, "restart_pending") == 0 && *text_of(newest, "reason") != '\0';
-    int64_t version = is_over ? 0 : number_of(newest, "version");
-    reply_release(&reply);
-    return version;
-}
-
 static int report(struct change *change)
 {
     struct cli *cli = change->cli;
     const bool is_dry_run = cli->options[OPTION_DRY_RUN] != NULL;
-    int64_t version = number_of(change->answer, "version");
+    const int64_t version = number_of(change->answer, "version");
     json_t *outcome = NULL;
     if (cli->output == OUTPUT_TEXT) {
         config_show_differences("", change->differences);
         say("%s", json_array_size(change->differences) == 0 ? "the declared settings are unchanged\n" : "");
         config_show_plan(change->answer);
         say("%s", is_dry_run ? "nothing was changed (--dry-run)\n" : "");
+        if (!is_dry_run && version == 0 && is_set(change->answer, "needs_restart")) {
+            say_hint(stdout, "They wait for a restart. Run \"pgregent restart %s --pending\".",
+                     cli->arguments[0]);
+        }
     }
-    version = version == 0 && !is_dry_run ? find_version_on_trial(cli) : version;
     int exit_code = version <= 0 ? EXIT_DONE : config_follow(cli, cli->arguments[0], version, &outcome);
     if (exit_code == EXIT_DONE) {
         (void)json_object_set(change->answer, "changes", change->differences);
