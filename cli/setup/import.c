@@ -35,6 +35,13 @@ static bool plan_import(struct setup *setup)
     return true;
 }
 
+/* The services have only just started. */
+static bool may_pass_later(const struct error *err)
+{
+    return !text_lists(SETTINGS_NOT_PERMITTED "," SETTINGS_REJECTED "," REASON_SETTINGS_CHANGED,
+                       err->reason_code);
+}
+
 /* The cluster works without them, so a refusal does not stop the set-up. */
 static int run_import(struct setup *setup, struct error *err)
 {
@@ -48,8 +55,7 @@ static int run_import(struct setup *setup, struct error *err)
     }
     do {
         rv = api_ask(setup->data, target, body, NULL, err);
-    } while (rv != ERR_OK && (rv == ERR_UNKNOWN || strcmp(err->reason_code, REASON_REQUEST_RUNNING) == 0) &&
-             pause_within(start_ms, PATIENCE_MS));
+    } while (rv != ERR_OK && may_pass_later(err) && pause_within(start_ms, PATIENCE_MS));
     if (rv == ERR_OK || rv == ERR_UNKNOWN) {
         return rv;
     }
