@@ -83,6 +83,8 @@ static void expect_keys(struct page *page, const struct key *keys, const char *p
             (void)snprintf(type, sizeof type, "a list of up to %zu", key->elements_most);
         } else if (key->shape == KEY_PAIRS) {
             (void)snprintf(type, sizeof type, "up to %zu names with texts", key->elements_most);
+        } else if (key->shape == KEY_TREE) {
+            (void)snprintf(type, sizeof type, "a mapping");
         } else if (key->shape == KEY_SET) {
             (void)memcpy(type, "any", strlen("any")); /* In place of "one of …". */
         }

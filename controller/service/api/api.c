@@ -14,6 +14,7 @@ int api_new(uv_loop_t *loop, const struct api_options *options, const struct api
         return error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
     }
     api->source = *source;
+    api->loop = loop;
     api->n_open = 1;
     api->leader_seen_ms = clock_now_ms();
     int rv = server_new(loop, options, api, &api->server, err);

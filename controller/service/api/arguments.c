@@ -32,6 +32,7 @@ static const struct argument_type types[] = {
     {"for", ARGUMENT_DURATION, 0},
     {"force", ARGUMENT_BOOLEAN, 0},
     {"if_revision", ARGUMENT_TEXT, REVISION_SIZE - 1},
+    {"if_version", ARGUMENT_INTEGER, 0},
     {"issued_since", ARGUMENT_INTEGER, 0},
     {"keeps", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"lag", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
@@ -42,6 +43,7 @@ static const struct argument_type types[] = {
     {"plan", ARGUMENT_TEXT, TEXT_SIZE - 1},
     {"reason", ARGUMENT_TEXT, TEXT_SIZE - 1},
     {"release", ARGUMENT_BOOLEAN, 0},
+    {"restart", ARGUMENT_BOOLEAN, 0},
     {"skip_hooks", ARGUMENT_LIST, TEXT_SIZE - 1},
     {"take_over", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"to", ARGUMENT_TEXT, NAME_SIZE - 1},
@@ -382,5 +384,6 @@ bool argument_is_true(const struct exchange *exchange, const char *name)
 
 bool route_takes_specification(const struct route *route)
 {
-    return strcmp(route->path, "/v1/apply") == 0 || strcmp(route->path, "/v1/check") == 0;
+    return strcmp(route->path, "/v1/apply") == 0 || strcmp(route->path, "/v1/check") == 0 ||
+           ends_with(route->path, "/settings/apply");
 }

@@ -195,14 +195,22 @@ void specification_in_force(const struct record *record, struct spec *ret_spec)
     }
 }
 
-char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE])
+char *specification_text(const struct api_source *source, const struct core *core,
+                         char ret_revision[REVISION_SIZE])
 {
     unsigned char digest[SHA256_DIGEST_LENGTH];
     struct spec *spec = malloc(sizeof *spec);
     if (spec != NULL) {
-        specification_in_force(record, spec);
+        specification_in_force(&core->record, spec);
     }
-    char *text = spec == NULL ? NULL : spec_write(spec);
+    char *rest = spec == NULL ? NULL : spec_write(spec), *section = section_write(source, core);
+    size_t size = rest == NULL || section == NULL ? 0 : strlen(rest) + strlen(section) + 1;
+    char *text = size == 0 ? NULL : malloc(size);
+    if (text != NULL) {
+        (void)snprintf(text, size, "%s%s", rest, section);
+    }
+    free(section);
+    free(rest);
     free(spec);
     *ret_revision = '\0';
     if (text == NULL || SHA256((const unsigned char *)text, strlen(text), digest) == NULL) {
@@ -242,7 +250,7 @@ static bool meets_condition(struct exchange *exchange, const struct core *core)
         return true;
     }
     if (core != NULL) {
-        free(specification_text(&core->record, actual));
+        free(specification_text(&exchange->api->source, core, actual));
     }
     if (strcmp(expected, actual) != 0) {
         answer_problem(exchange, ERR_REFUSED, NULL,
@@ -338,7 +346,7 @@ static void on_applied(void *ctx, int code, struct problem answer)
         return;
     }
     (void)json_object_set_new(exchange->report, "applied", json_true());
-    answer_json(exchange, 200, json_incref(exchange->report));
+    section_apply(exchange);
 }
 
 static void on_spec_checked(void *ctx, const struct finding *findings, unsigned n)
@@ -353,6 +361,7 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     exchange->report = json_pack("{s:s, s:o, s:o, s:b}", "cluster", exchange->cluster, "changes",
                                  show_differences(core, exchange->spec), "findings",
                                  show_findings(findings, n), "applied", 0);
+    section_report(exchange, is_conditional(exchange));
     if (argument_is_true(exchange, "dry_run")) {
         answer_json(exchange, 200, json_incref(exchange->report));
         return;
@@ -394,7 +403,18 @@ static bool take_specification(struct exchange *exchange)
     }
     (void)snprintf(exchange->cluster, NAME_SIZE, "%s", exchange->spec->settings.cluster);
     (void)argument(exchange, "take_over", exchange->spec->settings.take_over, NAME_SIZE);
-    return true;
+    return section_take(exchange, *name == '\0' ? "specification" : name);
+}
+
+static void check_servers(struct exchange *exchange)
+{
+    if (exchange->api->server == NULL) {
+        answer_problem(exchange, ERR_CANCELED, NULL,
+                       PROBLEM(.code = "controller_stopping",
+                               .message = "this controller is stopping; nothing was changed"));
+        return;
+    }
+    exchange->api->source.check(exchange->api->source.data, exchange->spec, on_spec_checked, exchange);
 }
 
 void change_specification(struct exchange *exchange)
@@ -413,7 +433,7 @@ void change_specification(struct exchange *exchange)
         (void)snprintf(exchange->spec->settings.forced, sizeof exchange->spec->settings.forced, "%.255s",
                        err.message);
     }
-    exchange->api->source.check(exchange->api->source.data, exchange->spec, on_spec_checked, exchange);
+    section_check(exchange, check_servers);
 }
 
 /* The reconcilers test the frontends that are in force. A file with others may be the fix for those. */

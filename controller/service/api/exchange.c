@@ -39,6 +39,8 @@ static void finish(struct exchange *exchange, int status, const char *body)
     api_release(exchange->api);
     json_decref(exchange->report);
     json_decref(exchange->body);
+    json_decref(exchange->declaration);
+    json_decref(exchange->settings_plan);
     free(exchange->spec);
     free(exchange);
 }

@@ -17,6 +17,7 @@ enum { REVISION_SIZE = 17 };
 
 struct api {
     struct api_source source;
+    uv_loop_t *loop;
     struct server *server; /* NULL: closing. */
     unsigned n_open;       /* Exchanges, and the server: the last one frees this struct. */
     void (*closed)(void *data);
@@ -39,6 +40,14 @@ struct exchange {
     json_t *body; /* Owns call.body if that was taken out of a JSON object. */
     api_answer_cb done;
     void *ctx;
+
+    /* Of settings.c. */
+    json_t *declaration;   /* NULL: the settings stay as they are. */
+    json_t *settings_plan; /* What the nodes have said of it. */
+    int64_t based_on, restart_at_ms;
+    uint64_t retry_until_ms;
+    bool changes_rest; /* The apply changes more than the settings. */
+    void (*after_check)(struct exchange *exchange);
 };
 
 enum access {
@@ -165,7 +174,8 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
 void specification_in_force(const struct record *record, struct spec *ret_spec);
 
 /* Its text, for free(), and a hash of that. NULL, with an empty @ret_revision: out of memory. */
-char *specification_text(const struct record *record, char ret_revision[REVISION_SIZE]);
+char *specification_text(const struct api_source *source, const struct core *core,
+                         char ret_revision[REVISION_SIZE]);
 
 /* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
 json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
@@ -181,6 +191,19 @@ void reports_merge(const struct core *core, const struct reconciler_report *repo
 void reports_add_findings(const struct api_source *source, const struct core *core, json_t *findings);
 void reports_write_gauges(FILE *out, json_t *gauges);
 
+/* --- The section "postgresql" of a specification (settings.c). An apply calls the last four in this order. */
+
+/* For free(); empty if nothing is declared. NULL: out of memory. */
+char *section_write(const struct api_source *source, const struct core *core);
+/* From the body to exchange->declaration. Without exchange->spec, the body is only the section. false: answered. */
+bool section_take(struct exchange *exchange, const char *file);
+/* Has the nodes check it. Calls @next unless it has answered with their refusal. */
+void section_check(struct exchange *exchange, void (*next)(struct exchange *exchange));
+/* Adds its differences to exchange->report. */
+void section_report(struct exchange *exchange, bool is_conditional);
+/* Proposes it, waiting a while for an adoption, and answers with the report. */
+void section_apply(struct exchange *exchange);
+
 /* --- Handlers, by file. */
 
 void view_clusters(struct exchange *exchange);
@@ -195,6 +218,9 @@ void view_description(struct exchange *exchange);
 void view_history(struct exchange *exchange);
 void view_hooks(struct exchange *exchange);
 void view_events(struct exchange *exchange);
+
+void view_settings(struct exchange *exchange);
+void change_settings(struct exchange *exchange);
 
 void change_request(struct exchange *exchange);
 void change_restart(struct exchange *exchange);

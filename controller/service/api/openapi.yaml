@@ -222,6 +222,17 @@ paths:
           description: A file that can be applied.
           content: {application/json: {schema: {$ref: "#/components/schemas/Specification"}}}
         default: *error
+  /v1/clusters/{cluster}/settings:
+    get:
+      operationId: getSettings
+      summary: The declared settings and their history.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The version on trial, or else the last good one.
+          content: {application/json: {schema: {$ref: "#/components/schemas/DeclaredSettings"}}}
+        default: *error
   /v1/controllers:
     get:
       operationId: listControllers
@@ -275,6 +286,8 @@ paths:
         - {name: force, in: query, schema: {type: boolean}}
         - {name: take_over, in: query, schema: {type: string}}
         - {name: if_revision, in: query, schema: {type: string}}
+        - {name: restart, in: query, schema: {type: boolean}}
+        - {name: at, in: query, schema: {type: string}}
       requestBody:
         required: true
         content:
@@ -293,10 +306,45 @@ paths:
                 if_revision:
                   type: string
                   description: Refuse unless this revision is in force. `none` requires a new cluster.
+                restart: {type: boolean, description: Restart the servers whose new settings need it.}
+                at: {type: string, format: date-time, description: Restart them at this time.}
       responses:
         "200":
           description: What changes.
           content: {application/json: {schema: {$ref: "#/components/schemas/Application"}}}
+        default: *error
+  /v1/clusters/{cluster}/settings/apply:
+    post:
+      operationId: applySettings
+      summary: Replace the declared settings. Poll the cluster's `settings` for the outcome.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: file, in: query, schema: {type: string}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: if_version, in: query, schema: {type: integer}}
+        - {name: restart, in: query, schema: {type: boolean}}
+        - {name: at, in: query, schema: {type: string}}
+      requestBody:
+        required: true
+        content:
+          application/yaml: {schema: {type: string, description: The content of the section `postgresql`.}}
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [specification]
+              properties:
+                specification: {type: string, description: "The content of the section `postgresql`, as YAML or JSON."}
+                file: {type: string, description: "The name of the file, for error messages."}
+                dry_run: {type: boolean, description: Only have the nodes check it.}
+                if_version: {type: integer, description: Refuse unless this `version` is declared.}
+                restart: {type: boolean, description: Restart the servers whose new settings need it.}
+                at: {type: string, format: date-time, description: Restart them at this time.}
+      responses:
+        "200":
+          description: What changes on each node.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SettingsPlan"}}}
         default: *error
   /v1/clusters/{cluster}/forget:
     post:
@@ -1281,6 +1329,79 @@ components:
         changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
         findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
         applied: {type: boolean}
+        settings: {$ref: "#/components/schemas/SettingsPlan"}
+
+    DeclaredSettings:
+      type: object
+      required: [cluster, version, postgresql, history]
+      properties:
+        cluster: {type: string}
+        version: {type: integer, description: It is 0 until something is declared.}
+        postgresql:
+          type: object
+          properties:
+            parameters: &parameters {type: object, additionalProperties: {type: string}}
+            hba: &rules {type: array, items: {type: string}}
+            ident: *rules
+            nodes:
+              type: object
+              additionalProperties: {type: object, properties: {parameters: *parameters, hba: *rules, ident: *rules}}
+        history: {type: array, items: {$ref: "#/components/schemas/SettingsVersion"}, description: Oldest first.}
+
+    SettingsVersion:
+      type: object
+      required: [version, operator, time, changes, state, node, reason]
+      properties:
+        version: {type: integer}
+        operator: {type: string}
+        time: {$ref: "#/components/schemas/Time"}
+        changes:
+          type: array
+          items:
+            type: object
+            required: [node, section, name, from, to]
+            properties:
+              node: {type: string, nullable: true, description: Null for the whole cluster.}
+              section: {type: string, enum: [parameters, hba, ident]}
+              name: {type: string, nullable: true, description: Null for a rule.}
+              from: {$ref: "#/components/schemas/Text"}
+              to: {$ref: "#/components/schemas/Text"}
+        state:
+          type: string
+          enum: [trying, restart_pending, scheduled, restarting, rolling_back, applied, rolled_back, superseded]
+        node: {type: string, nullable: true, description: Where it failed.}
+        reason: {type: string, nullable: true, description: Why it failed.}
+
+    SettingsPlan:
+      type: object
+      nullable: true
+      description: Null in an apply that changes no setting, and in the dry run for a new cluster.
+      required: [message, version, needs_restart, warnings, nodes]
+      properties:
+        message: {type: string}
+        version: {type: integer, nullable: true, description: "Null for a dry run, or if there is nothing to do."}
+        needs_restart: {type: boolean}
+        warnings: {type: array, items: {type: string}}
+        nodes:
+          type: array
+          items:
+            type: object
+            required: [node, checked, parameters, hba, ident]
+            properties:
+              node: {type: string}
+              checked: {type: boolean, description: False for a node that is away.}
+              parameters:
+                type: array
+                items:
+                  type: object
+                  required: [name, from, to, restart]
+                  properties:
+                    name: {type: string}
+                    from: {$ref: "#/components/schemas/Text"}
+                    to: {$ref: "#/components/schemas/Text"}
+                    restart: {type: boolean}
+              hba: {type: boolean, description: Whether its rules change.}
+              ident: {type: boolean}
 
     Change:
       type: object

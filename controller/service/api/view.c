@@ -307,7 +307,7 @@ void view_specification(struct exchange *exchange)
     if (core == NULL) {
         return;
     }
-    char revision[REVISION_SIZE], *text = specification_text(&core->record, revision);
+    char revision[REVISION_SIZE], *text = specification_text(&exchange->api->source, core, revision);
     answer_json(exchange, 200,
                 json_pack("{s:s, s:I, s:s, s:s}", "cluster", core->cluster, "version",
                           (json_int_t)core->record.version, "revision", revision, "specification", text));

@@ -321,6 +321,7 @@ const struct key spec_keys[] = {
     {.name = "slots", .shape = KEY_MAP, .keys = slots_keys, .check = check_slots},
     KEY_ARRAY("frontends", KEY_LIST, struct spec, settings.frontends, settings.n_frontends,
               .keys = frontend_keys, .check = check_frontend),
+    {.name = "postgresql", .shape = KEY_TREE}, /* cluster/declaration.h */
     KEYS_END,
 };
 
