@@ -33,6 +33,7 @@ TARGETS = {
     "cli": "show_changes show_findings show_nodes show_recovery show_events state_price warn_of_hooks warn_of_strays",
     "config": "check_hook read_pairs",
     "drift": "add_address normalize_number",
+    "declaration": "tree_write compare_rules merge_member unquote is_written_as",
     "format1": "why_apart free_numbers record_convert forget_freezes",
     "group": "group_encode",
     "hello": "on_frame on_answer check_dialler",

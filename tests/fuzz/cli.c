@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/config.h"
 #include "cli/cli.h"
 #include "cli/follow.h"
 #include "tests/fuzz/fuzz.h"
@@ -57,6 +58,7 @@ CURLcode __wrap_curl_easy_perform(CURL *curl)
 {
     /* A switchover, restart, stop or start is watched until it hears that. */
     static const char last[] = "{\"step\": \"closed\", \"leader\": \"c1\", \"shutdown\": null, "
+                               "\"settings\": {\"version\": 9223372036854775807}, "
                                "\"restart\": {\"id\": 9223372036854775807}}";
     (void)curl;
     const char *line = answers == answers_end ? last : answers;
@@ -79,10 +81,12 @@ static const struct {
     int (*run)(struct cli *cli);
     const char *argument;
 } commands[] = {
-    {run_status, "main"},     {run_explain, "main"},  {run_history, "main"},    {run_events, NULL},
-    {run_hooks, "main"},      {run_spec, "main"},     {run_check, NULL},        {run_apply, NULL},
-    {run_switchover, "main"}, {run_failover, "main"}, {run_controller, "list"}, {run_forget, "main"},
-    {run_restart, "main"},    {run_stop, "main"},     {run_start, "main"},
+    {run_status, "main"},     {run_explain, "main"},     {run_history, "main"},
+    {run_events, NULL},       {run_hooks, "main"},       {run_spec, "main"},
+    {run_check, NULL},        {run_apply, NULL},         {run_switchover, "main"},
+    {run_failover, "main"},   {run_controller, "list"},  {run_forget, "main"},
+    {run_restart, "main"},    {run_stop, "main"},        {run_start, "main"},
+    {run_config_get, "main"}, {run_config_diff, "main"}, {run_config_history, "main"},
 };
 
 /* The whole input as an event stream. Where it is cut into pieces must not matter. */

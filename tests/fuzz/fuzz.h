@@ -27,6 +27,7 @@ void fuzz_spec(const uint8_t *bytes, size_t length);   /* A cluster's specificat
 void fuzz_words(const uint8_t *bytes,
                 size_t length); /* LSNs, stamps, timeline histories, conninfos, addresses, units. */
 
+void fuzz_declaration(const uint8_t *bytes, size_t length); /* Declared settings, from any source. */
 void fuzz_conninfo(const uint8_t *bytes, size_t length); /* A node's primary_conninfo. */
 void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent reads. */
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */

@@ -26,6 +26,7 @@ static const struct target {
     {"format1", fuzz_format1, &format1_entry_schema},
     {"config", fuzz_config, NULL},
     {"spec", fuzz_spec, NULL},
+    {"declaration", fuzz_declaration, NULL},
     {"words", fuzz_words, NULL},
     {"api", fuzz_api, NULL},
     {"conninfo", fuzz_conninfo, NULL},
