@@ -112,6 +112,15 @@ static void request(void *data, const struct request *request, api_reply_cb done
     answer(world, done, ctx);
 }
 
+static void declare(void *data, const struct core *core, const struct settings_proposal *proposal,
+                    api_reply_cb done, void *ctx)
+{
+    (void)data;
+    (void)core;
+    (void)proposal;
+    done(ctx, ERR_REFUSED, PROBLEM(.code = "agents_needed", .message = "this world has no agents"));
+}
+
 static void check(void *data, const struct spec *spec, executor_check_cb done, void *ctx)
 {
     struct world *world = data;
@@ -311,6 +320,7 @@ int world_open(void **state)
                                       .readiness = readiness,
                                       .report = report,
                                       .request = request,
+                                      .declare = declare,
                                       .check = check,
                                       .member_change = member_change,
                                       .revoke = save_revocation,

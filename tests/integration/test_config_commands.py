@@ -1,0 +1,60 @@
+"""`pgregent config`, and the section postgresql of a specification, against real servers."""
+import concurrent.futures
+
+import pytest
+
+from lab import postgres
+from lab.controllers import CLUSTER, Controllers
+from lab.hosts import Lab, wait_for
+
+# What is typed, and what the server then shows.
+VALUES = {
+    "Work_Mem=65536": "64MB",
+    "jit=OFF": "off",
+    "log_file_mode=0640": "0640",
+    'search_path="$user", public, "it\'s"': '"$user", public, "it\'s"',
+    "log_line_prefix='%m # \\\\ '": "%m # \\ ",
+    "temp_tablespaces=": "",
+    "myapp.code=010": "010",
+}
+
+
+@pytest.mark.on_request
+def test_settings_arrive_as_typed_and_survive_other_operators_and_a_readoption(lab: Lab) -> None:
+    servers = postgres.cluster(lab)
+    group = Controllers(lab, agents=True, keeps_journal=False)
+    group.start()
+    group.apply(*servers)
+    wait_for(group.is_whole, "all standbys stream", every=0.3)
+
+    def shown(name: str) -> set[str]:
+        return {server.value(f"SHOW {name}") for server in servers}
+
+    plan = group.cli("config", "set", "max_connections=123", "--dry-run")
+    assert [[it["restart"] for it in node["parameters"]] for node in plan["nodes"]] == [[True]] * 3
+    assert group.cli("config", "set", "work_mem=lots", expect=3)["reason_code"] == "settings_rejected"
+    assert group.cli("config", "history") == []
+
+    assert group.cli("config", "set", *VALUES)["outcome"]["state"] == "applied"
+    assert {typed: shown(typed.partition("=")[0]) for typed in VALUES} == {
+        typed: {value} for typed, value in VALUES.items()}
+
+    rule = "host all former all reject"
+    changes = [("lock_timeout=7min",), ("--hba", rule), ("work_mem=8MB", "--node", servers[2].name)]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda words: group.cli("config", "set", *words), changes))
+    assert shown("lock_timeout") == {"7min"}
+    assert [server.value("SHOW work_mem") for server in servers] == ["64MB", "64MB", "8MB"]
+    declared = group.cli("config", "get")
+    assert declared["hba"] == [rule]
+
+    path = group.operator.directory / "saved.yaml"
+    path.write_text(group.run("spec").stdout)
+    assert group.cli("apply", "-f", path)["changes"] == []
+    group.cli("forget", CLUSTER)
+    assert group.cli("apply", "-f", path)["settings"]["outcome"]["state"] == "applied"
+    assert group.cli("config", "get") == declared
+
+    group.cli("config", "unset", "lock_timeout", "--hba", rule)
+    assert shown("lock_timeout") == {"0"}
+    assert "hba" not in group.cli("config", "get")
