@@ -168,7 +168,7 @@ static void end_part(struct look *look)
     }
     look->done(look->ctx, &look->cluster);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        snapshot_release(&look->cluster.nodes[i]);
+        snapshot_clear(&look->cluster.nodes[i]);
     }
     free(look);
 }

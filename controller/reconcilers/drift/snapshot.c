@@ -39,7 +39,7 @@ void snapshot_add_parameter(struct snapshot *snapshot, const struct parameter_ro
     (void)json_object_set_new(snapshot->parameters, row->name, entry);
 }
 
-void snapshot_release(struct snapshot *snapshot)
+void snapshot_clear(struct snapshot *snapshot)
 {
     json_decref(snapshot->parameters);
     snapshot->parameters = NULL;

@@ -29,7 +29,7 @@ struct cluster_snapshot {
 };
 
 void snapshot_add_parameter(struct snapshot *snapshot, const struct parameter_row *row);
-void snapshot_release(struct snapshot *snapshot);
+void snapshot_clear(struct snapshot *snapshot);
 
 /* What one server has of a parameter. The values are normalized; NULL: it is not set, and has no default. */
 struct parameter {

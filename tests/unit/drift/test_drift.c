@@ -42,7 +42,7 @@ static int tear_down(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < NODE_NR; i++) {
-        snapshot_release(&cluster.nodes[i]);
+        snapshot_clear(&cluster.nodes[i]);
     }
     json_decref(declaration);
     json_decref(drift);
