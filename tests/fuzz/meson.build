@@ -4,7 +4,7 @@ fuzz_sources = ['main.c', 'answers.c', 'api.c', 'bytes.c', 'conninfo.c', 'format
 # The daemon has three functions of the same names as the command line.
 fuzz_cli = static_library('fuzz_cli', 'cli.c', cli_commands, dependencies: [daemon_dep, declaration_dep, curl],
   c_args: ['-Drun_check=run_cli_check', '-Drun_hooks=run_cli_hooks', '-Dschedule_switchover=schedule_cli_switchover'])
-fuzz_deps = [agent_dep, daemon_dep, drift_dep, setup_dep, cmocka, declare_dependency(link_with: fuzz_cli)]
+fuzz_deps = [agent_dep, daemon_dep, setup_dep, cmocka, declare_dependency(link_with: fuzz_cli)]
 fuzz_link = []
 foreach name : ['curl_easy_getinfo', 'curl_easy_perform', 'curl_easy_setopt', 'hook_run_cancel', 'hook_run_start',
     'pg_session_close', 'pg_session_on_end', 'pg_session_open', 'pg_session_query', 'pg_session_server_version',

@@ -17,7 +17,8 @@ NOT_OURS = {
     "PostgreSQL": [
         "archiving ", "failed on ", ": archiver", "walsender ", "startup process failure", "shutting down",
         "the database system is", "does not exist", "file ", "pg_hba", "pg_hba.conf", "authentication failed",
-        "is a lower setting than on the ", " is a lower setting", "postgres ", "base"],
+        "is a lower setting than on the ", " is a lower setting", "postgres ", "base",
+        "command line", "configuration file"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery"],
     "libpq": [

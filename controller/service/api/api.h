@@ -68,6 +68,10 @@ struct api_source {
     const json_t *(*memo)(void *data, const char *cluster, const char *name);
     /* Let them look again, for the findings of that report. May be NULL. */
     void (*recheck)(void *data, const struct core *core, void (*done)(void *ctx), void *ctx);
+    /* Compare the nodes' configurations now; only at the leader. @drift is borrowed, and NULL if that is not possible.
+     * May be NULL. */
+    void (*drift)(void *data, const struct core *core, void (*done)(void *ctx, const json_t *drift),
+                  void *ctx);
     /* Decided by the core; only at the leader. The request's id is the source's to choose. A restart and
      * the dry run of a switchover are answered in JSON. */
     void (*request)(void *data, const struct request *request, api_reply_cb done, void *ctx);

@@ -210,6 +210,7 @@ void view_clusters(struct exchange *exchange);
 void view_cluster(struct exchange *exchange);
 void view_explanation(struct exchange *exchange);
 void view_specification(struct exchange *exchange);
+void view_drift(struct exchange *exchange);
 void view_controllers(struct exchange *exchange);
 void view_revocations(struct exchange *exchange);
 void view_caller(struct exchange *exchange);

@@ -244,6 +244,17 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Group"}}}
         default: *error
 
+  /v1/clusters/{cluster}/drift:
+    get:
+      operationId: getDrift
+      summary: How the nodes' parameters and rules differ. The leader reads them anew.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The differences.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Drift"}}}
+        default: *error
   /v1/clusters/{cluster}/check:
     post:
       operationId: checkCluster
@@ -751,7 +762,7 @@ components:
         kind:
           type: string
           enum: [start, hook, check, pending_restart, backup, dump, transaction, prepared_transaction, slot,
-                 unlogged_table, impaired, unknown]
+                 unlogged_table, impaired, drift, unknown]
         level: {type: string, enum: [warning, notice]}
         reason_code: {$ref: "#/components/schemas/Text"}
         subject: {$ref: "#/components/schemas/Text"}
@@ -1252,6 +1263,53 @@ components:
         step: {$ref: "#/components/schemas/Step"}
         time: {$ref: "#/components/schemas/Time"}
         after_ms: {type: integer, description: Since the first attempt began.}
+
+    Drift:
+      type: object
+      required: [primary, compared, differences, not_compared, version, adoption]
+      properties:
+        primary: {type: string}
+        compared: {type: array, items: {type: string}, description: The candidates that were compared with it.}
+        differences:
+          type: array
+          items:
+            type: object
+            required: [node, kind, name, rule, value, expected, checked, text]
+            properties:
+              node: {type: string}
+              kind: {type: string, enum: [parameter, overridden, rule_missing, rule_extra, rule_moved]}
+              name: {type: string, description: "A parameter, pg_hba.conf or pg_ident.conf."}
+              rule: {type: string, nullable: true, description: Without its options.}
+              value: {type: string, nullable: true, description: "In the node's files. Null if it may be a secret."}
+              expected: {type: string, nullable: true, description: "The primary's value, or the declared one."}
+              checked: {type: boolean, description: "A check of its own warns of it, so config_drift does not."}
+              text: {type: string}
+        not_compared:
+          type: array
+          items:
+            type: object
+            required: [node, file, reason]
+            properties:
+              node: {type: string}
+              file: {type: string, nullable: true, description: "Null: the whole node."}
+              reason: {type: string}
+        version: {type: integer, description: Of the declared settings.}
+        adoption:
+          type: object
+          nullable: true
+          description: What "pgregent config adopt" would declare. Null while the settings are being changed.
+          required: [declaration, left_out]
+          properties:
+            declaration: {type: object, additionalProperties: true}
+            left_out:
+              type: array
+              items:
+                type: object
+                required: [name, rule, reason]
+                properties:
+                  name: {type: string}
+                  rule: {type: string, nullable: true}
+                  reason: {type: string}
 
     Explanation:
       type: object

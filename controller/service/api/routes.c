@@ -27,6 +27,7 @@ const struct route routes[] = {
     {"GET", CLUSTER "/events", ACCESS_VIEWER, PLACE_PREFERS, view_events, 0, ""},
     {"GET", CLUSTER "/spec", ACCESS_VIEWER, PLACE_PREFERS, view_specification, 0, ""},
     {"GET", CLUSTER "/settings", ACCESS_VIEWER, PLACE_PREFERS, view_settings, 0, ""},
+    {"GET", CLUSTER "/drift", ACCESS_VIEWER, PLACE_LEADER, view_drift, 0, ""},
     {"POST", CLUSTER "/check", ACCESS_OPERATOR, PLACE_LEADER, change_preflight, 0, ""},
     {"GET", "/v1/controllers", ACCESS_VIEWER, PLACE_PREFERS, view_controllers, 0, ""},
     {"POST", "/v1/check", ACCESS_OPERATOR, PLACE_LEADER, change_preflight, 0, "file"},

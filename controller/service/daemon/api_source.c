@@ -186,6 +186,17 @@ static void recheck(void *data, const struct core *core, void (*done)(void *ctx)
     }
 }
 
+static void find_drift(void *data, const struct core *core, void (*done)(void *ctx, const json_t *drift),
+                       void *ctx)
+{
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        done(ctx, NULL);
+    } else {
+        reconcilers_find_drift(parts->reconcilers, core, done, ctx);
+    }
+}
+
 static void check(void *data, const struct spec *spec, executor_check_cb done, void *ctx)
 {
     struct api_parts *parts = data;
@@ -292,6 +303,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .report = report,
                                .memo = get_memo,
                                .recheck = recheck,
+                               .drift = find_drift,
                                .request = request,
                                .declare = declare,
                                .check = check,

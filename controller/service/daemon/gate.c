@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
+#include "controller/reconcilers/drift/status.h"
 #include "controller/reconcilers/restart/forecast.h"
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/service/api/api.h"
@@ -158,15 +159,34 @@ static bool is_barred(struct gate *gate, const struct core *core, const struct f
     return stuck != NULL;
 }
 
-static void on_forecast(void *data)
+static void on_drift_known(void *data, const json_t *drift)
 {
     struct gate *gate = data;
+    json_t *problems = json_object_get(gate->answer, "problems");
+    const size_t first = json_array_size(problems);
+    drift_list_problems(drift, gate->request.cluster,
+                        json_string_value(json_object_get(gate->answer, "candidate")), problems);
+    for (size_t i = first; i < json_array_size(problems); i++) {
+        (void)json_object_set_new(json_array_get(problems, i), "kind", json_string("drift"));
+        (void)json_object_del(json_array_get(problems, i), "cause"); /* A forecast is not grouped. */
+    }
     char *text = json_dumps(gate->answer, JSON_COMPACT);
     if (text == NULL) {
         abort();
     }
     reply(gate, ERR_OK, PROBLEM(.message = text));
     free(text);
+}
+
+static void on_forecast(void *data)
+{
+    struct gate *gate = data;
+    const struct core *core = find_core(gate);
+    if (core == NULL) {
+        on_drift_known(gate, NULL);
+    } else {
+        reconcilers_find_drift(gate->options.reconcilers, core, on_drift_known, gate);
+    }
 }
 
 /* The forecast comes last, so it delays no refusal, and no other request waits for it. */

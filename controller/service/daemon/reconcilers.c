@@ -8,6 +8,7 @@
 #include "cluster/skip_list.h"
 #include "controller/reconcilers/agents/reconciler.h"
 #include "controller/reconcilers/archive/reconciler.h"
+#include "controller/reconcilers/drift/reconciler.h"
 #include "controller/reconcilers/fitness/reconciler.h"
 #include "controller/reconcilers/path/reconciler.h"
 #include "controller/reconcilers/reads/reconciler.h"
@@ -15,9 +16,9 @@
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
 
-static const struct reconciler *const all[] = {&slots_reconciler,   &archive_reconciler, &reads_reconciler,
-                                               &restart_reconciler, &agents_reconciler,  &path_reconciler,
-                                               &fitness_reconciler, &settings_reconciler};
+static const struct reconciler *const all[] = {&slots_reconciler,   &archive_reconciler,  &reads_reconciler,
+                                               &restart_reconciler, &agents_reconciler,   &path_reconciler,
+                                               &fitness_reconciler, &settings_reconciler, &drift_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
@@ -214,6 +215,12 @@ void reconcilers_declare(struct reconcilers *reconcilers, const struct core *cor
                          const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx)
 {
     settings_propose(find_self(reconcilers, core, &settings_reconciler), core, proposal, done, ctx);
+}
+
+void reconcilers_find_drift(struct reconcilers *reconcilers, const struct core *core,
+                            void (*done)(void *ctx, const json_t *drift), void *ctx)
+{
+    drift_ask(find_self(reconcilers, core, &drift_reconciler), core, done, ctx);
 }
 
 static bool is_listed(const struct reconciler *reconciler, const char *names)

@@ -40,6 +40,10 @@ bool reconcilers_bar_switchover(struct reconcilers *reconcilers, const struct co
 bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core *core,
                               const struct request *request, reconciler_reply_cb done, void *ctx);
 
+/* As drift_ask(). */
+void reconcilers_find_drift(struct reconcilers *reconcilers, const struct core *core,
+                            void (*done)(void *ctx, const json_t *drift), void *ctx);
+
 /* Calls @done once, when the findings of every reconciler are fresh. */
 void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *core, void (*done)(void *ctx),
                          void *ctx);

@@ -281,6 +281,7 @@ def test_prometheus_counts_the_failover_once_and_alerts(watched):
 
 def test_metrics_are_well_formed_and_documented(watched):
     watched.wait_whole()
+    wait_for(lambda: watched.api.get(f"{MAIN}/drift")["compared"], "the drift is known", every=0.2)
     text = watched.api.get("/metrics", member=watched.group.leader())
     done = subprocess.run(["promtool", "check", "metrics"], input=text, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -340,6 +341,9 @@ def test_real_answers_are_as_described(watched):
                                   "if_revision": spec["revision"]})["changes"]
     assert api.post("/v1/check", {"specification": spec["specification"]})["findings"]
     api.post(f"{MAIN}/check")
+    standby.configure(archive_cleanup_command="true", work_mem="8MB")
+    wait_for(lambda: api.get(f"{MAIN}/drift")["adoption"]["left_out"], "the standby is compared", every=0.2)
+    standby.configure(archive_cleanup_command=None, work_mem=None)
     assert api.post(f"{MAIN}/restart", {"dry_run": True})["steps"]
     primary.sql("CREATE UNLOGGED TABLE cache ()")
     assert api.post(f"{MAIN}/switchover", {"dry_run": True})["problems"]
