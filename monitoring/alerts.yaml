@@ -169,6 +169,14 @@ groups:
           summary: The primary of {{ $labels.cluster }} cannot archive WAL
           description: Read the archive_command's errors in the PostgreSQL log.
 
+      - alert: PgregentConfigDrift
+        expr: max by (job, cluster, node) (pgregent_config_drift and on (job, instance) pgregent_leader == 1) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The settings of {{ $labels.node }} in {{ $labels.cluster }} have drifted
+          description: A failover could change them. Run "pgregent config diff {{ $labels.cluster }}".
+
       - alert: PgregentSlotLost
         expr: max by (job, cluster) (pgregent_slots_lost and on (job, instance) pgregent_leader == 1) > 0
         labels: {severity: warning}

@@ -342,6 +342,23 @@ tests:
               summary: The primary of main cannot archive WAL
               description: Read the archive_command's errors in the PostgreSQL log.
 
+  - name: PgregentConfigDrift
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x42
+      - series: pgregent_config_drift{job="pgregent",instance="c1",cluster="main",node="pg2"}
+        values: 0x9 2x32
+    alert_rule_test:
+      - {eval_time: 39m30s, alertname: PgregentConfigDrift}
+      - eval_time: 40m
+        alertname: PgregentConfigDrift
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main, node: pg2}
+            exp_annotations:
+              summary: The settings of pg2 in main have drifted
+              description: A failover could change them. Run "pgregent config diff main".
+
   - name: PgregentSlotLost
     interval: 1m
     input_series:
