@@ -3,6 +3,7 @@
 
 #include "cli/command.h"
 #include "cli/config.h"
+#include "cli/drift.h"
 
 static enum omission query_without_arguments(const struct cli *cli)
 {
@@ -190,7 +191,18 @@ const struct command operation_commands[] = {
      .find_omission = query_without_arguments,
      .options = OPTIONS(USE(NODE)),
      .run = run_config_diff,
-     .summary = "show where the servers' settings differ"},
+     .summary = "show where the servers' settings differ",
+     .more =
+         "Names the nodes that lack the declared version or need a restart, and each parameter or rule in\n"
+         "which a candidate differs from the primary. Values that may be secrets are not shown."},
+    {.name = "config adopt",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = change_without_arguments,
+     .options = OPTIONS(CHANGE_OPTIONS),
+     .run = run_config_adopt,
+     .summary = "declare the primary's values and rules where the nodes differ",
+     .more = "Continues like \"config set\". Says what it leaves out, such as values that may be secrets."},
     {.name = "config history",
      .arguments = "[CLUSTER]",
      .most = 1,

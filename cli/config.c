@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/drift.h"
 #include "cluster/declaration.h"
 #include "yaml/tree.h"
 
@@ -273,8 +274,10 @@ int run_config_diff(struct cli *cli)
     json_t *lagging = list_lagging_nodes(cli, cluster, version);
     json_t *result = json_pack("{s:s, s:I, s:o}", "cluster", cli->arguments[0], "version",
                                (json_int_t)version, "lagging", lagging);
+    drift_add(cli, result);
     if (!print_answer(cli, result)) {
         show_lagging_nodes(lagging, version);
+        drift_show(cli, result);
     }
     json_decref(result);
     json_decref(cluster);

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "cli/cli.h"
+#include "cli/drift.h"
 
 enum {
     POLL_MS = 50,
@@ -264,7 +265,7 @@ static int move(struct cli *cli, const char *target)
 }
 
 /* A script gets no dry run, but its log should say what the switchover breaks for good. */
-static int warn_of_slots(struct cli *cli)
+static int warn_of_losses(struct cli *cli)
 {
     char text[256];
     json_t *cluster, *slot;
@@ -285,6 +286,7 @@ static int warn_of_slots(struct cli *cli)
         }
     }
     json_decref(cluster);
+    drift_warn(cli);
     return EXIT_DONE;
 }
 
@@ -295,7 +297,7 @@ static int confirm_switchover(struct cli *cli, const char *target)
     char trial[1100];
     json_t *answer;
     if (!is_interactive(cli)) {
-        return cli->output == OUTPUT_TEXT ? warn_of_slots(cli) : EXIT_DONE;
+        return cli->output == OUTPUT_TEXT ? warn_of_losses(cli) : EXIT_DONE;
     }
     (void)snprintf(trial, sizeof trial, "%s", target);
     target_add(trial, sizeof trial, "dry_run", "true");

@@ -7,6 +7,7 @@ import pytest
 from lab import postgres
 from lab.guides import blocks
 from lab.hosts import wait_for
+from lab.machines import wait_without_drift
 from lab.writer import Writer, check
 from machines import Machine, wait_until_healthy
 from test_quick_start import TOKEN
@@ -96,6 +97,7 @@ def test_migration_from_patroni_loses_no_commit(lab):
     lab.heal()
     db1.power_on()
     primary = wait_until_healthy(db2, machines)
+    wait_without_drift(primary)
     writer.wait_write(primary.address)
     verdict = check(writer.stop(), primary)
     assert verdict.sound, verdict

@@ -6,6 +6,7 @@ import pools
 from lab import postgres
 from lab.installation import DSN, PASSWORD, Installation, ask, commands
 from lab.installation import PAGE, TOKEN, follow  # noqa: F401  Other scripts import them from here.
+from lab.machines import wait_without_drift
 from lab.waits import NotYet, wait_for
 
 
@@ -100,6 +101,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
         client.wait_write(other_than=db1.address)
     primary = site.wait_healthy(can_fail_over=True)
     assert primary is not db1
+    wait_without_drift(primary)
     check_poolers(site.application, machines, DSN)
     client.wait_write(primary.address)
     verdict = site.verdict()

@@ -277,3 +277,14 @@ def wait_until_healthy(asked, machines):
         return primary
 
     return wait_for(find_ready_primary, "a healthy cluster", timeout=120, every=0.5)
+
+
+def wait_without_drift(asked):
+    """Until both candidates have been compared with the primary, in all files, and nothing differs."""
+    def look():
+        drift = json.loads(asked.run("pgregent config diff main --json 2>/dev/null"))["drift"]
+        if not drift or drift["differences"] or drift["not_compared"] or len(drift["compared"]) != 2:
+            raise NotYet(f"drift: {drift}")
+        return True
+
+    wait_for(look, "the nodes are configured alike", every=0.5)
