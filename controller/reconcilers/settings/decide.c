@@ -97,10 +97,10 @@ static bool needs_restart(const struct settings_world *world, const struct setti
 }
 
 /* A delayed standby may need the higher limit for hours. */
-static bool must_release(const struct settings_world *world, const struct settings_node *node)
+static bool will_release(const struct settings_world *world, const struct settings_node *node)
 {
     (void)world;
-    return node->is_heard && node->can_release && !(node->is_delayed && node->is_resting);
+    return node->is_heard && node->can_release && !node->is_delayed;
 }
 
 static bool is_too_low(const struct settings_world *world, const struct settings_node *node)
@@ -117,11 +117,11 @@ static struct settings_move catch_up_node(const struct settings_world *world, ui
     if (node->version == world->fallback && node->is_unconfirmed) {
         return call(world, MOVE_CONFIRM, i, world->fallback);
     }
-    if (node->version > world->fallback &&
-        !node->has_gone_back) { /* That also restores ALTER SYSTEM's values. */
+    /* Unlike a try, that restores the values of ALTER SYSTEM. */
+    if (node->version > world->fallback && !node->has_gone_back) {
         return call(world, MOVE_REVERT, i, node->version);
     }
-    bool lacks = node->version != world->fallback || node->can_release;
+    bool lacks = node->version != world->fallback;
     return lacks && world->fallback != 0 ? call(world, MOVE_TRY, i, world->fallback)
                                          : just(MOVE_NONE, NO_NODE);
 }
@@ -189,12 +189,12 @@ static struct settings_move spread(const struct settings_world *world)
 
 static struct settings_move conclude(const struct settings_world *world)
 {
-    const uint32_t holding = find(world, must_release);
+    const uint32_t holding = find(world, will_release);
     if (!world->is_surveyed) {
         return just(MOVE_SURVEY, NO_NODE);
     }
-    if (holding != NO_NODE && has_trial(world, &world->nodes[holding])) {
-        return call(world, MOVE_TRY, holding, world->trial);
+    if (holding != NO_NODE) {
+        return wait_for(holding, "has not replayed the primary's lower limits");
     }
     if (find(world, needs_restart) == NO_NODE) {
         return enter(world, VERSION_APPLIED);
@@ -236,6 +236,14 @@ static bool can_revert(const struct settings_world *world, const struct settings
     return has_trial(world, node) && !(world->is_overdue && node->is_resting);
 }
 
+/* An agent takes back one version only. */
+static struct settings_move take_back(const struct settings_world *world, uint32_t node)
+{
+    return world->nodes[node].has_gone_back && world->fallback != 0
+               ? call(world, MOVE_TRY, node, world->fallback)
+               : call(world, MOVE_REVERT, node, world->trial);
+}
+
 static bool is_first_to_revert(const struct settings_world *world, const struct settings_node *node)
 {
     return can_revert(world, node) && node->is_unconfirmed;
@@ -252,13 +260,13 @@ static struct settings_move go_back(const struct settings_world *world)
         return just(world->spreads_failure ? MOVE_CANCEL_RESTART : MOVE_NONE, NO_NODE);
     }
     if ((node = find(world, is_first_to_revert)) != NO_NODE) {
-        return call(world, MOVE_REVERT, node, world->trial);
+        return take_back(world, node);
     }
     if (primary->is_awaited) {
         return wait_for(world->primary, "has an agent that does not answer");
     }
     if (has_trial(world, primary)) {
-        return call(world, MOVE_REVERT, world->primary, world->trial);
+        return take_back(world, world->primary);
     }
     if (!world->is_surveyed) {
         return just(MOVE_SURVEY, NO_NODE);
@@ -269,7 +277,7 @@ static struct settings_move go_back(const struct settings_world *world)
                    : wait_for(world->primary, "has to restart before the standbys can lower their limits");
     }
     if ((node = find(world, can_revert)) != NO_NODE) {
-        return call(world, MOVE_REVERT, node, world->trial);
+        return take_back(world, node);
     }
     if (world->is_overdue) { /* The rest is done without a trial, and `status` shows what is pending. */
         return enter(world, VERSION_ROLLED_BACK);
@@ -281,7 +289,7 @@ static struct settings_move go_back(const struct settings_world *world)
     if ((node = find(world, is_awaited)) != NO_NODE) {
         return wait_for(node, "has an agent that does not answer");
     }
-    if (world->fallback != 0 && (node = find(world, must_release)) != NO_NODE) {
+    if ((node = find(world, will_release)) != NO_NODE) {
         return wait_for(node, "has not replayed the primary's lower limits");
     }
     return may_restart && find(world, needs_restart) != NO_NODE ? just(MOVE_RESTART, NO_NODE)

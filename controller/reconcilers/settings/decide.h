@@ -48,7 +48,7 @@ struct settings_node {
     bool needs_restart;  /* For the version on trial, or to leave it. */
     bool lowers, raises; /* A limit (restart/facts.h), when it restarts. */
     bool is_too_low;     /* It has the good version, but cannot replay until it restarts. */
-    bool can_release;    /* Its agent holds a limit above the version's, which the primary no longer needs. */
+    bool can_release;    /* Its agent is about to release a limit that the primary no longer needs. */
 };
 
 enum restart_wish { WISH_NONE, WISH_LATER, WISH_NOW };

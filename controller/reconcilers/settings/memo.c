@@ -136,7 +136,6 @@ static void supersede_previous(json_t *memo, json_t *trial)
     if (previous != NULL) {
         set_state(memo, previous, VERSION_SUPERSEDED);
         (void)json_object_del(trial, "previous");
-        (void)json_object_set_new(trial, "supersedes", json_true());
     }
 }
 
@@ -189,7 +188,8 @@ json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *pro
     return next;
 }
 
-/* An agent takes back one version only, and cannot be given version 0. So the empty declaration gets a number. */
+/* By now the files may hold an earlier trial, or the rules of this one without its parameters. Only a try clears that,
+ * and version 0 cannot be tried. */
 static void number_the_empty_version(json_t *memo)
 {
     const int64_t version = (int64_t)json_count_at(memo, "last") + 1;
@@ -216,7 +216,7 @@ json_t *memo_enter(const json_t *memo, const struct transition *to)
         set_number(entry, "failed_ms", to->time_ms);
         (void)json_object_set_new(trial, "restarts", json_boolean(!was_trying));
         set_number(trial, "at_ms", 0);
-        if (memo_fallback(next) == NULL && json_is_true(json_object_get(trial, "supersedes"))) {
+        if (memo_fallback(next) == NULL && !was_trying) {
             number_the_empty_version(next);
         }
         return next;

@@ -10,8 +10,7 @@
  *   restart_id  Of the last rolling restart before this state.
  *   parameters  Those that need a restart.
  *   probed      The nodes that admitted the probe role before the trial.
- *   previous    An earlier trial that waited for its restart. It is taken up again if this one fails while trying.
- *   supersedes  There was one, and this trial has taken its place. */
+ *   previous    An earlier trial that waited for its restart. It is taken up again if this one fails while trying. */
 #ifndef SETTINGS_MEMO_H
 #define SETTINGS_MEMO_H
 

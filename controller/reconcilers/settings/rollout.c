@@ -10,7 +10,6 @@
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
-#include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/restart/steps.h"
 #include "controller/reconcilers/settings/state.h"
@@ -228,7 +227,7 @@ static void rest(const struct turn *turn, struct node_notes *notes, uint64_t pau
 static void note_success(const struct turn *turn, const struct settings_move *move, struct node_notes *notes)
 {
     const bool is_repeated = move->kind != MOVE_REVERT && notes->proven_version == move->version;
-    const bool is_delayed = (fitness_delayed(turn->core) & NODE_BIT(move->node)) != 0;
+
     if (move->kind == MOVE_TRY) {
         (void)FAILPOINT("settings.tried");
         return;
@@ -237,8 +236,7 @@ static void note_success(const struct turn *turn, const struct settings_move *mo
     if (move->kind == MOVE_PROVE && turn->state->work.parameters == NULL) {
         turn->state->proven_restart_id = turn->core->record.restart.id;
     } else if (is_repeated || (move->kind == MOVE_REVERT && memo_version(notes->said) == move->version)) {
-        rest(turn, notes, is_delayed || turn->trial == NULL ? SLOW_RETRY_MS : RETRY_MS);
-        notes->is_refusing = false;
+        rest(turn, notes, RETRY_MS); /* That was no progress. */
     } else {
         turn->state->progress_ms = turn->now_ms;
         log_info("settings.node", "cluster=%s node=%s version=%" PRId64, turn->core->cluster, notes->name,

@@ -13,7 +13,7 @@ enum {
     FIRST_CONTACT_MS = 2000,   /* For any other. */
     SURVEY_LASTS_MS = 30000,
     SCHEDULE_GRACE_MS = 600000, /* A restart that is later than this may fall into working hours. */
-    RESTARTS_MAX = 4,           /* Lowering a limit takes two, and a failover or a pause ends one. */
+    RESTARTS_MAX = 4,           /* A failover or a pause ends one, and a limit that was held takes another. */
 };
 
 static struct node_status status_of(const struct core *core, uint32_t node)
@@ -72,7 +72,6 @@ static void describe_agent(const struct settings_state *state, const struct core
                            struct settings_world *world)
 {
     const struct node_notes *notes = &state->nodes[i];
-    const struct restart *restart = &core->record.restart;
     const uint64_t now_ms = uv_now(state->host->loop);
     const uint64_t patience_ms =
         status_of(core, i).verdict == VERDICT_UP ? AGENT_PATIENCE_MS : FIRST_CONTACT_MS;
@@ -87,9 +86,7 @@ static void describe_agent(const struct settings_state *state, const struct core
     node->has_gone_back = says(said, "state", "rolled_back");
     const bool has_left_trial =
         world->trial != 0 && node->has_gone_back && (int64_t)json_count_at(said, "failed") == world->trial;
-    /* While a trial goes forward, only a rolling restart asks an agent to go back. */
-    node->is_blaming = configure_blames(said, world->trial) ||
-                       (has_left_trial && says(said, "cause", "request") && restart->failure[0] != '\0');
+    node->is_blaming = configure_blames(said, world->trial);
     node->has_expired = has_left_trial && !node->is_blaming;
 }
 
@@ -173,22 +170,10 @@ static bool needs_survey(const struct settings_state *state, const struct core *
 
 /* --- The trial */
 
-static unsigned count_nodes(nodeset nodes)
-{
-    return (unsigned)__builtin_popcountll(nodes);
-}
-
 static enum restart_wish find_wish(const struct core *core, const json_t *trial)
 {
-    const struct restart *restart = &core->record.restart;
     const int64_t at_ms = (int64_t)json_count_at(trial, "at_ms");
-    const enum version_state state = memo_state(trial);
-    /* The standbys can lower a limit only after the primary, which takes a second round. */
-    const bool has_restarted_all = restart->id > json_count_at(trial, "restart_id") &&
-                                   restart->n_done == restart->n_steps &&
-                                   restart->n_steps >= count_nodes(fitness_in_service(core));
-    if (state == VERSION_RESTARTING ||
-        (has_restarted_all && (state == VERSION_RESTART_PENDING || state == VERSION_SCHEDULED))) {
+    if (memo_state(trial) == VERSION_RESTARTING) {
         return WISH_NOW;
     }
     if (!json_is_true(json_object_get(trial, "restarts")) ||
