@@ -1,0 +1,124 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "base/json_stream.h"
+#include "cluster/declaration.h"
+#include "controller/reconcilers/settings/memo.h"
+
+static json_t *memo;
+
+static int tear_down(void **state)
+{
+    (void)state;
+    json_decref(memo);
+    memo = NULL;
+    return 0;
+}
+
+static void replace(json_t *next)
+{
+    json_decref(memo);
+    memo = next;
+}
+
+static void propose(const char *value, int64_t at_ms)
+{
+    json_t *declaration = json_pack("{s:{s:s}}", "parameters", "search_path", value), *none = json_object();
+    const struct settings_proposal proposal = {
+        .declaration = declaration, .operator_name = "ann", .at_ms = at_ms};
+    replace(memo_begin(memo, &(struct new_trial){.proposal = &proposal,
+                                                 .version = (int64_t)json_count_at(memo, "last") + 1,
+                                                 .parameters = none,
+                                                 .probed = none}));
+    json_decref(declaration);
+    json_decref(none);
+}
+
+static void enter(enum version_state state)
+{
+    replace(memo_enter(memo, &(struct transition){.state = state,
+                                                  .reason = state == VERSION_ROLLING_BACK ? "FATAL" : NULL}));
+}
+
+static const char *declared(void)
+{
+    return json_text_at(json_object_get(settings_declaration(memo), "parameters"), "search_path");
+}
+
+static enum version_state state_of(int64_t version)
+{
+    return memo_state(memo_find_entry(memo, version));
+}
+
+static void test_a_failed_version_is_no_longer_declared(void **state)
+{
+    (void)state;
+    assert_null(settings_declaration(memo));
+    propose("a", 0);
+    enter(VERSION_APPLIED);
+    propose("b", 0);
+    assert_string_equal(declared(), "b");
+    enter(VERSION_ROLLING_BACK);
+    assert_string_equal(declared(), "a");
+    enter(VERSION_ROLLED_BACK);
+    assert_int_equal(settings_version(memo), 1);
+    assert_null(memo_trial(memo));
+    assert_string_equal(json_text_at(memo_find_entry(memo, 2), "reason"), "FATAL");
+}
+
+static void test_a_pending_version_survives_the_failure_of_the_next(void **state)
+{
+    (void)state;
+    propose("a", 0);
+    enter(VERSION_RESTART_PENDING);
+    propose("b", 0);
+    enter(VERSION_ROLLING_BACK);
+    enter(VERSION_ROLLED_BACK);
+    assert_string_equal(declared(), "a");
+    assert_int_equal(memo_state(memo_trial(memo)), VERSION_RESTART_PENDING);
+    assert_int_equal(state_of(2), VERSION_ROLLED_BACK);
+}
+
+static void test_a_failed_restart_goes_back_behind_all_that_waited_for_it(void **state)
+{
+    (void)state;
+    propose("a", 5000);
+    enter(VERSION_SCHEDULED);
+    propose("b", 0);
+    assert_int_equal(json_count_at(memo_trial(memo), "at_ms"), 5000);
+    enter(VERSION_RESTARTING);
+    assert_int_equal(state_of(1), VERSION_SUPERSEDED);
+    enter(VERSION_ROLLING_BACK);
+    enter(VERSION_ROLLED_BACK);
+    assert_int_equal(json_object_size(settings_declaration(memo)), 0);
+    assert_int_equal(settings_version(memo), 3);
+}
+
+static void test_the_history_is_bounded(void **state)
+{
+    char value[DECLARATION_VALUE_MAX] = "";
+    (void)state;
+    for (int i = 0; i < 120; i++) {
+        (void)memset(value, 'a' + i % 2, i < 60 ? 1 : sizeof value - 1);
+        propose(value, 0);
+        enter(VERSION_APPLIED);
+        assert_in_range(json_array_size(json_object_get(memo, "history")), 1, 50);
+    }
+    assert_in_range(json_dumpb(memo, NULL, 0, JSON_COMPACT), 1, 140000);
+    assert_non_null(memo_find_entry(memo, 120));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_a_failed_version_is_no_longer_declared, tear_down),
+        cmocka_unit_test_teardown(test_a_pending_version_survives_the_failure_of_the_next, tear_down),
+        cmocka_unit_test_teardown(test_a_failed_restart_goes_back_behind_all_that_waited_for_it, tear_down),
+        cmocka_unit_test_teardown(test_the_history_is_bounded, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
