@@ -44,10 +44,11 @@ def test_command_exists_with_its_verb_and_options(command):
     text = help_of(program)
     if program == "pgregent" and not words[0].startswith("-"):
         usage = help_of(program, words[0])
-        if f'"pgregent {" ".join(words[:2])} --help"' in usage:  # The verb has a help text of its own.
+        # The verb has a help text of its own.
+        if f'"pgregent {" ".join(words[:2])} --help"' in usage or f"\n  {' '.join(words[:2])}  " in usage:
             usage = help_of(program, *words[:2])
         text += usage
-        takes_verb = len(words) > 1 and re.match(rf"Usage: pgregent {words[0]} [a-z]", usage)
+        takes_verb = len(words) > 1 and re.match(rf"Usage: pgregent {words[0]} (?:[a-z]|COMMAND)", usage)
         assert not takes_verb or re.search(rf"\b{words[1]}\b", usage.splitlines()[0])
     assert [option for option in sorted(options) if not re.search(rf"{option}\b", text)] == []
 
