@@ -133,7 +133,7 @@ static int send_declaration(struct change *change, const json_t *declaration, in
 
 static int attempt(struct change *change)
 {
-    json_t *current, *declaration = NULL;
+    json_t *current = NULL, *declaration = NULL;
     struct error err = {0};
     int exit_code = config_read(change->cli, &current);
     if (exit_code != EXIT_DONE) {

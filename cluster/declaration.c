@@ -250,7 +250,7 @@ static const char *find_rule_fault(bool is_hba, const char *rule)
     if (*rule == '\0') {
         return "It is empty.";
     }
-    if (strstr(rule, "BEGIN pgregent") != NULL || strstr(rule, "END pgregent") != NULL) {
+    if (strstr(rule, "# BEGIN pgregent") != NULL || strstr(rule, "# END pgregent") != NULL) {
         return "It looks like the mark of one of pgregent's blocks.";
     }
     if (rule[strlen(rule) - 1] == '\\') {

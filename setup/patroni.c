@@ -18,9 +18,10 @@ static void leave_out(json_t *left_out, const char *what, const char *why)
 
 static const char *explain_refusal(const struct error *err)
 {
-    return strcmp(err->reason_code, "setting_secret") == 0 ? "holds a secret"
-           : err->code == ERR_REFUSED                      ? "cannot be declared"
-                                                           : "malformed";
+    if (strcmp(err->reason_code, "setting_secret") == 0) {
+        return "holds a secret";
+    }
+    return err->code == ERR_REFUSED ? "cannot be declared" : "is malformed";
 }
 
 /* Patroni writes a Boolean as True or False. */

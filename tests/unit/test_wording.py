@@ -28,7 +28,7 @@ NOT_OURS = {
     "the system": ["local ", "Permission denied"],
     "configuration files": [
         "on_shortage: block", "restore_command ", "data_directory ", " user=", "pgregent_reload_test = ",
-        "# Written by pgregent", "# BEGIN pgregent"],
+        "# Written by pgregent", "# BEGIN pgregent", "# END pgregent"],
     # Fixed marks in what programs tell each other, which no message may reword.
     "the log": [" reason_code="],
     "the output of a hook": ["warning: ", "ssh-node: "],
