@@ -1,5 +1,6 @@
 /* Does a server admit new sessions? The controllers' kept sessions do not tell, and neither do their new ones alone:
- * those are walsenders, which load no session libraries. */
+ * those are walsenders, and their role is exempt from session_preload_libraries. Where there is no probe role, only the
+ * agent notices a fault in that parameter. */
 #ifndef RESTART_LOGINS_H
 #define RESTART_LOGINS_H
 
