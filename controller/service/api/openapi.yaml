@@ -844,6 +844,7 @@ components:
         restart: {$ref: "#/components/schemas/Restart"}
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
         shutdown: {$ref: "#/components/schemas/Shutdown"}
+        settings: {$ref: "#/components/schemas/SettingsProgress"}
 
     Node:
       type: object
@@ -873,6 +874,10 @@ components:
         lag_seconds: {type: number, nullable: true, description: How far its replay is behind. Null on the primary.}
         readable: {type: boolean, description: The frontends send it readers.}
         impaired: {type: boolean, description: 'It lacks data, or would hold up a failover.'}
+        settings_version:
+          type: integer
+          nullable: true
+          description: Of the declared settings in its files. Null if nothing is declared, or its agent is silent.
         pending_restart:
           type: array
           items: {type: string}
@@ -1429,6 +1434,24 @@ components:
           enum: [trying, restart_pending, scheduled, restarting, rolling_back, applied, rolled_back, superseded]
         node: {type: string, nullable: true, description: Where it failed.}
         reason: {type: string, nullable: true, description: Why it failed.}
+
+    SettingsProgress:
+      type: object
+      nullable: true
+      description: The newest version of the declared settings. Null if there never was one.
+      required: [version, operator, time, state, node, reason, good_version, restart_at, waits_for]
+      properties:
+        version: {type: integer}
+        operator: {type: string}
+        time: {$ref: "#/components/schemas/Time"}
+        state:
+          type: string
+          enum: [trying, restart_pending, scheduled, restarting, rolling_back, applied, rolled_back, superseded]
+        node: {type: string, nullable: true, description: Where it failed.}
+        reason: {type: string, nullable: true, description: "Why it failed, or why its restart did not take place."}
+        good_version: {type: integer, description: The last one that passed its trial; 0 if none has.}
+        restart_at: {type: string, nullable: true, description: When the scheduled restart begins.}
+        waits_for: {$ref: "#/components/schemas/Text"}
 
     SettingsPlan:
       type: object
