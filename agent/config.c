@@ -163,6 +163,10 @@ static const struct key discarded_keys[] = {
     KEY("max_size", struct agent_config, discarded_max_bytes, SIZE, "1GB"),
     KEYS_END,
 };
+static const struct key settings_keys[] = {
+    KEY_ARRAY("allow", KEY_LIST, struct agent_config, allowed, n_allowed, .type.kind = VALUE_TEXT),
+    KEYS_END,
+};
 static const struct key health_keys[] = {
     KEY("listen", struct agent_config, health_listen, ADDRESS, ""),
     KEY("tls", struct agent_config, health_tls, BOOL, "true"),
@@ -195,6 +199,7 @@ const struct key agent_config_keys[] = {
     {.name = "pooler", .shape = KEY_MAP, .keys = pooler_keys, .check = check_pooler},
     {.name = "clone", .shape = KEY_MAP, .keys = clone_keys, .check = check_clone},
     {.name = "discarded", .shape = KEY_MAP, .keys = discarded_keys},
+    {.name = "settings", .shape = KEY_MAP, .keys = settings_keys},
     {.name = "health", .shape = KEY_MAP, .keys = health_keys, .check = check_health},
     {.name = "log", .shape = KEY_MAP, .keys = log_keys},
     {.name = "tls", .shape = KEY_MAP, .keys = tls_keys},

@@ -8,7 +8,9 @@
 #include "cluster/spec.h"
 #include "yaml/keys.h"
 
-enum { COMMAND_ARGUMENTS_MAX = 32, TAGS_MAX = 16, TAG_SIZE = 128 };
+enum { COMMAND_ARGUMENTS_MAX = 32, TAGS_MAX = 16, TAG_SIZE = 128, ALLOWED_MAX = 32 };
+
+#define CLUSTER_MEMORY_FILE "cluster.json" /* In state_dir: what routing_save() returns. */
 
 enum on_low_space { ON_LOW_SPACE_REFUSE, ON_LOW_SPACE_DISCARD };
 enum agent_log_format { AGENT_LOG_TEXT, AGENT_LOG_JSON };
@@ -38,6 +40,8 @@ struct agent_config {
     char command[COMMAND_ARGUMENTS_MAX][TEXT_SIZE];
     enum on_low_space on_low_space;
     uint64_t discarded_max_bytes;
+    unsigned n_allowed;
+    char allowed[ALLOWED_MAX][128]; /* settings.allow */
     char health_listen[80];
     bool health_tls;
     char health_dsn[TEXT_SIZE];

@@ -73,6 +73,25 @@ char *file_tail(const char *path, char *ret_text, size_t size)
     return read_text(path, length >= size ? length - size + 1 : 0, ret_text, size);
 }
 
+char *file_load(const char *path)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return NULL;
+    }
+    ssize_t length = getdelim(&text, &size, '\0', file);
+    int error = ferror(file) != 0 ? errno : length > 0 && text[length - 1] == '\0' ? EILSEQ : 0;
+    (void)fclose(file);
+    if (error != 0 || length < 0) {
+        free(text);
+        text = error == 0 ? strdup("") : NULL;
+        errno = error;
+    }
+    return text;
+}
+
 const char *last_lines(const char *text, unsigned n)
 {
     size_t at = strlen(text);
@@ -85,8 +104,12 @@ const char *last_lines(const char *text, unsigned n)
 
 bool file_replace(const char *path, const char *text, bool is_durable)
 {
+    return file_replace_through(path, TEXT("%s.new", path), text, is_durable);
+}
+
+bool file_replace_through(const char *path, const char *temporary, const char *text, bool is_durable)
+{
     struct stat old;
-    const char *temporary = TEXT("%s.new", path);
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     bool is_written = fd >= 0 && (stat(path, &old) != 0 || fchmod(fd, old.st_mode & 0777) == 0) &&
                       write_all(fd, text) && (!is_durable || fsync(fd) == 0);

@@ -23,11 +23,16 @@ long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t siz
 char *file_head(const char *path, char *ret_text, size_t size);
 char *file_tail(const char *path, char *ret_text, size_t size);
 
+/* A whole file, which the caller frees. NULL also if it has a zero byte. */
+char *file_load(const char *path);
+
 /* The last @n lines of @text. */
 const char *last_lines(const char *text, unsigned n);
 
 /* Replaces the content in one step, and keeps the mode. With @is_durable it is on disk afterwards. */
 bool file_replace(const char *path, const char *text, bool is_durable);
+/* The same with another name than PATH.new for the file in between. */
+bool file_replace_through(const char *path, const char *temporary, const char *text, bool is_durable);
 
 bool file_system_sync(const char *path); /* Much faster than syncing a data directory file by file. */
 

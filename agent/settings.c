@@ -67,6 +67,28 @@ bool setting_parse(const char *line, struct setting_line *ret_setting)
     return length > 0;
 }
 
+void setting_split_list(const char *value, struct names *items)
+{
+    char item[SETTING_VALUE_SIZE];
+    while (*(value += strspn(value, BLANKS ",")) != '\0') {
+        size_t used = 0, kept = 0; /* Blanks at the end count only inside quotes. */
+        for (bool is_quoted = false; *value != '\0' && (is_quoted || *value != ','); value++) {
+            bool is_escaped = is_quoted && value[0] == '"' && value[1] == '"';
+            value += is_escaped;
+            if (*value == '"' && !is_escaped) {
+                is_quoted = !is_quoted;
+            } else if (used < sizeof item - 1) {
+                item[used++] = *value;
+                kept = is_quoted || strchr(BLANKS, *value) == NULL ? used : kept;
+            }
+        }
+        item[kept] = '\0';
+        if (kept > 0) {
+            names_add(items, item);
+        }
+    }
+}
+
 char *settings_find(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE])
 {
     struct setting_line setting;
@@ -107,7 +129,7 @@ static bool is_replaced(const char *line, const struct setting_edit *edits)
     return false;
 }
 
-static void write_setting(FILE *out, const char *name, const char *value)
+void setting_write(FILE *out, const char *name, const char *value)
 {
     (void)fprintf(out, "%s = '", name);
     for (; *value != '\0'; value++) {
@@ -150,7 +172,7 @@ bool settings_edit(const char *from, const char *to, const struct setting_edit *
     bool is_read = copy_other_lines(from, out, edits);
     for (; edits->name != NULL; edits++) {
         if (edits->value != NULL) {
-            write_setting(out, edits->name, edits->value);
+            setting_write(out, edits->name, edits->value);
         }
     }
     bool is_written = fclose(out) == 0 && is_read && file_replace(to, text, true);

@@ -57,6 +57,9 @@ void old_lookup_hear_peer(const char *name, const json_t *report);
 void restarter_tick(struct agent *agent);
 void restarter_hear_controller(struct agent *agent, const json_t *view);
 
+/* Rolls settings back without a controller. Every second. */
+void trial_watch_tick(struct agent *agent);
+
 /* Every second. */
 void space_tick(const struct agent *agent);
 bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */

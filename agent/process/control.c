@@ -8,6 +8,7 @@
 #include "agent/process/agent.h"
 #include "agent/process/operation.h"
 #include "agent/process/revocations.h"
+#include "agent/trial.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/kept.h"
 #include "agent/worker/verbs.h"
@@ -79,6 +80,8 @@ static void answer_status(struct client *client)
                               archiver_describe_suspects(&client->agent->config));
     (void)json_object_set_new(json_object_get(answer, "result"), "locked_out",
                               json_boolean(own_roles_are_locked_out()));
+    (void)json_object_set_new(json_object_get(answer, "result"), "settings",
+                              trial_describe(&client->agent->config));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

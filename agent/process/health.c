@@ -13,8 +13,6 @@
 #include "base/clock.h"
 #include "cluster/storage_report.h"
 
-#define MEMORY_FILE "cluster.json"
-
 enum {
     TICK_MS = 1000,
     SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
@@ -84,7 +82,8 @@ static void save(void)
     json_t *state = routing_save(&health.routing);
     health.saving.text = json_equal(state, health.saved) ? NULL : json_dumps(state, JSON_COMPACT);
     if (health.saving.text != NULL) {
-        (void)text_format(health.saving.path, PATH_MAX, "%s/" MEMORY_FILE, health.agent->config.state_dir);
+        (void)text_format(health.saving.path, PATH_MAX, "%s/" CLUSTER_MEMORY_FILE,
+                          health.agent->config.state_dir);
         (void)uv_queue_work(health.agent->loop, &health.saving.work, write_memory, on_saved);
     }
     json_decref(health.saved);
@@ -193,6 +192,7 @@ static void on_tick(uv_timer_t *timer)
     }
     space_tick(health.agent);
     restarter_tick(health.agent);
+    trial_watch_tick(health.agent);
     pools_tick(health.agent);
     own_roles_tick(health.agent);
     old_lookup_tick(health.agent);
@@ -208,7 +208,7 @@ void health_open(struct agent *agent)
                                       .on_sample = on_sample,
                                       .name = AGENT_SESSION_NAME,
                                       .session_name = AGENT_SESSION_NAME};
-    json_t *saved = json_load_file(TEXT("%s/" MEMORY_FILE, agent->config.state_dir), 0, NULL);
+    json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, agent->config.state_dir), 0, NULL);
     routing_load(&health.routing, saved);
     json_decref(saved);
     health.saved = routing_save(&health.routing);

@@ -1,10 +1,13 @@
 /* The verb `check`: would the agent be able to stop, start and repair this server? */
+#include "agent/worker/check.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agent/settings.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/server.h"
@@ -12,11 +15,7 @@
 #include "cluster/reasons.h"
 
 /* A controller of release 0.2.0 looks for these words instead of the code. */
-static void warn_would_not_start(struct job *job, const char *why)
-{
-    job_warn(job, PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
-                          .message = TEXT("the server would not start: %s", why)));
-}
+#define WOULD_NOT_START "the server would not start: "
 
 /* pg_basebackup and pg_rewind fail on an entry that the source cannot read. */
 static void check_entries(struct job *job)
@@ -58,37 +57,84 @@ static char *find_library_directory(const struct job *job, char ret_directory[PA
     return text_format(ret_directory, PATH_MAX, "%s", "");
 }
 
-static void check_libraries(struct job *job, char *list)
+static bool is_library(const char *libdir, const char *path)
+{
+    path = starts_with(path, "$libdir") ? TEXT("%s%s", libdir, path + strlen("$libdir")) : path;
+    return *path != '/' || path_exists(TEXT("%s.so", path)) ||
+           (path_exists(path) && !path_exists(TEXT("%s/.", path)));
+}
+
+static bool finds_library(const char *libdir, const char *search_path, const char *name)
+{
+    char *rest = NULL;
+    if (strchr(name, '/') != NULL) {
+        return is_library(libdir, name);
+    }
+    char *directories = TEXT("%s", search_path);
+    for (const char *at = strtok_r(directories, ":", &rest); at != NULL; at = strtok_r(NULL, ":", &rest)) {
+        if (is_library(libdir, TEXT("%s/%s", at, name))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False: the files cannot be parsed. */
+static bool check_libraries(struct job *job, const char *const *options, const char *parameter,
+                            struct names *faults)
 {
     struct program program;
-    char directory[PATH_MAX], *rest = NULL;
-    const char *search_path = *list == '\0' ? NULL : server_show(job, "dynamic_library_path", &program);
-    if (search_path == NULL || strcmp(search_path, "$libdir") != 0 ||
-        *find_library_directory(job, directory) == '\0') {
-        return;
+    struct names libraries = {0};
+    char libdir[PATH_MAX];
+    const char *list = server_show_with(job, parameter, options, &program);
+    if (list == NULL) {
+        return false;
     }
-    for (const char *name = strtok_r(list, "\", ", &rest); name != NULL;
-         name = strtok_r(NULL, "\", ", &rest)) {
-        const char *path = TEXT("%s/%s", *name == '/' ? "" : directory,
-                                name + (starts_with(name, "$libdir/") ? strlen("$libdir/") : 0));
-        if (!path_exists(path) && !path_exists(TEXT("%s.so", path))) {
-            warn_would_not_start(job, TEXT("library %s of shared_preload_libraries is missing", name));
+    setting_split_list(list, &libraries);
+    const char *search_path = libraries.n == 0 || *find_library_directory(job, libdir) == '\0' ? NULL
+                              : starts_with(parameter, "local")
+                                  ? "$libdir/plugins"
+                                  : server_show_with(job, "dynamic_library_path", options, &program);
+    for (size_t i = 0; search_path != NULL && i < libraries.n; i++) {
+        const char *name = libraries.list[i];
+        if (strcmp(name, FENCE_LIBRARY) != 0 && !finds_library(libdir, search_path, name)) {
+            names_add(faults, TEXT("%slibrary %s of %s is missing",
+                                   starts_with(parameter, "shared") ? WOULD_NOT_START
+                                                                    : "the server would refuse every login: ",
+                                   name, parameter));
+        }
+    }
+    names_release(&libraries);
+    return true;
+}
+
+static void check_tls_files(struct job *job, const char *const *options, struct names *faults)
+{
+    static const char *const settings[] = {"ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file"};
+    struct program program;
+    const char *value = server_show_with(job, "ssl", options, &program);
+    bool has_tls = value != NULL && strcmp(value, "on") == 0;
+    for (size_t i = 0; has_tls && i < sizeof settings / sizeof settings[0]; i++) {
+        value = server_show_with(job, settings[i], options, &program);
+        if (value != NULL && access(TEXT("%s/%s", *value == '/' ? "" : job->data, value), R_OK) != 0) {
+            names_add(faults, TEXT(WOULD_NOT_START "it cannot read its %s, %s", settings[i], value));
         }
     }
 }
 
-static void check_tls_files(struct job *job)
+bool check_find_faults(struct job *job, const char *const *options, struct names *faults)
 {
-    static const char *const settings[] = {"ssl_cert_file", "ssl_key_file"};
-    struct program program;
-    const char *value = server_show(job, "ssl", &program);
-    bool has_tls = value != NULL && strcmp(value, "on") == 0;
-    for (size_t i = 0; has_tls && i < sizeof settings / sizeof settings[0]; i++) {
-        value = server_show(job, settings[i], &program);
-        if (value != NULL && access(TEXT("%s/%s", *value == '/' ? "" : job->data, value), R_OK) != 0) {
-            warn_would_not_start(job, TEXT("it cannot read its %s, %s", settings[i], value));
-        }
+    struct program program = {0};
+    if (!check_libraries(job, options, "shared_preload_libraries", faults)) {
+        /* With the details, and without a prefix that would leave no room for them. */
+        (void)server_run_postgres(job, ARGUMENTS("-C", "port", "--log_line_prefix="), options, &program);
+        names_add(faults, TEXT(WOULD_NOT_START "%s", last_lines(program.output, options != NULL ? 3 : 2)));
+        return false;
     }
+    (void)check_libraries(job, options, "session_preload_libraries", faults);
+    (void)check_libraries(job, options, "local_preload_libraries", faults);
+    check_tls_files(job, options, faults);
+    return true;
 }
 
 static uint64_t measure_wal_mb(const char *directory)
@@ -129,15 +175,14 @@ static void check_wal_room(struct job *job)
 
 static void check_configuration(struct job *job)
 {
-    struct program program = {0};
-    if (server_show(job, "shared_preload_libraries", &program) != NULL) {
-        check_libraries(job, program.output);
-        check_tls_files(job);
+    struct names faults = {0};
+    bool is_parsed = check_find_faults(job, NULL, &faults);
+    for (size_t i = 0; i < faults.n; i++) {
+        job_warn(job, PROBLEM(.code = REASON_SERVER_WOULD_NOT_START, .message = faults.list[i]));
+    }
+    names_release(&faults);
+    if (is_parsed) {
         check_wal_room(job);
-    } else {
-        /* With the details, and without a prefix that would leave no room for them. */
-        (void)server_run_postgres(job, ARGUMENTS("-C", "port", "--log_line_prefix="), NULL, &program);
-        warn_would_not_start(job, last_lines(program.output, 2));
     }
 }
 

@@ -7,6 +7,7 @@
 #include "agent/worker/planned_stop.h"
 #include "agent/postmaster.h"
 #include "agent/worker/journal.h"
+#include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
@@ -72,6 +73,7 @@ static bool has_come_up(struct job *job)
     return process_runs_in(postmaster.pid, job->data);
 }
 
+/* Returns only after a rollback of settings. */
 static void explain_failure(struct job *job)
 {
     struct kept_problem reason;
@@ -83,8 +85,10 @@ static void explain_failure(struct job *job)
                       PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
                               .message = "PostgreSQL ended while it was starting", .hint = "See its log."));
     }
-    (void)server_diagnose(job, &reason);
-    job_try_later(job, problem_borrow(&reason));
+    enum start_outcome outcome = server_diagnose(job, &reason);
+    if (!rollback_after_failure(job, outcome, reason.message)) {
+        job_try_later(job, problem_borrow(&reason));
+    }
 }
 
 void verb_restart_crashed(struct job *job)
@@ -94,11 +98,12 @@ void verb_restart_crashed(struct job *job)
     bool starts =
         has_crashed && json_is_true(json_object_get(job->arguments, "start")) && is_down_unplanned(job);
     job->result = json_pack("{s:b, s:b}", "crashed", has_crashed, "started", starts);
-    if (starts) {
+    while (starts) {
         clear_remains(job);
         server_start_without_waiting(job);
-        if (!has_come_up(job)) {
-            explain_failure(job);
+        if (has_come_up(job)) {
+            return;
         }
+        explain_failure(job);
     }
 }

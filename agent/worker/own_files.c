@@ -172,3 +172,14 @@ void own_files_list(const char *data, const char *config_file, struct names *ret
     names_release(&entries);
     names_release(&search.visited);
 }
+
+void own_files_list_configuration(const char *data, const char *config_file, struct names *ret_paths)
+{
+    struct names own = {0};
+    struct search search = {.data = data, .own = &own};
+    keep_configuration(&search, config_file, 0);
+    keep_configuration(&search, TEXT("%s/pg_hba.conf", data), 0);
+    keep_configuration(&search, TEXT("%s/pg_ident.conf", data), 0);
+    names_release(&own);
+    *ret_paths = search.visited;
+}

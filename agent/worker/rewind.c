@@ -18,6 +18,7 @@
 #include "agent/worker/places.h"
 #include "agent/worker/primary.h"
 #include "agent/worker/proof.h"
+#include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/source.h"
 #include "agent/worker/target.h"
@@ -201,10 +202,16 @@ static void finish_recovery(struct job *job)
                 tree_remove(TEXT("%s/standby.signal", job->data)) &&
                     tree_remove(TEXT("%s/recovery.signal", job->data)),
                 "remove the signal files from", job->data);
-    if (server_run_postgres(
-            job, ARGUMENTS("--single"),
-            ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
-            &program) != 0) {
+    while (server_run_postgres(
+               job, ARGUMENTS("--single"),
+               ARGUMENTS("-c", "session_preload_libraries=", "-c", "wal_keep_size=1TB", "template1"),
+               &program) != 0) {
+        const char *fatal = strstr(program.output, "FATAL: ");
+        if (fatal != NULL &&
+            strstr(program.output, "database system was") == NULL && /* Recovery has not begun. */
+            rollback_after_failure(job, START_FAILED, PHRASE("%.*s", (int)strcspn(fatal, "\n"), fatal))) {
+            continue;
+        }
         job_quote(job, last_lines(program.output, 5));
         job_try_later(job, PROBLEM(.code = "rewind_failed",
                                    .message = TEXT("crash recovery before the rewind failed: %s",

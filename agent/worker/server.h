@@ -30,7 +30,8 @@ enum start_outcome {
     START_UNRECOVERABLE, /* Recovery fails on its files. */
 };
 
-/* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. */
+/* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. Settings
+ * on trial that keep it from that are rolled back first (rollback.h). */
 enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason);
 
 /* The server ended as soon as it was started. Starts it once more to hear why, wherever it logs and whatever its
@@ -48,5 +49,8 @@ int server_run_postgres(struct job *job, const char *const *first, const char *c
 
 /* What the configuration files say. NULL if they have an error, which is then in ret_program->output. */
 const char *server_show(struct job *job, const char *name, struct program *ret_program);
+/* The same with further options, which may be NULL. */
+const char *server_show_with(struct job *job, const char *name, const char *const *options,
+                             struct program *ret_program);
 
 #endif

@@ -7,6 +7,7 @@
 #include "agent/postmaster.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/proof.h"
+#include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "cluster/reasons.h"
@@ -39,14 +40,21 @@ int server_run_postgres(struct job *job, const char *const *first, const char *c
     return status;
 }
 
+const char *server_show_with(struct job *job, const char *name, const char *const *options,
+                             struct program *ret_program)
+{
+    struct names last = {0};
+    add_all(&last, options);
+    add_all(&last, ARGUMENTS("-c", "log_min_messages=fatal")); /* They would be mixed into the value. */
+    *ret_program = (struct program){.has_no_deadline = true};
+    int status = server_run_postgres(job, ARGUMENTS("-C", name), (const char *const *)last.list, ret_program);
+    names_release(&last);
+    return status == 0 ? ret_program->output : NULL;
+}
+
 const char *server_show(struct job *job, const char *name, struct program *ret_program)
 {
-    /* Log messages would be mixed into the value. */
-    *ret_program = (struct program){.has_no_deadline = true};
-    return server_run_postgres(job, ARGUMENTS("-C", name), ARGUMENTS("-c", "log_min_messages=fatal"),
-                               ret_program) == 0
-               ? ret_program->output
-               : NULL;
+    return server_show_with(job, name, NULL, ret_program);
 }
 
 static bool is_ready(const struct job *job)
@@ -193,7 +201,7 @@ static bool launch(struct job *job, bool waits)
     return true;
 }
 
-enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason)
+static enum start_outcome start_once(struct job *job, struct kept_problem *ret_reason)
 {
     struct postmaster postmaster;
     if (!launch(job, true)) {
@@ -209,6 +217,18 @@ enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_re
     }
     job_step(job, "server.started");
     return START_READY;
+}
+
+enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason)
+{
+    enum start_outcome outcome = start_once(job, ret_reason);
+    while (outcome != START_READY && rollback_after_failure(job, outcome, ret_reason->message)) {
+        outcome = start_once(job, ret_reason);
+    }
+    if (outcome == START_READY) {
+        rollback_after_start(job);
+    }
+    return outcome;
 }
 
 void server_start(struct job *job)

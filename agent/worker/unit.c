@@ -227,3 +227,23 @@ bool unit_has_failed(struct job *job)
                                .message = TEXT("could not ask systemd about %s: %s", job->config->service,
                                                last_lines(program.output, 1))));
 }
+
+static uint64_t read_time_ms(const char *properties, const char *name)
+{
+    const char *at = strstr(properties, TEXT("%sTimestampMonotonic=", name));
+    return at == NULL ? 0 : strtoull(strchr(at, '=') + 1, NULL, 10) / 1000;
+}
+
+bool unit_failed_to_start(struct job *job, uint64_t since_ms)
+{
+    struct program program = {
+        .arguments = SYSTEMCTL("show", "--property",
+                               "ActiveState,InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic",
+                               job->config->service)};
+    if (*job->config->service == '\0' || program_run(job, &program) != 0) {
+        return false;
+    }
+    uint64_t begun_ms = read_time_ms(program.output, "InactiveExit");
+    return strstr(program.output, "ActiveState=failed") != NULL && begun_ms > since_ms &&
+           begun_ms > read_time_ms(program.output, "ActiveEnter");
+}

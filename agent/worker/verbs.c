@@ -19,11 +19,13 @@
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/clone.h"
+#include "agent/worker/configure.h"
 #include "agent/worker/copy.h"
 #include "agent/worker/crash.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/rewind.h"
+#include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unblock.h"
 #include "base/clock.h"
@@ -73,7 +75,8 @@ static const struct verb {
     {"start", verb_start, CHANGES},
     {"rejoin", verb_rejoin, CHANGES},
     {"reclone", verb_reclone, CHANGES},
-    {"archive", verb_archive, CHANGES_IF_IDLE},   /* archive.h */
+    {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
+    {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
     {"hold_archiver", verb_hold_archiver, READS}, /* archiver.h */
     {"unblock", verb_unblock, READS},             /* unblock.h */
 };
@@ -204,20 +207,31 @@ void worker_main(void)
     log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
     read_request(&job, request);
     const struct verb *verb = find_verb(job.verb);
+    bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
+    if (settles && config.log_level == LOG_LEVEL_INFO) { /* It mostly finds nothing to do. */
+        log_configure(LOG_LEVEL_WARNING, config.log_format == AGENT_LOG_JSON);
+    }
     log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,
              job.node);
     node_locate(&job);
+    if (settles && !rollback_is_due(&job)) {
+        job_finish(&job);
+    }
+    log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
     if (verb == NULL) { /* The agent's own requests, which have no epoch. */
         take_lock(&job, false);
         journal_recover(&job);
         if (strcmp(job.verb, VERB_RESTART_CRASHED) == 0) {
             node_verify(&job);
             verb_restart_crashed(&job);
+        } else if (settles && journal_has_server(&job)) {
+            node_verify(&job);
+            rollback_settle(&job);
         }
         job_finish(&job);
     }
     node_verify(&job); /* Before anything is written: even the epoch would be in the way of the right node. */
-    if (verb->access != READS) {
+    if (verb->access != READS && !configure_only_reads(&job)) {
         prepare_change(&job, verb->access);
     }
     verb->run(&job);

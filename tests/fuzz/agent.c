@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "agent/activity.h"
+#include "agent/declared.h"
+#include "agent/permission.h"
 #include "agent/postmaster.h"
 #include "agent/process/http.h"
 #include "agent/process/patroni.h"
@@ -169,6 +171,21 @@ static void merge_lists(const char *text)
     free(name);
 }
 
+/* Whatever a file holds, it takes a block and gives it back. */
+static void read_declared(const char *text)
+{
+    struct names words = {0};
+    const char *word;
+    char *with = declared_block_put(text, "rule\n", *text % 2 == 0), *block = declared_block_get(with);
+    assert(strcmp(block, "rule\n") == 0);
+    free(with);
+    free(block);
+    setting_split_list(text, &words);
+    assert(permits_hba_rule(&config, text, &word) == (word == NULL));
+    assert(permits_ident_rule(&config, text, &words, &word) == (word == NULL));
+    names_release(&words);
+}
+
 void fuzz_agent(const uint8_t *bytes, size_t length)
 {
     static struct agent_config parsed;
@@ -181,6 +198,7 @@ void fuzz_agent(const uint8_t *bytes, size_t length)
     char *text = strndup(rest, length - 1);
     assert(text != NULL);
     switch (bytes[0]) {
+    case 'd': read_declared(text); break;
     case 'h': read_http(rest, length - 1); break;
     case 'l': merge_lists(text); break;
     case 'm': read_messages(rest, length - 1); break;

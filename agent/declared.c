@@ -1,0 +1,264 @@
+#include "agent/declared.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/postmaster.h"
+#include "agent/settings.h"
+#include "base/json_stream.h"
+#include "base/memory.h"
+
+#define BEGIN   "# BEGIN pgregent " DECLARED_BLOCK "\n"
+#define END     "# END pgregent " DECLARED_BLOCK "\n"
+#define OWN_END "# END pgregent roles\n"
+#define HEADING "# pgregent overwrites this file. Change it with \"pgregent config\".\n"
+
+const char *const declared_sections[DECLARED_NR] = {"parameters", "hba", "ident"};
+
+char *declared_find_config(const struct agent_config *config, char ret_path[PATH_MAX])
+{
+    struct names options = {0};
+    options_add_last(config, config->data_dir, &options);
+    const char *file = options_config_file(&options);
+    (void)text_format(ret_path, PATH_MAX, "%s",
+                      file != NULL && *file == '/' ? file : TEXT("%s/postgresql.conf", config->data_dir));
+    names_release(&options);
+    return path_normalize(ret_path);
+}
+
+char *path_beside(const char *path, const char *name, char ret_path[PATH_MAX])
+{
+    return text_format(ret_path, PATH_MAX, "%s/%s", dirname(TEXT("%s", path)), name);
+}
+
+/* --- Texts */
+
+static FILE *open_text(char **ret_text, size_t *ret_length)
+{
+    FILE *out = open_memstream(ret_text, ret_length);
+    if (out == NULL) {
+        abort();
+    }
+    return out;
+}
+
+static char *copy_part(const char *text, size_t length)
+{
+    return memcpy(allocate(length + 1), text, length);
+}
+
+/* The first line from @text on that is @line. The last line of a file may lack its line break. */
+static const char *find_line(const char *text, const char *line)
+{
+    for (size_t length = 0; *text != '\0'; text += length + (text[length] == '\n')) {
+        length = strcspn(text, "\n");
+        if (length + 1 == strlen(line) && strncmp(text, line, length) == 0) {
+            return text;
+        }
+    }
+    return NULL;
+}
+
+static const char *next_line(const char *line)
+{
+    line += strcspn(line, "\n");
+    return line + (*line == '\n');
+}
+
+/* Returns its first line, or NULL. What follows a BEGIN without an END of its own may be the operator's. */
+static const char *find_block(const char *text, const char **ret_end)
+{
+    const char *begin = find_line(text, BEGIN);
+    *ret_end = begin == NULL ? NULL : find_line(begin, END);
+    if (*ret_end == NULL) {
+        return NULL;
+    }
+    for (const char *later; (later = find_line(next_line(begin), BEGIN)) != NULL && later < *ret_end;) {
+        begin = later;
+    }
+    return begin;
+}
+
+char *declared_block_get(const char *text)
+{
+    const char *end, *begin = find_block(text, &end);
+    return begin == NULL ? copy_part("", 0) : copy_part(next_line(begin), (size_t)(end - next_line(begin)));
+}
+
+char *declared_block_put(const char *text, const char *content, bool is_last)
+{
+    char *rest = copy_part(text, strlen(text)), *result;
+    size_t length;
+    for (const char *begin, *end; (begin = find_block(rest, &end)) != NULL;) {
+        (void)memmove(rest + (begin - rest), next_line(end), strlen(next_line(end)) + 1);
+    }
+    if (*content == '\0') {
+        return rest;
+    }
+    const char *own = find_line(rest, OWN_END);
+    const char *place = is_last ? rest + strlen(rest) : own != NULL ? next_line(own) : rest;
+    FILE *out = open_text(&result, &length);
+    (void)fprintf(out, "%.*s%s" BEGIN "%s" END "%s", (int)(place - rest), rest,
+                  place == rest || place[-1] == '\n' ? "" : "\n", content, place);
+    (void)fclose(out);
+    free(rest);
+    return result;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+char *declared_format(const json_t *settings, enum declared_file file)
+{
+    json_t *section = json_object_get(settings, declared_sections[file]);
+    struct names names = {0};
+    char *text;
+    size_t length;
+    FILE *out = open_text(&text, &length);
+    for (void *at = json_object_iter(section); at != NULL; at = json_object_iter_next(section, at)) {
+        names_add(&names, json_object_iter_key(at));
+    }
+    if (names.n > 0) {
+        qsort((void *)names.list, names.n, sizeof *names.list, compare_names);
+        (void)fputs(HEADING, out);
+    }
+    for (size_t i = 0; i < names.n; i++) {
+        setting_write(out, names.list[i], json_text_at(section, names.list[i]));
+    }
+    for (size_t i = 0; i < json_array_size(section); i++) {
+        const char *rule = json_string_value(json_array_get(section, i));
+        (void)fprintf(out, "%s\n", rule != NULL ? rule : "");
+    }
+    (void)fclose(out);
+    names_release(&names);
+    return text;
+}
+
+/* --- Reading */
+
+json_t *parameters_read(const char *path)
+{
+    json_t *parameters = json_object();
+    struct setting_line setting;
+    char *text = file_load(path);
+    for (const char *line = text; line != NULL && *line != '\0'; line = next_line(line)) {
+        if (setting_parse(line, &setting)) {
+            (void)json_object_set_new(parameters, setting.name, json_string(setting.value));
+        }
+    }
+    free(text);
+    return parameters;
+}
+
+/* A fence or a freeze may rest on these (controller/act/steps/settings.h). */
+bool parameter_is_controllers(const char *name, const char *value)
+{
+    static const char names[] =
+        " primary_conninfo primary_slot_name synchronous_standby_names restore_command"
+        " synchronized_standby_slots default_transaction_read_only recovery_min_apply_delay"
+        " wal_receiver_timeout wal_retrieve_retry_interval wal_receiver_status_interval=0"
+        " max_standby_streaming_delay=0 session_preload_libraries=" FENCE_LIBRARY " ";
+    return starts_with(name, "pgregent.") || starts_with(name, "recovery_target") ||
+           strstr(names, TEXT(" %s ", name)) != NULL || strstr(names, TEXT(" %s=%s ", name, value)) != NULL;
+}
+
+json_t *parameters_read_altered(const char *data)
+{
+    json_t *parameters = parameters_read(TEXT("%s/" AUTO_CONF, data)), *value;
+    const char *name;
+    void *next;
+    json_object_foreach_safe(parameters, next, name, value)
+    {
+        if (parameter_is_controllers(name, json_string_value(value))) {
+            (void)json_object_del(parameters, name);
+        }
+    }
+    return parameters;
+}
+
+static char *read_block(const char *path)
+{
+    char *text = file_load(path), *block = declared_block_get(text != NULL ? text : "");
+    free(text);
+    return block;
+}
+
+static bool includes_parameters(const struct declared_paths *paths)
+{
+    char *block = read_block(paths->of[DECLARED_CONFIG]);
+    bool includes = strcmp(block, DECLARED_INCLUDE) == 0;
+    free(block);
+    return includes;
+}
+
+json_t *declared_read(const struct declared_paths *paths)
+{
+    char path[PATH_MAX];
+    json_t *settings =
+        json_pack("{s:o}", "parameters",
+                  includes_parameters(paths)
+                      ? parameters_read(path_beside(paths->of[DECLARED_CONFIG], DECLARED_FILE, path))
+                      : json_object());
+    for (enum declared_file file = DECLARED_HBA; file < DECLARED_NR; file++) {
+        json_t *rules = json_array();
+        char *block = read_block(paths->of[file]);
+        for (const char *line = block; *line != '\0'; line = next_line(line)) {
+            (void)json_array_append_new(rules, json_stringn(line, strcspn(line, "\n")));
+        }
+        (void)json_object_set_new(settings, declared_sections[file], rules);
+        free(block);
+    }
+    return settings;
+}
+
+bool declared_is_written(const struct declared_paths *paths, const json_t *settings)
+{
+    json_t *found = declared_read(paths);
+    bool is_same = json_equal(found, settings);
+    json_decref(found);
+    return is_same;
+}
+
+/* --- Writing */
+
+bool declared_replace(const char *path, const char *text)
+{
+    char real[PATH_MAX], temporary[PATH_MAX], *old = file_load(path);
+    bool is_same = old != NULL && strcmp(old, text) == 0;
+    free(old);
+    path = realpath(path, real) != NULL ? real : path;
+    return is_same ||
+           file_replace_through(path, path_beside(path, DECLARED_TEMPORARY "new", temporary), text, true);
+}
+
+static bool write_block(const char *path, const char *content, enum declared_file file)
+{
+    char *old = file_load(path);
+    if (old == NULL && (errno != ENOENT || file != DECLARED_IDENT)) { /* A server runs without that one. */
+        return false;
+    }
+    char *text = declared_block_put(old != NULL ? old : "", content, file == DECLARED_CONFIG);
+    bool is_written = (old == NULL && *text == '\0') || declared_replace(path, text);
+    free(old);
+    free(text);
+    return is_written;
+}
+
+bool declared_write(const struct declared_paths *paths, const json_t *settings, enum declared_file file)
+{
+    char included[PATH_MAX], *text = declared_format(settings, file);
+    const char *path = paths->of[file];
+    (void)path_beside(path, DECLARED_FILE, included);
+    bool is_written = file != DECLARED_CONFIG ? write_block(path, text, file)
+                      : *text != '\0'
+                          ? declared_replace(included, text) && write_block(path, DECLARED_INCLUDE, file)
+                          : write_block(path, "", file) && tree_remove(included);
+    free(text);
+    return is_written;
+}

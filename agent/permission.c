@@ -1,0 +1,121 @@
+#include "agent/permission.h"
+
+#include <fnmatch.h>
+#include <string.h>
+
+#include "base/text.h"
+
+#define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+
+/* By PostgreSQL's naming, so that the parameters of later releases are covered. */
+static const char *const core_patterns[] = {"*_command",     "*_library",    "*_libraries", "*_path",
+                                            "*file",         "*_filename",   "*dir",        "*_directory",
+                                            "*_directories", "jit_provider", NULL};
+/* An extension can call its parameters anything, so their values are limited too. */
+static const char *const extension_patterns[] = {
+    "*.*command*", "*.*cmd*",  "*.*program*", "*.*script*", "*.*exec*",   "*.*init*", "*.*proc",
+    "*.*path*",    "*.*file*", "*.*dir*",     "*.*librar*", "*.*driver*", NULL};
+
+/* These ask for no secret, or ask a server or a module that the rule itself names. */
+static const char *const open_methods[] = {"trust", "ident", "ldap", "radius", "pam",
+                                           "bsd",   "gss",   "sspi", "oauth",  NULL};
+
+static const char *find_match(const char *const *patterns, const char *text)
+{
+    while (*patterns != NULL && fnmatch(*patterns, text, 0) != 0) {
+        patterns++;
+    }
+    return *patterns;
+}
+
+static bool has_only(const char *text, const char *characters)
+{
+    return text[strspn(text, characters)] == '\0';
+}
+
+bool permission_is_listed(const struct agent_config *config, const char *word)
+{
+    for (unsigned i = 0; i < config->n_allowed; i++) {
+        if (strcmp(config->allowed[i], word) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool permits_parameter(const struct agent_config *config, const char *name, const char *value)
+{
+    if (permission_is_listed(config, name) || strcmp(name, "search_path") == 0) {
+        return true;
+    }
+    if (strchr(name, '.') != NULL) {
+        return find_match(extension_patterns, name) == NULL && has_only(value, WORD ".,+ ");
+    }
+    if (ends_with(name, "_preload_libraries")) { /* A bare name is one that root has installed. */
+        return has_only(value, WORD "\", ");
+    }
+    return find_match(core_patterns, name) == NULL;
+}
+
+/* As PostgreSQL splits a rule, but without telling a list from the next field. */
+static void split_rule(const char *rule, struct names *ret_words)
+{
+    char word[PATH_MAX];
+    size_t used = 0;
+    bool is_quoted = false, has_word = false;
+    *ret_words = (struct names){0};
+    for (bool is_end = false; !is_end; rule++) {
+        is_end = *rule == '\0' || (*rule == '#' && !is_quoted);
+        if (is_end || (!is_quoted && strchr(" \t\r,", *rule) != NULL)) {
+            word[used] = '\0';
+            if (has_word) {
+                names_add(ret_words, word);
+            }
+            used = 0;
+            has_word = false;
+            continue;
+        }
+        has_word = true;
+        is_quoted ^= *rule == '"';
+        if (*rule != '"' && used < sizeof word - 1) {
+            word[used++] = *rule;
+        }
+    }
+}
+
+bool permits_hba_rule(const struct agent_config *config, const char *rule, const char **ret_word)
+{
+    enum { FIRST_METHOD = 3 }; /* After the type, a database and a role. */
+    struct names words;
+    split_rule(rule, &words);
+    *ret_word = NULL;
+    for (size_t i = 0; i < words.n && *ret_word == NULL; i++) {
+        const char *needed = *words.list[i] == '@' ? ALLOW_FILES
+                             : i >= FIRST_METHOD   ? find_match(open_methods, words.list[i])
+                                                   : NULL;
+        *ret_word = needed == NULL || permission_is_listed(config, needed) ? NULL : needed;
+    }
+    names_release(&words);
+    return *ret_word == NULL;
+}
+
+bool permits_ident_rule(const struct agent_config *config, const char *rule, struct names *roles,
+                        const char **ret_word)
+{
+    enum { FIRST_ROLE = 2 }; /* After the map and the system user. */
+    struct names words;
+    split_rule(rule, &words);
+    *ret_word = NULL;
+    for (size_t i = 0; i < words.n && *ret_word == NULL; i++) {
+        const char *word = words.list[i];
+        if (*word == '@' && !permission_is_listed(config, ALLOW_FILES)) {
+            *ret_word = ALLOW_FILES;
+        } else if (i >= FIRST_ROLE && !permission_is_listed(config, ALLOW_PRIVILEGED)) {
+            bool is_open = strcmp(word, "all") == 0 || strpbrk(word, "/+@\\") != NULL;
+            *ret_word = is_open ? ALLOW_PRIVILEGED : NULL;
+            names_add(roles, word);
+        }
+    }
+    names_release(&words);
+    return *ret_word == NULL;
+}
