@@ -82,6 +82,7 @@ static const char *find_bad_member(const struct bundle *b)
         {"origin_port", b->origin_port > 0 && b->origin_port <= PORT_MOST},
         {"version", b->version >= VERSION_LEAST && b->version <= VERSION_MOST},
         {"settings", are_named_texts(b->settings)},
+        {"declared", b->declared == NULL || are_named_texts(b->declared)},
     };
     for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
         if (!members[i].is_good) {
@@ -103,6 +104,7 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
     int failed = json_unpack_ex(json, &why, 0, LAYOUT, MEMBERS(&ret_bundle->));
     (void)keep_json(ret_bundle->files);
     (void)keep_json(ret_bundle->settings);
+    ret_bundle->declared = keep_json(json_incref(json_object_get(json, "declared")));
     if (failed != 0) {
         return error_set(err, ERR_INVALID, "it is damaged: %s", why.text);
     }
@@ -134,5 +136,8 @@ int bundle_parse(const char *text, struct bundle *ret_bundle, struct error *err)
 json_t *bundle_encode(const struct bundle *bundle)
 {
     json_t *json = keep_json(json_pack(LAYOUT, MEMBERS(bundle->)));
+    if (json_object_size(bundle->declared) > 0) {
+        (void)json_object_set(json, "declared", bundle->declared);
+    }
     return json_object_set_new(json, "pgregent_bundle", json_integer(FORMAT)) == 0 ? json : NULL;
 }

@@ -29,6 +29,8 @@ struct bundle {
     int origin_port, version;
     const char *system_identifier;
     json_t *settings; /* Those of its configuration files that suit any host. */
+    json_t *
+        declared; /* The same for its declared parameters, until the controllers send this node's. May be NULL. */
     const char *hba, *ident;
     const char *specification; /* Of that node alone, in case the cluster is not adopted yet. */
 };

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/declared_files.h"
 #include "setup/exposure.h"
 #include "setup/server.h"
 
@@ -9,13 +10,13 @@ enum { POLL_US = 20000, RELOAD_TRIES = 1500 };
 
 /* --- postgresql.conf */
 
-static const char *list_settings(const struct setup *setup, const char *before, const char *after)
+static const char *list_settings(json_t *settings, const char *before, const char *after)
 {
     struct text text;
     const char *name;
     json_t *value;
     text_begin(&text);
-    json_object_foreach(setup->host.settings, name, value)
+    json_object_foreach(settings, name, value)
     {
         text_add(&text, "%s%s = %s%s", before, name, quote_setting(json_string_value(value)), after);
     }
@@ -26,11 +27,16 @@ static bool plan_settings(struct setup *setup)
 {
     plan_add(setup, "Add to %s%s:%s", setup->host.config_file,
              setup->host.fate == DATA_KEPT ? "" : " the cluster's settings and this host's own",
-             list_settings(setup, "\n", ""));
+             list_settings(setup->host.settings, "\n", ""));
+    if (setup->host.fate != DATA_KEPT && json_object_size(setup->bundle.declared) > 0) {
+        plan_add(setup, "Write the declared parameters to " DECLARED_FILE " beside it:%s",
+                 list_settings(setup->bundle.declared, "\n", ""));
+    }
     return true;
 }
 
-/* At the end, so that they override the lines above and what those include. */
+/* At the end, so that they override the lines above and what those include. Only the declared parameters
+ * follow. A copy needs those to start, if they raise a limit such as max_connections. */
 static int run_settings(struct setup *setup, struct error *err)
 {
     const char *old;
@@ -38,10 +44,23 @@ static int run_settings(struct setup *setup, struct error *err)
     if (rv != ERR_OK && (rv != ERR_NOT_FOUND || setup->host.fate == DATA_KEPT)) {
         return rv;
     }
-    return file_edit_as(&setup->postgres, setup->host.config_file,
-                        text_printf("%s%s", block_remove(old, "settings"),
-                                    block_format("settings", list_settings(setup, "", "\n"))),
-                        err);
+    const char *rest = block_remove(old, "settings"),
+               *declared = block_format(DECLARED_BLOCK, DECLARED_INCLUDE);
+    bool is_copy = setup->host.fate != DATA_KEPT;
+    bool includes = is_copy ? json_object_size(setup->bundle.declared) > 0 : strstr(rest, declared) != NULL;
+    rv = is_copy && includes
+             ? file_put(text_printf("%s/" DECLARED_FILE, path_parent(setup->host.config_file)),
+                        list_settings(setup->bundle.declared, "", "\n"), setup->postgres.uid,
+                        setup->postgres.gid, 0600, err)
+             : ERR_OK;
+    return rv != ERR_OK
+               ? rv
+               : file_edit_as(
+                     &setup->postgres, setup->host.config_file,
+                     text_printf("%s%s%s", block_remove(rest, DECLARED_BLOCK),
+                                 block_format("settings", list_settings(setup->host.settings, "", "\n")),
+                                 includes ? declared : ""),
+                     err);
 }
 
 const struct step settings_step = {"settings", plan_settings, run_settings, false};

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/json_stream.h"
+#include "cluster/declared_files.h"
 #include "setup/text.h"
 
 static bool is_in_subnet(const char *address, const char *subnet, const char *netmask)
@@ -122,6 +123,7 @@ static const char *list_rules(const char *text)
 {
     struct text rules;
     text_begin(&rules);
+    text = block_remove(text, DECLARED_BLOCK);
     for (char **line = text_split(block_remove(block_remove(text, "roles"), "clients"), '\n'); *line != NULL;
          line++) {
         const char *separator = "\n";

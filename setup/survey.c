@@ -436,6 +436,7 @@ int survey_origin(struct setup *setup, struct error *err)
     struct bundle *bundle = &setup->bundle;
     struct session session = session_open(setup, "postgres", err);
     bundle->settings = portable_settings(&session);
+    bundle->declared = portable_declared_settings(&session);
     bundle->version = (int)(session_number(&session, "server_version_num") / 10000);
     bundle->system_identifier = session_run(&session, IDENTIFIER_SQL);
     bundle->origin_address = bundle->address;

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/declared_files.h"
 #include "setup/network.h"
 #include "setup/retention.h"
 
@@ -16,7 +17,16 @@ enum {
 /* The last value of each name, as "name=value". */
 #define FILE_SETTINGS_SQL                                                                                    \
     "SELECT DISTINCT ON (lower(name)) lower(name) || '=' || setting FROM pg_file_settings"                   \
-    " WHERE name IS NOT NULL AND sourcefile NOT LIKE '%%/postgresql.auto.conf' ORDER BY lower(name), seqno DESC"
+    " WHERE name IS NOT NULL AND sourcefile NOT LIKE '%%/postgresql.auto.conf' AND NOT " IS_DECLARED         \
+    " ORDER BY lower(name), seqno DESC"
+#define IS_DECLARED "sourcefile LIKE '%%/" DECLARED_FILE "'"
+/* Of two values for a name, the second counts. */
+#define DECLARED_SETTINGS_SQL                                                                                \
+    "WITH declared AS (SELECT name, setting FROM pg_file_settings WHERE name IS NOT NULL AND " IS_DECLARED   \
+    ")"                                                                                                      \
+    " SELECT name || '=' || setting FROM (SELECT 1 AS rank, * FROM declared UNION ALL"                       \
+    "  SELECT 2, name, current_setting(name) FROM pg_settings WHERE pending_restart"                         \
+    "  AND (" IS_DECLARED " OR name IN (SELECT name FROM declared))) AS both_values ORDER BY rank"
 
 bool setting_is_local(const char *name)
 {
@@ -39,9 +49,9 @@ static json_t *read_pairs(const char **pairs)
     return settings;
 }
 
-json_t *portable_settings(struct session *session)
+static json_t *drop_local(json_t *settings)
 {
-    json_t *settings = read_pairs(session_column(session, FILE_SETTINGS_SQL)), *value;
+    json_t *value;
     const char *name;
     void *next;
     json_object_foreach_safe(settings, next, name, value)
@@ -51,6 +61,16 @@ json_t *portable_settings(struct session *session)
         }
     }
     return settings;
+}
+
+json_t *portable_settings(struct session *session)
+{
+    return drop_local(read_pairs(session_column(session, FILE_SETTINGS_SQL)));
+}
+
+json_t *portable_declared_settings(struct session *session)
+{
+    return drop_local(read_pairs(session_column(session, DECLARED_SETTINGS_SQL)));
 }
 
 static void set(struct setup *setup, const char *name, const char *value)

@@ -16,6 +16,9 @@ void tune_running_server(struct setup *setup, struct session *session);
 void tune_clone(struct setup *setup, struct session *session);
 /* What the configuration files set, without what is particular to a host or to its role. */
 json_t *portable_settings(struct session *session);
+/* The same for the declared parameters, which that leaves out. One that waits for a restart has its running value, since
+ * only that is known to work. */
+json_t *portable_declared_settings(struct session *session);
 bool setting_is_local(const char *name);
 
 #endif
