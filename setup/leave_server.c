@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "cluster/declared_files.h"
 #include "cluster/old_lookup.h"
 #include "cluster/probe_role.h"
 #include "setup/leave.h"
@@ -184,6 +185,27 @@ static int keep_certificate(const struct leave *leave, const char *text, struct 
                                        err);
 }
 
+/* The declared parameters stay in force, as lines of postgresql.conf. Updates @text, which is that file's. */
+static int keep_declared(const struct setup *setup, const char **text, struct error *err)
+{
+    const char *parameters, *path = text_printf("%s/" DECLARED_FILE, path_parent(setup->host.config_file));
+    if (strstr(*text, DECLARED_INCLUDE) == NULL) {
+        return ERR_OK;
+    }
+    int rv = file_get_as(&setup->postgres, path, &parameters, err);
+    if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    *text = undo_declared_settings(*text, parameters);
+    rv = file_edit_as(&setup->postgres, setup->host.config_file, *text, err);
+    if (rv == ERR_OK) {
+        act_as(&setup->postgres);
+        (void)unlink(path); /* Nothing includes it any more. */
+        act_as(&root_account);
+    }
+    return rv;
+}
+
 static int undo_main_file(const struct leave *leave, struct error *err)
 {
     const struct setup *setup = &leave->setup;
@@ -192,8 +214,9 @@ static int undo_main_file(const struct leave *leave, struct error *err)
     if (rv != ERR_OK) {
         return rv == ERR_NOT_FOUND ? ERR_OK : rv;
     }
+    rv = keep_declared(setup, &text, err);
     text = undo_settings(text, setup->host.settings, setup->host.fate != DATA_KEPT);
-    rv = file_edit_as(&setup->postgres, setup->host.config_file, text, err);
+    rv = rv == ERR_OK ? file_edit_as(&setup->postgres, setup->host.config_file, text, err) : rv;
     return rv == ERR_OK ? keep_certificate(leave, text, err) : rv;
 }
 
@@ -261,6 +284,9 @@ static int run_access(struct leave *leave, struct error *err)
                                               undo_rules(text, setup->bundle.networks), err)
          : rv == ERR_NOT_FOUND ? ERR_OK
                                : rv;
+    if (rv == ERR_OK && file_get_as(&setup->postgres, setup->host.ident_file, &text, NULL) == ERR_OK) {
+        rv = file_edit_as(&setup->postgres, setup->host.ident_file, undo_declared_rules(text), err);
+    }
     return rv == ERR_OK && server_is_running(setup)
                ? account_run(&setup->postgres,
                              ARGUMENTS(server_program(setup, "pg_ctl"), "reload", "-D", setup->host.data_dir),

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/declared_files.h"
 #include "cluster/pool_lists.h"
 #include "setup/pooler_ini.h"
 #include "setup/setup.h"
@@ -99,6 +100,32 @@ const char *undo_settings(const char *text, const json_t *written, bool is_copy)
     return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy, uses_our_certificate});
 }
 
+static bool is_comment(const char *line, const void *data)
+{
+    (void)data;
+    return *line == '#';
+}
+
+static bool is_never(const char *line, const void *data)
+{
+    (void)line;
+    (void)data;
+    return false;
+}
+
+const char *undo_declared_settings(const char *text, const char *parameters)
+{
+    return undo_declared_rules(
+        text_replace(text, DECLARED_INCLUDE, drop_lines(parameters, is_comment, NULL)));
+}
+
+const char *undo_declared_rules(const char *text)
+{
+    return strstr(text, "# BEGIN pgregent " DECLARED_BLOCK) == NULL
+               ? text
+               : unwrap(text, DECLARED_BLOCK, is_never, NULL);
+}
+
 /* As the controllers do in a release (controller/act/steps/release.c). */
 static bool is_own_auto_setting(const char *line, const void *data)
 {
@@ -168,7 +195,8 @@ static bool is_client_rule(const char *line, const void *networks)
 
 const char *undo_rules(const char *text, const char *networks)
 {
-    return unwrap(unwrap(text, "roles", is_own_rule, NULL), "clients", is_client_rule, networks);
+    return unwrap(unwrap(undo_declared_rules(text), "roles", is_own_rule, NULL), "clients", is_client_rule,
+                  networks);
 }
 
 bool rules_admit(const char *text, const char *network)

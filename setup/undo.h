@@ -10,6 +10,12 @@
  * stay, and on a copy of the primary also the cluster's own. */
 const char *undo_settings(const char *text, const json_t *written, bool is_copy);
 
+/* postgresql.conf with the lines of @parameters, the text of the declared file, where it included that. */
+const char *undo_declared_settings(const char *text, const char *parameters);
+
+/* pg_hba.conf or pg_ident.conf, in which the declared rules have become the operator's. */
+const char *undo_declared_rules(const char *text);
+
 /* postgresql.auto.conf. */
 const char *undo_auto_settings(const char *text, bool drops_upstream, bool drops_standby_names);
 

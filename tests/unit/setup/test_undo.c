@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
+#include "cluster/declared_files.h"
 #include "setup/pooler_ini.h"
 #include "setup/text.h"
 #include "setup/undo.h"
@@ -98,6 +99,17 @@ static void test_users_lose_those_of_pgregent(void **state)
         "\"pgregent_fan\" \"a\"\n; BEGIN pgregent roles\n\"app\" \"c\"\n; END pgregent roles\n");
 }
 
+static void test_declared_settings_stay_in_force(void **state)
+{
+    const char *text = text_printf("a = 1\n%sb = 3\n", block_format(DECLARED_BLOCK, DECLARED_INCLUDE));
+    (void)state;
+    text = undo_declared_settings(text, "# pgregent overwrites this file.\na = '2'\nb = '#'\n");
+    assert_string_equal(text, "a = 1\na = '2'\nb = '#'\nb = 3\n");
+    assert_string_equal(undo_declared_settings(text, ""), text);
+    assert_string_equal(undo_rules(block_format(DECLARED_BLOCK, "host all former all reject\n"), ""),
+                        "host all former all reject\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +118,7 @@ int main(void)
         cmocka_unit_test(test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them),
         cmocka_unit_test(test_rules_keep_lines_of_the_operator_in_their_place),
         cmocka_unit_test(test_pooler_gets_its_lines_back_and_keeps_edits),
+        cmocka_unit_test(test_declared_settings_stay_in_force),
         cmocka_unit_test(test_users_lose_those_of_pgregent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
