@@ -113,6 +113,14 @@ def test_a_primary_that_would_not_start_again(site):
         site.expect("start", primary, "hot_standby would be off")
 
 
+def test_settings_that_only_the_primary_has(site):
+    primary, target, _ = site.roles()
+    with with_setting(primary, "statement_timeout = 1h\napp.pin = 'hunter2'"):
+        site.expect("drift", target, "app.pin and statement_timeout", options=("--to", target.name))
+        assert "hunter2" not in site.group.run("config", "diff", CLUSTER, "--json").stdout
+        wait_for(lambda: "statement_timeout" in site.group.run("check", CLUSTER).stdout, "check names it", every=0.2)
+
+
 def test_backups_and_dumps(site):
     primary, target, other = site.roles()
     to_target = ("--to", target.name)
