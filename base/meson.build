@@ -8,12 +8,12 @@ base = static_library('base', 'clock.c', 'error.c', 'failpoint.c', 'fields.c', '
 base_dep = declare_dependency(link_with: [base, base_pure], dependencies: jansson, include_directories: root)
 
 # What needs the loop: names, and TLS between our own programs.
-net = static_library('net', 'certificate_check.c', 'certificates.c', 'json_stream.c', 'resolve.c', 'revoked.c',
-  'scram.c', 'tls.c',
+net = static_library('net', 'certificate_check.c', 'certificates.c', 'json_stream.c', 'passfile.c',
+  'passfile_json.c', 'resolve.c', 'revoked.c', 'scram.c', 'tls.c',
   include_directories: root, dependencies: [base_dep, uv, openssl])
 net_dep = declare_dependency(link_with: net, dependencies: [base_dep, uv, openssl])
 
 # The PostgreSQL client, apart: the command line and the pure rooms do without libpq.
-pg = static_library('pg', 'pg_blocking.c', 'pg_conninfo.c', 'pg_session.c', 'pg_target.c',
+pg = static_library('pg', 'pg_blocking.c', 'pg_conninfo.c', 'pg_session.c', 'pg_spares.c', 'pg_target.c',
   include_directories: root, dependencies: [net_dep, pq])
 pg_dep = declare_dependency(link_with: pg, dependencies: [net_dep, pq])

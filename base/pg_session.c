@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/pg_spares.h"
 #include "base/resolve.h"
 
 /* STARTING ──► RESOLVING ──► CONNECTING ──► READY ◄──► BUSY      a statement is on the wire
@@ -37,6 +38,7 @@ struct pg_session {
     uv_loop_t *loop;
     enum state state;
     PQconninfoOption *options; /* The target; libpq's defaults are NULL. */
+    struct pg_spares spares;
     struct resolve resolve;
     struct addresses addresses;
     unsigned address; /* The one in use. */
@@ -286,7 +288,9 @@ static void on_address_failed(struct pg_session *session)
 {
     struct error err;
     explain(session, &err);
-    if (err.code != ERR_REJECTED && session->address + 1 < session->addresses.n) {
+    if (pg_spares_conclude(&session->spares, session->options, session->conn, &err)) {
+        dial(session);
+    } else if (err.code != ERR_REJECTED && session->address + 1 < session->addresses.n) {
         session->address++;
         dial(session);
     } else {
@@ -300,6 +304,7 @@ static void on_connected(struct pg_session *session)
         end_broken(session);
         return;
     }
+    (void)pg_spares_conclude(&session->spares, session->options, session->conn, NULL);
     if (session->addresses.n > 1) {
         resolve_prefer(&session->resolve, session->addresses.list[session->address]);
     }
@@ -352,6 +357,7 @@ static void on_resolved(struct resolve *resolve, const struct addresses *address
 static void start(struct pg_session *session)
 {
     const char *host = pg_target_option(session->options, "host");
+    pg_spares_begin(session->options);
     if (host == NULL || host[0] == '/' || pg_target_option(session->options, "hostaddr") != NULL) {
         dial(session);
     } else if (resolve_is_address(host, &session->addresses)) {
@@ -577,6 +583,11 @@ const char *pg_session_address(const struct pg_session *session)
 {
     const char *address = PQhostaddr(session->conn);
     return address != NULL ? address : "";
+}
+
+const char *pg_session_password(const struct pg_session *session)
+{
+    return session->spares.last;
 }
 
 bool pg_session_reached(const struct pg_session *session)

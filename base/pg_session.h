@@ -84,6 +84,9 @@ int pg_session_server_version(const struct pg_session *session);
 /* Where it got to, as text: the name of a host may lead elsewhere by now. Empty for a Unix socket. */
 const char *pg_session_address(const struct pg_session *session);
 
+/* Of the last attempt to log in. If the server refuses one, the session tries the spares of the passfile. */
+const char *pg_session_password(const struct pg_session *session);
+
 /* Whether the host accepted the connection. Also known after the session has failed. */
 bool pg_session_reached(const struct pg_session *session);
 
