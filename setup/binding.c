@@ -10,7 +10,7 @@
 static bool can_bind(const struct setup *setup, const char *host, int port)
 {
     const char *password = setup->bundle.controller_password;
-    credentials_reread(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &password);
+    credentials_reread(CONTROLLER_PASSFILE, CONTROLLER_ROLE, &password);
     PGconn *conn = PQconnectdb(text_printf(
         "host=%s port=%d user=" CONTROLLER_ROLE " password=%s dbname=postgres replication=database"
         " sslmode=require sslrootcert=/nonexistent channel_binding=require connect_timeout=10",

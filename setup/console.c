@@ -106,7 +106,7 @@ static int inspect(const struct setup *setup, struct console *ret, struct error 
                             .password = "",
                             .has_old_hook = strstr(file_text(CONTROLLER_FILE), OLD_LOGIN) != NULL,
                             .now = {.ini = file_text(POOLER_INI), .hba = file_text(POOLER_HBA)}};
-    credentials_reread(CONSOLE_PASSFILE, ":" CONSOLE_USER ":", "\n", &ret->password);
+    credentials_reread(CONSOLE_PASSFILE, CONSOLE_USER, &ret->password);
     ret->users_path = ini_setting(ret->now.ini, "auth_file", POOLER_USERS);
     int rv = file_get_as(&ret->chooser, ret->users_path, &ret->now.users, err);
     const char *verifier = user_list_find(ret->now.users, CONTROLLER_ROLE);
@@ -297,7 +297,7 @@ static int write_password(struct error *err)
 {
     struct account user;
     const char *password = random_hex(PASSWORD_BYTES);
-    credentials_reread(CONSOLE_PASSFILE, ":" CONSOLE_USER ":", "\n", &password);
+    credentials_reread(CONSOLE_PASSFILE, CONSOLE_USER, &password);
     return account_find(CONTROLLER_USER, &user)
                ? file_put(CONSOLE_PASSFILE, text_printf("*:*:*:" CONSOLE_USER ":%s\n", password), user.uid,
                           user.gid, 0600, err)

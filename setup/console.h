@@ -3,10 +3,10 @@
 #ifndef SETUP_CONSOLE_H
 #define SETUP_CONSOLE_H
 
+#include "cluster/passwords.h"
 #include "setup/pooler.h"
 
-#define CONSOLE_USER     "pgregent_console"
-#define CONSOLE_PASSFILE ETC_DIR "/console.pgpass"
+#define CONSOLE_PASSFILE ETC_DIR "/" CONSOLE_PASSFILE_NAME
 #define POOLER_HBA       POOLER_DIR "/pgregent_hba.conf"
 
 /* How the hook logs in. */

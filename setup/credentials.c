@@ -8,6 +8,7 @@
 
 #include "base/certificates.h"
 #include "base/failpoint.h"
+#include "base/passfile.h"
 #include "setup/install_paths.h"
 #include "setup/setup.h"
 
@@ -101,15 +102,21 @@ const char *credentials_cli_settings(const char *endpoints)
         list);
 }
 
-void credentials_reread(const char *path, const char *start, const char *end, const char **password)
+void credentials_reread(const char *path, const char *user, const char **password)
 {
     const char *text;
+    struct passfile passfile;
     (void)file_get(path, &text, NULL);
-    const char *found = strstr(text, start);
-    if (found != NULL) {
-        found += strlen(start);
-        *password = text_printf("%.*s", (int)strcspn(found, end), found);
+    passfile_parse(text, user, &passfile);
+    if (*passfile.password != '\0') {
+        *password = text_printf("%s", passfile.password);
     }
+}
+
+void credentials_refresh(struct bundle *bundle)
+{
+    credentials_reread(CONTROLLER_PASSFILE, CONTROLLER_ROLE, &bundle->controller_password);
+    credentials_reread(REPLICATION_PASSFILE, REPLICATION_ROLE, &bundle->replication_password);
 }
 
 static bool plan_credentials(struct setup *setup)

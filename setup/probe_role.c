@@ -14,7 +14,7 @@
 static const char *current_password(const struct setup *setup)
 {
     const char *secret = setup->bundle.replication_password;
-    credentials_reread(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &secret);
+    credentials_reread(REPLICATION_PASSFILE, REPLICATION_ROLE, &secret);
     return password_derive(secret, PROBE_ROLE);
 }
 
@@ -72,7 +72,7 @@ static bool plan_probe(struct setup *setup)
                          ? must_set_role(setup)
                          : setup->host.is_founder;
     (void)file_get(passfile_path(setup), &text, NULL);
-    bool writes_file = setup->host.is_controller && strcmp(text, passfile_text(setup)) != 0;
+    bool writes_file = setup->host.is_controller && !starts_with(text, passfile_text(setup));
     if (sets_role) {
         plan_add(setup, "Set up the role " PROBE_ROLE ", which has no privileges. The controllers log in as "
                         "that role to test PgBouncer.");

@@ -144,8 +144,10 @@ int roles_update_privileges(const struct setup *setup, struct error *err);
 
 /* Puts new certificates for the bundle's name and address into it. Needs the CA's key. */
 int credentials_issue(struct bundle *bundle, struct error *err);
-/* Replaces @password by what follows @start in a file, up to @end: the operator may have changed it. */
-void credentials_reread(const char *path, const char *start, const char *end, const char **password);
+/* Replaces @password by that of @user in a passfile, if it has one: it may have been changed since. */
+void credentials_reread(const char *path, const char *user, const char **password);
+/* The same for the passwords in @bundle. */
+void credentials_refresh(struct bundle *bundle);
 /* What cli.yaml has for these endpoints. */
 const char *credentials_cli_settings(const char *endpoints);
 

@@ -294,7 +294,9 @@ static int try_primary(const struct setup *setup, const char *ca_file, PGconn **
                     .message = text_printf("could not log in to the primary: %.300s",
                                            text_trim(PQerrorMessage(conn))),
                     .hint =
-                        network_covers(setup->bundle.networks, setup->bundle.address)
+                        strstr(PQerrorMessage(conn), "password authentication failed") != NULL
+                            ? "If the passwords were changed since the bundle was written, write another."
+                        : network_covers(setup->bundle.networks, setup->bundle.address)
                             ? "Check that it is up, and that no firewall blocks its port."
                             : "This host is outside the network of \"pgregent init\". Copy pgregent's "
                               "lines in pg_hba.conf for this host's network, on every node, and reload."));
@@ -447,8 +449,7 @@ int survey_origin(struct setup *setup, struct error *err)
         bundle->specification =
             text_printf("%s%s", bundle->specification, (char *)keep_memory(tree_write(section)));
     }
-    credentials_reread(CONTROLLER_PASSFILE, ":" CONTROLLER_ROLE ":", "\n", &bundle->controller_password);
-    credentials_reread(REPLICATION_PASSFILE, ":" REPLICATION_ROLE ":", "\n", &bundle->replication_password);
+    credentials_refresh(bundle);
     const char *lookup_password = user_list_find(file_text(POOLER_USERS), LOOKUP_ROLE);
     bundle->pooler_password = lookup_password != NULL ? lookup_password : bundle->pooler_password;
     const char *hba_file = session_setting(&session, "hba_file");

@@ -79,7 +79,8 @@ struct service {
 static const char *on_request(void *data, const char *name, const char *address)
 {
     struct error err;
-    const struct service *service = data;
+    struct service *service = data;
+    credentials_refresh(&service->bundle); /* They may have been rotated since the token was printed. */
     const char *text = issue_bundle(service->cli, service->bundle, name, address, &err);
     say_in(stderr, COLOR_NONE, "%s at %s: ", name, address);
     say_parts(stderr, text == NULL ? error_problem(&err) : PROBLEM(.message = "sending a bundle"));
