@@ -96,9 +96,7 @@ run_psql() { # STATEMENTS
     return "$status"
 }
 
-# Runs STATEMENTS in one session, and sets `answer` and `errors`. A statement that fails does not stop the rest.
-# Returns 124 after LIMIT_MS, which by default is the time that the hook has left.
-console() { # PROCESS STATEMENTS [LIMIT_MS]
+run_session() { # PROCESS STATEMENTS [LIMIT_MS]
     local conninfo now_ms limit status=0 length
     find_conninfo "$1"
     read_clock
@@ -108,6 +106,24 @@ console() { # PROCESS STATEMENTS [LIMIT_MS]
     answer=$(run_psql "$2" || exit) || status=$?
     length=$((10#0${answer: -10}))
     errors=${answer: -length-10:length} answer=${answer:0:${#answer}-length-10}
+    return "$status"
+}
+
+# Runs STATEMENTS in one session, and sets `answer` and `errors`. A statement that fails does not stop the rest.
+# Returns 124 after LIMIT_MS, which by default is the time that the hook has left.
+# During a rotation, PgBouncer may have one of the spare passwords of the passfile (base/passfile.h).
+console() { # PROCESS STATEMENTS [LIMIT_MS]
+    local status=0 lines=() line refusal='^psql: error: .*authentication failed'
+    run_session "$@" || status=$?
+    if ((status == 2)) && [[ $PGBOUNCER_ADMIN =~ passfile=([^\ ]+) && -r ${BASH_REMATCH[1]} ]]; then
+        mapfile -t lines <"${BASH_REMATCH[1]}"
+    fi
+    for line in "${lines[@]}"; do
+        if ((status == 2)) && [[ $errors =~ $refusal && $line == '# pgregent spare '* ]]; then
+            status=0
+            PGPASSWORD=${line#'# pgregent spare '* * } run_session "$@" || status=$?
+        fi
+    done
     return "$status"
 }
 
