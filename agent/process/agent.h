@@ -45,6 +45,12 @@ void pools_tick(const struct agent *agent);
 /* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
 void own_roles_tick(const struct agent *agent);
 
+/* Sets the roles to @verifiers, by name, if this is the primary and their passwords are of an earlier generation. */
+void own_roles_rotate(int64_t generation, const json_t *verifiers);
+
+/* Adds "roles" and "trouble" to the answer to `passwords` (cluster/passwords.h), on the primary. */
+void own_roles_describe(json_t *result);
+
 /* Is this the primary, with another password for the replication role than the host's passfile? */
 bool own_roles_are_locked_out(void);
 

@@ -7,6 +7,7 @@
 #include "agent/lock.h"
 #include "agent/process/agent.h"
 #include "agent/process/operation.h"
+#include "agent/process/passwords.h"
 #include "agent/process/revocations.h"
 #include "agent/trial.h"
 #include "agent/worker/archiver.h"
@@ -16,6 +17,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/passwords.h"
 #include "cluster/reasons.h"
 
 enum {
@@ -109,6 +111,11 @@ static bool on_request(void *data, json_t *request)
         revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));
         answer_status(client);
+    } else if (strcmp(verb, PASSWORDS_VERB) == 0) {
+        json_t *answer = json_pack("{s:i, s:o}", "code", AGENT_DONE, "result",
+                                   passwords_answer(client->agent, json_object_get(request, "arguments")));
+        on_answer(client, answer);
+        json_decref(answer);
     } else if (!verb_exists(verb)) {
         fail(client, AGENT_REFUSED,
              PROBLEM(.code = "agent_outdated",

@@ -7,6 +7,7 @@
 #include "agent/files.h"
 #include "agent/process/agent.h"
 #include "agent/process/health_server.h"
+#include "agent/process/passwords.h"
 #include "agent/process/peers.h"
 #include "agent/process/sampler.h"
 #include "agent/process/storage.h"
@@ -195,6 +196,7 @@ static void on_tick(uv_timer_t *timer)
     trial_watch_tick(health.agent);
     pools_tick(health.agent);
     own_roles_tick(health.agent);
+    passwords_tick(health.agent);
     old_lookup_tick(health.agent);
 }
 

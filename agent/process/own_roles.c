@@ -1,33 +1,55 @@
-/* Puts the passwords of pgregent's roles back after a restore has replaced them.
+/* Sets the passwords of pgregent's roles on the primary: new ones for a rotation, and their own again after a restore.
+ *
+ * The comment on the replication role names the generation of the passwords. It changes in the same transaction, so it
+ * tells whether a rotation has survived a failover, and an operator's later change is left alone.
  *
  * Every cluster from `pgregent init` has the same roles, so the output of another one's pg_dumpall sets their passwords.
- * Controllers and standbys would be locked out at their next login. Only `init` makes verifiers of one iteration, which
+ * Controllers and standbys would be locked out at their next login. Only pgregent makes verifiers of one iteration, which
  * tells such a restore from an operator's change. That is only reported, if it leaves the passfile behind. */
+#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "agent/files.h"
 #include "agent/process/agent.h"
 #include "agent/process/asker.h"
 #include "base/clock.h"
+#include "base/json_stream.h"
+#include "base/passfile.h"
 #include "base/scram.h"
-#include "cluster/probe_role.h"
+#include "cluster/passwords.h"
 
-#define PASSFILE "/etc/pgregent/replication.pgpass"
+#define COMMENT "Passwords of generation "
 
-enum { TIMEOUT_MS = 2500, SQL_SIZE = 1024, PASSFILE_SIZE = 4096 };
+enum { TIMEOUT_MS = 2500, SQL_SIZE = 2048, ORDER_MS = 3000 };
 
-/* No standby may be able to log in and confirm the commit. */
-static const char greeting[] = "SET search_path = pg_catalog, pg_temp; SET synchronous_commit = local;"
-                               " SET lock_timeout = 1000";
+enum role { CONTROLLER, REPLICATOR, PROBE, ROLE_NR };
+static const char *const role_names[ROLE_NR] = {INIT_CONTROLLER_ROLE, INIT_REPLICATION_ROLE, PROBE_ROLE};
+
+/* No standby may be able to log in and confirm the commit. No log or statistics view gets a verifier. */
+static const char greeting[] =
+    "SET search_path = pg_catalog, pg_temp; SET synchronous_commit = local; SET lock_timeout = 1000;"
+    " SET default_transaction_read_only = off; SET log_statement = none; SET log_min_error_statement = panic;"
+    " SET log_min_duration_statement = -1; SET log_min_duration_sample = -1;"
+    " SET log_transaction_sample_rate = 0; SET debug_print_parse = off; SET track_activities = off;"
+    " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none";
+
+enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, COLUMN_NR };
 static const char state_sql[] =
-    "SELECT max(rolpassword) FILTER (WHERE rolname = '" INIT_REPLICATION_ROLE "'),"
-    " string_agg(format('ALTER ROLE %I %sSUPERUSER PASSWORD %L', rolname,"
-    "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword), '; ' ORDER BY rolname)"
-    " FROM pg_authid WHERE rolname IN ('pgregent', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE "')";
+    "SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
+    "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
+    " substring(shobj_description(oid, 'pg_authid') FROM '^" COMMENT "([0-9]{1,15})$'),"
+    " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END"
+    " FROM pg_authid WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE
+    "') ORDER BY rolname";
 
 struct state {
-    char verifier[SQL_SIZE]; /* Of the replication role, the only one whose password the agent knows. */
-    char sql[SQL_SIZE];      /* Sets all roles as they are. */
+    bool exists[ROLE_NR];
+    char verifiers[ROLE_NR][SCRAM_TEXT_SIZE];
+    int64_t generation;
+    int64_t expires_s; /* The first VALID UNTIL; 0: none. */
+    enum role expiring;
+    char sql[SQL_SIZE]; /* Sets all passwords as they are. Empty: the state is unknown. */
 };
 
 static struct {
@@ -36,43 +58,85 @@ static struct {
     bool is_busy, has_complained;
     bool is_locked_out; /* The replication role has another password than the passfile. */
     struct state last, good;
+    struct {
+        int64_t generation;
+        char verifiers[ROLE_NR][SCRAM_TEXT_SIZE];
+        uint64_t until_ms; /* The leader repeats it for as long as it holds. */
+        char sql[SQL_SIZE];
+        char trouble[sizeof((struct error *)0)->message];
+    } order;
 } roles;
 
-/* Remembers its last answer: an operator's verifier has thousands of iterations, and this is asked every second. */
-static bool accepts(const char *verifier, const char *password)
+static void append(char sql[SQL_SIZE], const char *statement)
 {
-    static struct {
-        char verifier[SQL_SIZE], password[PASSFILE_SIZE];
-        bool accepts;
-    } last;
-    if (strcmp(last.verifier, verifier) != 0 || strcmp(last.password, password) != 0) {
-        (void)text_format(last.verifier, sizeof last.verifier, "%s", verifier);
-        (void)text_format(last.password, sizeof last.password, "%s", password);
-        last.accepts = scram_accepts(verifier, password);
-    }
-    return last.accepts;
+    size_t used = strlen(sql);
+    (void)text_format(sql + used, SQL_SIZE - used, "%s", statement);
 }
 
-enum match { MATCH_UNKNOWN, MATCH_FITS, MATCH_DIFFERS };
-
-static enum match compare_with_passfile(const char *verifier)
+static void append_comment(char sql[SQL_SIZE], int64_t generation)
 {
-    static const char user[] = ":" INIT_REPLICATION_ROLE ":";
-    char text[PASSFILE_SIZE], *rest = strstr(file_head(PASSFILE, text, sizeof text), user);
-    if (rest == NULL || !starts_with(verifier, SCRAM_PREFIX)) {
-        return MATCH_UNKNOWN;
+    append(sql, TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS '" COMMENT "%" PRId64 "'", generation));
+}
+
+/* --- A rotation */
+
+static void on_rotated(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    if (err == NULL) {
+        log_info("roles.rotated", "generation=%" PRId64 " msg=\"pgregent's roles have new passwords\"",
+                 roles.order.generation);
     }
-    rest += strlen(user);
-    const char *password = strsep(&rest, "\n");
-    if (accepts(verifier, password)) {
-        return MATCH_FITS;
+    (void)text_format(roles.order.trouble, sizeof roles.order.trouble, "%s", err == NULL ? "" : err->message);
+    roles.is_busy = false;
+}
+
+static void rotate(const struct state *now)
+{
+    *roles.order.sql = '\0';
+    for (enum role role = 0; role < ROLE_NR; role++) {
+        if (now->exists[role]) {
+            append(roles.order.sql, TEXT("ALTER ROLE %s PASSWORD '%s' VALID UNTIL 'infinity';",
+                                         role_names[role], roles.order.verifiers[role]));
+        }
     }
-    /* libpq unescapes and normalizes other passwords first, and may take another line. */
-    bool is_plain = rest == NULL || strstr(rest, user) == NULL;
-    for (const char *at = password; *at != '\0'; at++) {
-        is_plain &= *at > ' ' && *at < 0x7f && *at != '\\' && *at != ':';
+    append_comment(roles.order.sql, roles.order.generation);
+    roles.is_busy = true;
+    asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.order.sql, on_rotated);
+}
+
+void own_roles_rotate(int64_t generation, const json_t *verifiers)
+{
+    for (enum role role = 0; role < ROLE_NR; role++) {
+        if (!scram_is_verifier(json_text_at(verifiers, role_names[role]))) {
+            return;
+        }
     }
-    return is_plain ? MATCH_DIFFERS : MATCH_UNKNOWN;
+    for (enum role role = 0; role < ROLE_NR; role++) {
+        (void)text_format(roles.order.verifiers[role], SCRAM_TEXT_SIZE, "%s",
+                          json_text_at(verifiers, role_names[role]));
+    }
+    roles.order.generation = generation;
+    roles.order.until_ms = clock_now_ms() + ORDER_MS;
+}
+
+/* --- A restore */
+
+/* Remembers its last answer: an operator's verifier has thousands of iterations, and this is asked every second. */
+static enum fit compare(const struct passfile *passfile, const char *verifier)
+{
+    static struct {
+        struct passfile passfile;
+        char verifier[SCRAM_TEXT_SIZE];
+        enum fit fit;
+    } last;
+    if (strcmp(last.verifier, verifier) != 0 || strcmp(last.passfile.password, passfile->password) != 0 ||
+        last.passfile.has_more_lines != passfile->has_more_lines) {
+        (void)text_format(last.verifier, sizeof last.verifier, "%s", verifier);
+        last.passfile = *passfile;
+        last.fit = passfile_fit(passfile, verifier);
+    }
+    return last.fit;
 }
 
 static void on_restored(const PGresult *result, const struct error *err)
@@ -91,29 +155,72 @@ static void on_restored(const PGresult *result, const struct error *err)
     roles.is_busy = false;
 }
 
-static void on_state(const PGresult *result, const struct error *err)
+static void undo_restore(const struct state *now, bool is_steady)
 {
-    struct state now = {0};
-    roles.is_busy = false;
-    if (err != NULL || PQntuples(result) != 1 || PQnfields(result) != 2 ||
-        PQgetlength(result, 0, 1) >= SQL_SIZE) {
+    struct passfile passfile;
+    (void)passfile_load(INIT_REPLICATION_PASSFILE, INIT_REPLICATION_ROLE, &passfile, NULL);
+    const enum fit fit = compare(&passfile, now->verifiers[REPLICATOR]);
+    /* Until the roles have caught up with a rotation, the standbys use a spare. */
+    roles.is_locked_out = fit == FIT_NO && is_steady && now->generation >= passfile.generation;
+    if (strcmp(now->sql, roles.good.sql) == 0) {
         return;
     }
-    (void)text_format(now.verifier, sizeof now.verifier, "%s", PQgetvalue(result, 0, 0));
-    (void)text_format(now.sql, sizeof now.sql, "%s", PQgetvalue(result, 0, 1));
-    bool is_steady = strcmp(now.sql, roles.last.sql) == 0; /* A restore changes one role after another. */
-    roles.last = now;
-    const enum match match = compare_with_passfile(now.verifier);
-    roles.is_locked_out = match == MATCH_DIFFERS && is_steady;
-    if (strcmp(now.sql, roles.good.sql) == 0) {
-        return;
-    }
-    if (match == MATCH_FITS) {
-        roles.good = is_steady ? now : roles.good;
-    } else if (starts_with(now.verifier, SCRAM_PREFIX "1:") &&
-               compare_with_passfile(roles.good.verifier) == MATCH_FITS) {
+    if (fit == FIT_YES) {
+        roles.good = is_steady ? *now : roles.good;
+    } else if (starts_with(now->verifiers[REPLICATOR], SCRAM_PREFIX "1:") &&
+               compare(&passfile, roles.good.verifiers[REPLICATOR]) == FIT_YES) {
         roles.is_busy = true;
         asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.good.sql, on_restored);
+    }
+}
+
+/* --- Watching */
+
+static void read_role(const PGresult *result, int row, enum role role, struct state *state)
+{
+    int64_t expires_s = strtoll(PQgetvalue(result, row, EXPIRES), NULL, 10);
+    state->exists[role] = true;
+    (void)text_format(state->verifiers[role], SCRAM_TEXT_SIZE, "%s", PQgetvalue(result, row, VERIFIER));
+    append(state->sql, PQgetvalue(result, row, ALTER));
+    if (role == REPLICATOR) {
+        state->generation = strtoll(PQgetvalue(result, row, REMARK), NULL, 10);
+    }
+    if (expires_s > 0 && (state->expires_s == 0 || expires_s < state->expires_s)) {
+        state->expires_s = expires_s;
+        state->expiring = role;
+    }
+}
+
+static bool read_state(const PGresult *result, struct state *ret_state)
+{
+    *ret_state = (struct state){0};
+    for (int row = 0; PQnfields(result) == COLUMN_NR && row < PQntuples(result); row++) {
+        for (enum role role = 0; role < ROLE_NR; role++) {
+            if (strcmp(PQgetvalue(result, row, NAME), role_names[role]) == 0) {
+                read_role(result, row, role, ret_state);
+            }
+        }
+    }
+    if (ret_state->generation > 0) {
+        append_comment(ret_state->sql, ret_state->generation);
+    }
+    return ret_state->exists[REPLICATOR] && strlen(ret_state->sql) < SQL_SIZE - 1;
+}
+
+static void on_state(const PGresult *result, const struct error *err)
+{
+    struct state now;
+    roles.is_busy = false;
+    if (err != NULL || !read_state(result, &now)) {
+        return;
+    }
+    bool is_steady = strcmp(now.sql, roles.last.sql) == 0; /* A restore changes one role after another. */
+    roles.last = now;
+    if (now.generation < roles.order.generation && clock_now_ms() < roles.order.until_ms) {
+        rotate(&now);
+    } else {
+        *roles.order.trouble = '\0';
+        undo_restore(&now, is_steady);
     }
 }
 
@@ -126,9 +233,10 @@ void own_roles_tick(const struct agent *agent)
     if (roles.is_busy) {
         return;
     }
-    if (!routing_is_primary(health_routing(), clock_now_ms()) || !path_exists(PASSFILE)) {
+    if (!routing_is_primary(health_routing(), clock_now_ms()) || !path_exists(INIT_REPLICATION_PASSFILE)) {
         asker_hang_up(&roles.asker);
         roles.is_locked_out = false;
+        roles.last = (struct state){0};
         roles.good = (struct state){0}; /* It would miss what an operator changes on another primary. */
         return;
     }
@@ -139,4 +247,25 @@ void own_roles_tick(const struct agent *agent)
 bool own_roles_are_locked_out(void)
 {
     return roles.is_locked_out;
+}
+
+void own_roles_describe(json_t *result)
+{
+    const struct state *state = &roles.last;
+    if (*state->sql == '\0') {
+        return;
+    }
+    json_t *verifiers = json_object();
+    for (enum role role = 0; role < ROLE_NR; role++) {
+        if (scram_is_verifier(state->verifiers[role])) {
+            (void)json_object_set_new(verifiers, role_names[role], json_string(state->verifiers[role]));
+        }
+    }
+    (void)json_object_set_new(result, "roles",
+                              json_pack("{s:I, s:o, s:s, s:I}", "generation", (json_int_t)state->generation,
+                                        "verifiers", verifiers, "expiring", role_names[state->expiring],
+                                        "expires", (json_int_t)state->expires_s));
+    if (*roles.order.trouble != '\0') {
+        (void)json_object_set_new(result, "trouble", json_printable(roles.order.trouble));
+    }
 }

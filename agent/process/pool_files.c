@@ -18,6 +18,7 @@
 #include "agent/process/pool_lists.h"
 #include "agent/process/routes.h"
 #include "base/memory.h"
+#include "cluster/passwords.h"
 #include "cluster/pool_lists.h"
 #include "cluster/pooler_trial.h"
 
@@ -162,8 +163,22 @@ static int write_files(const struct agent_config *config, const struct file file
     return rv;
 }
 
+static char *compose_users(const char *text, json_t *roles, struct console_change *console)
+{
+    char *changed = NULL;
+    if (*console->verifier != '\0') {
+        changed = user_list_replace(text, CONSOLE_USER, console->verifier);
+        console->state = changed == NULL              ? CONSOLE_MISSING
+                         : strcmp(changed, text) == 0 ? CONSOLE_LISTED
+                                                      : CONSOLE_PENDING;
+    }
+    char *merged = user_list_merge(changed != NULL ? changed : text, roles, time(NULL));
+    free(changed);
+    return merged;
+}
+
 int pool_files_update(const struct agent_config *config, json_t *roles, json_t *databases,
-                      bool *ret_is_reload_due, struct error *err)
+                      struct console_change *console, bool *ret_is_reload_due, struct error *err)
 {
     struct file files[LISTS_NR] = {{.path = config->pooler_routes}, {.path = config->pooler_users}};
     struct file settings = {.path = config->pooler_settings};
@@ -174,7 +189,7 @@ int pool_files_update(const struct agent_config *config, json_t *roles, json_t *
     if (rv == ERR_OK) {
         texts[DATABASES] =
             database_list_merge(files[DATABASES].text, databases, settings.text != NULL ? settings.text : "");
-        texts[USERS] = user_list_merge(files[USERS].text, roles, time(NULL));
+        texts[USERS] = compose_users(files[USERS].text, roles, console);
         rv = texts[DATABASES] != NULL ? write_files(config, files, texts, ret_is_reload_due, err)
                                       : error_set(err, ERR_INVALID, "%s has no entry with a host and a port",
                                                   config->pooler_routes);

@@ -183,6 +183,33 @@ char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
     return put_together(&before, &after);
 }
 
+char *user_list_replace(const char *text, const char *name, const char *verifier)
+{
+    const char *start = TEXT("\"%s\" \"", name);
+    bool is_inside = false, is_found = false;
+    char *replaced = NULL;
+    size_t size;
+    FILE *out = open_memstream(&replaced, &size);
+    for (size_t length; out != NULL && *text != '\0'; text += length) {
+        length = strcspn(text, "\n");
+        length += text[length] == '\n';
+        is_inside = starts_with(text, USERS_BEGIN) || (is_inside && !starts_with(text, USERS_END));
+        if (!is_inside && starts_with(text, start)) {
+            (void)fprintf(out, "%s%s\"\n", start, verifier);
+            is_found = true;
+        } else {
+            (void)fwrite(text, 1, length, out);
+        }
+    }
+    if (out == NULL || fclose(out) != 0) {
+        abort();
+    }
+    if (!is_found) {
+        free(replaced);
+    }
+    return is_found ? replaced : NULL;
+}
+
 /* --- Databases */
 
 struct entry {

@@ -16,6 +16,9 @@ bool database_is_listable(const char *name);
 /* @roles has the verifier of each role that can log in, or "" if it must not do so through PgBouncer. */
 char *user_list_merge(const char *text, json_t *roles, int64_t now_s);
 
+/* Gives each line of @name outside the marks this @verifier. NULL: there is none. */
+char *user_list_replace(const char *text, const char *name, const char *verifier);
+
 /* The keys of @databases each get a write pool and a read pool, unless @text or @settings, which is pgbouncer.ini, has
  * an entry of that name. They lead where the present entries do: routing is the hook's. NULL: there is none.
  * `*` serves those that cannot be listed. */

@@ -10,6 +10,7 @@
 #include "agent/files.h"
 #include "agent/process/agent.h"
 #include "agent/process/asker.h"
+#include "agent/process/passwords.h"
 #include "agent/process/pool_files.h"
 #include "agent/process/pool_lists.h"
 #include "agent/process/routes.h"
@@ -58,6 +59,7 @@ static struct {
         uv_work_t work;
         struct agent_config config;
         json_t *roles, *databases;
+        struct console_change console;
         bool is_reload_due;
         struct error err;
     } update;
@@ -175,7 +177,7 @@ static void update_files(uv_work_t *work)
 {
     (void)work;
     (void)pool_files_update(&pools.update.config, pools.update.roles, pools.update.databases,
-                            &pools.update.is_reload_due, &pools.update.err);
+                            &pools.update.console, &pools.update.is_reload_due, &pools.update.err);
 }
 
 static void on_updated(uv_work_t *work, int status)
@@ -191,6 +193,10 @@ static void on_updated(uv_work_t *work, int status)
     } else if (!pools.is_reload_due) {
         *pools.complaint = '\0';
     }
+    if (pools.update.console.state != CONSOLE_PENDING &&
+        !path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir))) {
+        passwords_note_console(&pools.update.console);
+    }
     reload_if_due();
 }
 
@@ -200,6 +206,7 @@ static void begin_update(const PGresult *result)
     unsigned n_skipped = 0;
     (void)memset(&pools.update, 0, sizeof pools.update);
     pools.update.config = pools.agent->config;
+    passwords_ask_console(&pools.update.console);
     pools.update.roles = json_object();
     pools.update.databases = json_object();
     for (int row = 1; row < PQntuples(result); row++) {

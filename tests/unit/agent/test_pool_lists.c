@@ -139,7 +139,8 @@ static bool update(const struct agent_config *config)
 {
     json_t *roles = CATALOG("md5x", "app"), *databases = CATALOG("", "app");
     bool is_reload_due = false;
-    assert_int_equal(pool_files_update(config, roles, databases, &is_reload_due, NULL), ERR_OK);
+    struct console_change console = {0};
+    assert_int_equal(pool_files_update(config, roles, databases, &console, &is_reload_due, NULL), ERR_OK);
     json_decref(roles);
     json_decref(databases);
     return is_reload_due;
