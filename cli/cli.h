@@ -269,6 +269,7 @@ int run_node(struct cli *cli);
 int run_controller(struct cli *cli);
 int run_tls(struct cli *cli);
 int run_ui(struct cli *cli);
+int run_rotate_passwords(struct cli *cli);
 int run_archive_acknowledge(struct cli *cli);
 
 #endif

@@ -335,6 +335,18 @@ const struct command operation_commands[] = {
              "add       add a running controller that has an empty data_dir; needs --peer and --api\n"
              "remove    remove a controller, whether it runs or not; asks for confirmation on a terminal\n"
              "transfer  make another controller the leader"},
+    {.name = "rotate passwords",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = change_without_arguments,
+     .options = OPTIONS(USE(YES)),
+     .run = run_rotate_passwords,
+     .summary = "change the passwords of pgregent's roles and PgBouncer consoles",
+     .more =
+         "For hosts from init and join. Clients notice nothing, and failover stays available. A host that is down\n"
+         "gets the passwords when it is back. Asks for confirmation on a terminal.\n"
+         "The leader does the work, which continues if you interrupt the command. Exits with 1 if a step waits for\n"
+         "over a minute."},
     {.name = "tls",
      .arguments = "init DIR",
      .least = 2,

@@ -40,6 +40,7 @@ TARGETS = {
     "json": "decode_large decode_u32 lsn_parse",
     "log": "logfile_read_snapshot logfile_add_history",
     "message": "message_add history_restore",
+    "passfile": "read_spare write_lines passfile_decode",
     "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked",
     "conninfo": "pg_conninfo_format conninfo_park",
     "probe": "fields_encode",

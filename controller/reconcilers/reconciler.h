@@ -51,6 +51,11 @@ struct reconciler_host {
                                     uint64_t *ret_asked_ms);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
+    /* The members of the group, this one included. Fills at most @max. */
+    unsigned (*list_controllers)(void *data, struct raftlog_member *ret_members, unsigned max);
+    /* Outside the log: from the leader to all followers, or from a follower to the leader. It may get lost. Takes over
+     * the reference to @message, an object whose member names the reconciler. */
+    void (*tell_controllers)(void *data, const char *cluster, json_t *message);
 };
 
 /* For open(). All of it outlives the state. */
@@ -68,6 +73,8 @@ struct reconciler {
     void (*open)(void *self, const struct reconciler_scope *scope);
     /* For each cluster, every TICK_MS, on every controller. Only act if core->leads. */
     void (*tick)(void *self, const struct core *core);
+    /* What any reconciler of the member @controller has sent with tell_controllers(). */
+    void (*hear)(void *self, const struct core *core, const char *controller, const json_t *message);
     /* Add to the cluster's status and metrics. */
     void (*report)(void *self, const struct core *core, struct reconciler_report *report);
     /* `pgregent check` runs: look again, so that the findings of the next report are fresh. Call @done once, perhaps

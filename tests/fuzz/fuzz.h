@@ -29,6 +29,7 @@ void fuzz_words(const uint8_t *bytes,
 
 void fuzz_declaration(const uint8_t *bytes, size_t length); /* Declared settings, from any source. */
 void fuzz_conninfo(const uint8_t *bytes, size_t length); /* A node's primary_conninfo. */
+void fuzz_passfile(const uint8_t *bytes, size_t length); /* A password file, or its spares as JSON. */
 void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent reads. */
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */
 void fuzz_drift(const uint8_t *bytes, size_t length);    /* Access rules, or a value of a parameter. */

@@ -30,6 +30,7 @@ static const struct target {
     {"words", fuzz_words, NULL},
     {"api", fuzz_api, NULL},
     {"conninfo", fuzz_conninfo, NULL},
+    {"passfile", fuzz_passfile, NULL},
     {"agent", fuzz_agent, NULL},
     {"setup", fuzz_setup, NULL},
     {"drift", fuzz_drift, NULL},

@@ -138,6 +138,14 @@ static void save_revocation(void *data, const char *name, int64_t until_s, api_r
     done(ctx, ERR_OK, PROBLEM(.message = ""));
 }
 
+static int rotate_passwords(void *data, const struct core *core, int64_t *ret_generation, struct error *err)
+{
+    (void)data;
+    (void)err;
+    *ret_generation = core->record.epoch;
+    return ERR_OK;
+}
+
 static void member_change(void *data, enum api_member_change change, const struct raftlog_member *member,
                           api_reply_cb done, void *ctx)
 {
@@ -324,6 +332,7 @@ int world_open(void **state)
                                       .check = check,
                                       .member_change = member_change,
                                       .revoke = save_revocation,
+                                      .rotate_passwords = rotate_passwords,
                                       .forward = forward};
     assert_int_equal(uv_loop_init(&world->loop), 0);
     if (api_new(&world->loop, &options, &source, &world->api, &err) != ERR_OK) {

@@ -697,6 +697,8 @@ static void test_planned_work_reaches_the_core_in_its_words(void **state)
     assert_true(request->kind == REQUEST_SCHEDULE && request->schedule.at_ms == 0);
     expect(world, "operator", "POST " CLUSTER "/archive/acknowledge", NULL, 200, "");
     assert_int_equal(request->kind, REQUEST_ACKNOWLEDGE_GAP);
+    expect(world, "operator", "POST " CLUSTER "/passwords/rotate", NULL, 200, "\"generation\":");
+    expect(world, "viewer", "POST " CLUSTER "/passwords/rotate", NULL, 403, "");
 
     world->text = "{\"message\":\"planned\"}";
     expect(world, "operator", "POST " CLUSTER "/restart?node=pg2&pending=true&plan=abc", NULL, 200, world->text);

@@ -639,6 +639,7 @@ static void test_no_cluster_is_guessed(void **state)
                                            "node remove pg3",
                                            "node add pg4 --address a",
                                            "pause --reason x",
+                                           "rotate passwords",
                                            "archive acknowledge"};
     answer_as_leader(
         world, 200,

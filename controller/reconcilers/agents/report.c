@@ -149,9 +149,7 @@ bool watch_find_lockout(const struct watch *watch, const struct core *core, stru
                                   contact->name),
                 .detail =
                     "Standbys cannot connect anew, so commits would wait after a failover or switchover.",
-                .hint =
-                    "Put it into /etc/pgregent/replication.pgpass on every host; see \"Change passwords\" "
-                    "in docs/maintenance.md."));
+                .hint = "Run \"pgregent rotate passwords\", which gives the role and every host a new one."));
     return true;
 }
 

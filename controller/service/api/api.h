@@ -84,6 +84,8 @@ struct api_source {
                           api_reply_cb done, void *ctx);
     /* Refuse the certificates of @name that were issued up to @until_s, and no others of that name. */
     void (*revoke)(void *data, const char *name, int64_t until_s, api_reply_cb done, void *ctx);
+    /* Begin a rotation, or name the one that is unfinished. Only at the leader. */
+    int (*rotate_passwords)(void *data, const struct core *core, int64_t *ret_generation, struct error *err);
     /* Let the leader answer. false: none is known, or it cannot be reached, and @done is not called. */
     bool (*forward)(void *data, const struct api_call *call, api_answer_cb done, void *ctx);
 };

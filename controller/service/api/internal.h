@@ -229,6 +229,7 @@ void change_cancel_switchover(struct exchange *exchange);
 void change_specification(struct exchange *exchange);
 void change_preflight(struct exchange *exchange);
 void change_members(struct exchange *exchange);
+void change_passwords(struct exchange *exchange);
 void change_revoke(struct exchange *exchange);
 void change_restore(struct exchange *exchange);
 

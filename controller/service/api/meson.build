@@ -6,7 +6,7 @@ openapi_files = custom_target('openapi_files', input: 'openapi.yaml', output: 'o
 
 api = static_library('api', 'api.c', 'arguments.c', 'balancer.c', 'change.c', 'controllers.c', 'counters.c',
   'discarded.c', 'dispatch.c', 'drift.c', 'exchange.c', 'exposition.c', 'feed.c', 'history.c', 'maintenance.c',
-  'metrics.c', 'openapi.c', 'poolers.c', 'reports.c', 'revocations.c', 'routes.c', 'server.c',
+  'metrics.c', 'openapi.c', 'passwords.c', 'poolers.c', 'reports.c', 'revocations.c', 'routes.c', 'server.c',
   'settings.c', 'show.c', 'stream.c', 'subscriber.c', 'view.c', openapi_files,
   include_directories: root, dependencies: api_needs)
 api_dep = declare_dependency(link_with: api, dependencies: api_needs)

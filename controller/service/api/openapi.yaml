@@ -471,6 +471,23 @@ paths:
       x-certificate-role: operator
       parameters: [*cluster]
       responses: *reply
+  /v1/clusters/{cluster}/passwords/rotate:
+    post:
+      operationId: rotatePasswords
+      summary: Begin to change pgregent's passwords. Poll the cluster's `passwords` until its `step` is `done`.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: The rotation has begun, or was unfinished.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [generation]
+                properties:
+                  generation: {type: integer, description: "As in the cluster's `passwords`."}
+        default: *error
   /v1/clusters/{cluster}/failover:
     post:
       operationId: failover
@@ -845,6 +862,7 @@ components:
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
         shutdown: {$ref: "#/components/schemas/Shutdown"}
         settings: {$ref: "#/components/schemas/SettingsProgress"}
+        passwords: {$ref: "#/components/schemas/Passwords"}
 
     Node:
       type: object
@@ -1161,6 +1179,17 @@ components:
         time: {$ref: "#/components/schemas/Time"}
         step: {type: string, nullable: true, description: What the leader is doing or waiting for.}
         failure: {type: string, nullable: true, description: Why the stop or start was given up.}
+
+    Passwords:
+      type: object
+      description: The last rotation. Only from the leader, and only for a cluster from `pgregent init`.
+      required: [generation, step, waits_for, absent, kept_consoles]
+      properties:
+        generation: {type: integer, description: "When it began, in milliseconds since 1970; 0 before the first."}
+        step: {type: string, enum: [distribute, apply, finish, done, unknown]}
+        waits_for: {type: string, nullable: true}
+        absent: {type: array, items: {type: string}, description: Hosts whose controller or agent does not answer.}
+        kept_consoles: {type: array, items: {type: string}, description: Hosts whose auth_file no agent writes.}
 
     RecoveryState:
       type: object

@@ -47,6 +47,7 @@ const struct route routes[] = {
     {"POST", CLUSTER "/start", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_START, ""},
     {"POST", CLUSTER "/archive/acknowledge", ACCESS_OPERATOR, PLACE_LEADER, change_request,
      REQUEST_ACKNOWLEDGE_GAP, ""},
+    {"POST", CLUSTER "/passwords/rotate", ACCESS_OPERATOR, PLACE_LEADER, change_passwords, 0, ""},
     {"POST", CLUSTER "/failover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FAILOVER,
      "to accept_data_loss committed_epoch keeps"},
     {"POST", CLUSTER "/pause", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_PAUSE, "reason for"},

@@ -277,6 +277,15 @@ static void save_revocation(void *data, const char *name, int64_t until_s, api_r
     revocations_save(parts->clusters, name, until_s, done, ctx);
 }
 
+static int rotate_passwords(void *data, const struct core *core, int64_t *ret_generation, struct error *err)
+{
+    const struct api_parts *parts = data;
+    return parts->membership->is_stopping
+               ? error_report(err, ERR_NOT_LEADER,
+                              PROBLEM(.code = "not_leader", .message = error_text(ERR_NOT_LEADER)))
+               : reconcilers_rotate_passwords(parts->reconcilers, core, ret_generation, err);
+}
+
 static bool forward(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
 {
     const struct api_parts *parts = data;
@@ -309,6 +318,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .check = check,
                                .member_change = change_member,
                                .revoke = save_revocation,
+                               .rotate_passwords = rotate_passwords,
                                .forward = forward};
 }
 
@@ -364,6 +374,36 @@ static bool has_leader(void *data)
     return parts->membership->leader_id != 0;
 }
 
+static void tell_controllers(void *data, const char *cluster, json_t *message)
+{
+    const struct api_parts *parts = data;
+    const struct membership *membership = parts->membership;
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = list_members(data, members, RAFTLOG_MEMBERS_MAX);
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        if (members[i].id != membership->self_id &&
+            (membership->is_leader || members[i].id == membership->leader_id)) {
+            (void)peers_send(parts->peers, members[i].id,
+                             json_pack("{s:s, s:s, s:O}", "kind", RECONCILER_MESSAGE, "cluster", cluster,
+                                       "message", message));
+        }
+    }
+    json_decref(message);
+}
+
+void reconciler_host_hear(struct api_parts *parts, uint32_t from_id, const json_t *json)
+{
+    const char *cluster = json_string_value(json_object_get(json, "cluster"));
+    const struct core *core = cluster != NULL ? find_cluster(parts, cluster) : NULL;
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = core != NULL ? list_members(parts, members, RAFTLOG_MEMBERS_MAX) : 0;
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        if (members[i].id == from_id) {
+            reconcilers_hear(parts->reconcilers, core, members[i].name, json_object_get(json, "message"));
+        }
+    }
+}
+
 struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop)
 {
     return (struct reconciler_host){.loop = loop,
@@ -378,5 +418,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .set_fitness = set_fitness,
                                     .find_problem = find_problem,
                                     .agent_settings = get_agent_settings,
+                                    .list_controllers = list_members,
+                                    .tell_controllers = tell_controllers,
                                     .has_leader = has_leader};
 }

@@ -27,4 +27,8 @@ struct api_source api_source_of(struct api_parts *parts);
 /* The reconcilers make their requests the way the API does. */
 struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop);
 
+/* The kind of message that its tell_controllers() sends, and where that arrives. */
+#define RECONCILER_MESSAGE "reconciler"
+void reconciler_host_hear(struct api_parts *parts, uint32_t from_id, const json_t *json);
+
 #endif

@@ -290,6 +290,8 @@ static void on_other_message(void *data, uint32_t from_id, const char *kind, con
         monitor_take(daemon->monitor, from_id, json);
     } else if (strncmp(kind, "check", 5) == 0) {
         preflight_take(&daemon->preflights, from_id, kind, json);
+    } else if (strcmp(kind, RECONCILER_MESSAGE) == 0) {
+        reconciler_host_hear(&daemon->api_parts, from_id, json);
     }
 }
 

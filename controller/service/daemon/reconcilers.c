@@ -10,6 +10,7 @@
 #include "controller/reconcilers/archive/reconciler.h"
 #include "controller/reconcilers/drift/reconciler.h"
 #include "controller/reconcilers/fitness/reconciler.h"
+#include "controller/reconcilers/passwords/reconciler.h"
 #include "controller/reconcilers/path/reconciler.h"
 #include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/reconciler.h"
@@ -18,7 +19,8 @@
 
 static const struct reconciler *const all[] = {&slots_reconciler,   &archive_reconciler,  &reads_reconciler,
                                                &restart_reconciler, &agents_reconciler,   &path_reconciler,
-                                               &fitness_reconciler, &settings_reconciler, &drift_reconciler};
+                                               &fitness_reconciler, &settings_reconciler, &drift_reconciler,
+                                               &passwords_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
@@ -125,6 +127,17 @@ void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core)
     }
 }
 
+void reconcilers_hear(struct reconcilers *reconcilers, const struct core *core, const char *controller,
+                      const json_t *message)
+{
+    void *const *selves = need_states(reconcilers, core);
+    for (unsigned i = 0; i < RECONCILER_NR; i++) {
+        if (all[i]->hear != NULL) {
+            all[i]->hear(selves[i], core, controller, message);
+        }
+    }
+}
+
 void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster)
 {
     struct states *states = find_states(reconcilers, cluster);
@@ -221,6 +234,12 @@ void reconcilers_find_drift(struct reconcilers *reconcilers, const struct core *
                             void (*done)(void *ctx, const json_t *drift), void *ctx)
 {
     drift_ask(find_self(reconcilers, core, &drift_reconciler), core, done, ctx);
+}
+
+int reconcilers_rotate_passwords(struct reconcilers *reconcilers, const struct core *core,
+                                 int64_t *ret_generation, struct error *err)
+{
+    return passwords_rotate(find_self(reconcilers, core, &passwords_reconciler), core, ret_generation, err);
 }
 
 static bool is_listed(const struct reconciler *reconciler, const char *names)

@@ -18,6 +18,14 @@ void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster);
 void reconcilers_report(struct reconcilers *reconcilers, const struct core *core,
                         struct reconciler_report *report);
 
+/* @message is from tell_controllers() on the member @controller. */
+void reconcilers_hear(struct reconcilers *reconcilers, const struct core *core, const char *controller,
+                      const json_t *message);
+
+/* As passwords_rotate(). */
+int reconcilers_rotate_passwords(struct reconcilers *reconcilers, const struct core *core,
+                                 int64_t *ret_generation, struct error *err);
+
 /* @done is called once, when all are prepared. */
 void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struct core *core,
                                     void (*done)(void *ctx), void *ctx);
