@@ -3,7 +3,6 @@ import os
 import re
 import signal
 import ssl
-import textwrap
 import urllib.request
 
 import psycopg2
@@ -11,7 +10,7 @@ import pytest
 
 from lab import postgres
 from lab.cluster import SETTINGS
-from lab.controllers import CLUSTER, ROOT, Controllers
+from lab.controllers import CLUSTER, Controllers
 from lab.frontends import PgBouncer
 from lab.hosts import Lab
 from lab.installation import DSN, Installation, ask
@@ -173,12 +172,6 @@ def wait_tested_as(machine, role):
     return wait_for(look, f"all poolers admit {role}", every=0.5)
 
 
-def password_steps():
-    """The commands of each numbered step in docs/maintenance.md."""
-    section = (ROOT / "docs/maintenance.md").read_text().partition("## Change passwords")[2]
-    return [textwrap.dedent(block) for block in re.findall(r"^\d\. .*\n\n((?: {7}.*\n)+)", section, re.MULTILINE)]
-
-
 @pytest.mark.newest
 @pytest.mark.on_request  # test_availability.py converts such hosts, too.
 def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_passwords(lab):
@@ -207,15 +200,9 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
     for machine in site.machines:
         assert not re.search(r"path\.failed .*state=refusing", machine.run("journalctl -u pgregentd"))
 
-    pause, read, alter, edit, renew, resume = password_steps()
-    passwords = re.findall(r"^pgregent\w* ([0-9a-f]{48})$", db1.run(pause), re.MULTILINE)
     before = db1.path("/etc/pgregent/probe-main.pgpass").read_text()
-    db2.run(alter, "".join(f"{password}\n" * 2 for password in passwords))
-    for machine in site.machines:
-        machine.run(read + edit, "".join(f"{password}\n" for password in passwords))
-    for machine in site.machines:
-        machine.run(renew)
-    assert " 0 errors" in db1.run(resume)
+    wait_for(lambda: db1.run("pgregent rotate passwords"), "a rotation", every=1)
+    wait_for(lambda: " 0 errors" in db1.run("pgregent check"), "a clean check", every=1)
     assert db1.path("/etc/pgregent/probe-main.pgpass").read_text() != before
     site.make_primary(db3)  # Needs the new passwords of the controllers and of replication.
     wait_tested_as(db1, "pgregent_probe")
