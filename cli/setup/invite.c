@@ -133,7 +133,8 @@ static int revoke_token(struct error *err)
     return SYSTEMCTL(NULL, "is-active", UNIT) == ERR_OK ? SYSTEMCTL(err, "stop", UNIT) : ERR_OK;
 }
 
-/* A transient unit: the port is open only while a token is valid, and not after a reboot. */
+/* A transient unit: the port is open only while a token is valid, and not after a reboot. Its one capability is for
+ * the passfiles, which belong to other users. */
 static int start_service(const struct token *token, struct error *err)
 {
     char program[PATH_MAX] = "";
@@ -142,7 +143,8 @@ static int start_service(const struct token *token, struct error *err)
     }
     int rv = account_run(&root_account,
                          ARGUMENTS("systemd-run", "--unit", UNIT, "--collect", "--description",
-                                   "pgregent: answer joining hosts", "--property=CapabilityBoundingSet=",
+                                   "pgregent: answer joining hosts",
+                                   "--property=CapabilityBoundingSet=CAP_DAC_READ_SEARCH",
                                    "--property=NoNewPrivileges=yes", "--property=ProtectSystem=strict",
                                    "--property=ProtectHome=read-only", "--property",
                                    text_printf("ReadWritePaths=" ETC_DIR), program, "invite", "--serve"),
