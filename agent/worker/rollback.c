@@ -340,13 +340,17 @@ static void judge_start(struct job *job, json_t *trial)
     }
     struct error err;
     PGresult *answer = local_try(job, "SELECT", &err);
-    if (answer == NULL) { /* A start must not fail for that. The agent comes back to it. */
+    bool answers = answer != NULL;
+    PQclear(answer);
+    if (!answers &&
+        trial_has(trial, "current")) { /* A start must not fail for that. The agent comes back to it. */
         return;
     }
-    PQclear(answer);
     set(trial, "reviving", NULL);
     if (trial_is_guarded(trial)) {
-        keep_snapshot(job);
+        if (answers) {
+            keep_snapshot(job);
+        }
         set(trial, "edits", NULL);
     }
     set(trial, "postmaster", json_string(name));
