@@ -150,6 +150,35 @@ static int pair_make(struct pair *ret_pair, const struct pair *ca, const char *n
     return ERR_OK;
 }
 
+X509 *certificates_renew(const X509 *old, EVP_PKEY *key, EVP_PKEY *ca_key)
+{
+    struct tls_identity identity;
+    uint64_t serial;
+    X509 *x = X509_dup(old);
+    if (x == NULL) {
+        return NULL;
+    }
+    tls_identity_read(old, &identity);
+    time_t now = time(NULL), issued = now > identity.issued_s ? now : identity.issued_s + 1;
+    long days = X509_check_ca(x) != 0 ? CA_DAYS : DAYS;
+    X509_EXTENSION_free(X509_delete_ext(x, X509_get_ext_by_NID(x, NID_subject_key_identifier, -1)));
+    if (RAND_bytes((unsigned char *)&serial, sizeof serial) != 1 ||
+        ASN1_INTEGER_set_uint64(X509_get_serialNumber(x), serial >> 1) != 1 ||
+        X509_time_adj(X509_getm_notBefore(x), -TLS_BACKDATING_S, &issued) == NULL ||
+        X509_gmtime_adj(X509_getm_notAfter(x), days * DAY) == NULL || X509_set_pubkey(x, key) != 1 ||
+        !add_extension(x, x, NID_subject_key_identifier, "hash") || X509_sign(x, ca_key, EVP_sha256()) == 0) {
+        X509_free(x);
+        return NULL;
+    }
+    return x;
+}
+
+bool certificates_outlast(const X509 *ca)
+{
+    time_t end = time(NULL) + DAYS * DAY;
+    return X509_cmp_time(X509_get0_notAfter(ca), &end) < 0;
+}
+
 static bool is_name(const char *name)
 {
     size_t length = strlen(name);

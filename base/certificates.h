@@ -24,6 +24,13 @@ int certificates_issue_agent(const char *directory, const char *cluster, const c
 /* The same for each of "main/pg1,main/pg2". */
 int certificates_issue_agents(const char *directory, const char *agents, struct error *err);
 
+/* A copy of @old for @key, with a new serial number and a whole lifetime. It dates from after @old, whatever the
+ * clock says. @ca_key is that of its issuer. NULL on failure. */
+X509 *certificates_renew(const X509 *old, EVP_PKEY *key, EVP_PKEY *ca_key);
+
+/* Whether a certificate that is issued now would end after @ca. */
+bool certificates_outlast(const X509 *ca);
+
 /* `pgregent tls init`: a CA, a pair for every controller in "c1=10.0.0.11,c2=db2.example.com",
  * operator.{crt,key} and viewer.{crt,key}. Run again with other controllers it adds what is missing: delete a
  * pair to have it renewed. Keys are readable by their owner only; ca.key belongs on no controller. */

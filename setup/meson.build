@@ -3,6 +3,7 @@ configure_file(output: 'install_paths.h', configuration: paths_header)
 setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c', 'console.c',
   'credentials.c', 'exchange.c', 'exposure.c',
   'major_upgrade.c', 'network.c', 'patroni.c',
+  'pem.c', 'renewal_ca.c', 'renewal_host.c',
   'leave_host.c', 'leave_pooler.c', 'leave_server.c', 'undo.c',
   'plan.c', 'pooler.c', 'pooler_ini.c', 'pooler_limits.c', 'pooler_lists.c',
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',

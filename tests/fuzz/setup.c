@@ -1,4 +1,5 @@
-/* What `pgregent join` reads: a token, a bundle, PgBouncer's configuration and a systemd unit. */
+/* What `pgregent join` reads: a token, a bundle, PgBouncer's configuration and a systemd unit. And what
+ * `rotate certificates` gets from a host. */
 #include <assert.h>
 #include <string.h>
 
@@ -7,7 +8,9 @@
 #include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/login.h"
+#include "setup/pem.h"
 #include "setup/pooler_ini.h"
+#include "setup/renewal.h"
 #include "setup/text.h"
 #include "setup/token.h"
 #include "setup/undo.h"
@@ -84,12 +87,22 @@ static void check_undo(const char *text)
     (void)rules_admit(text, "127.0.0.1/32");
 }
 
+/* Without a CA, nothing is granted. */
+static void check_renewal(const char *text)
+{
+    json_t *grant;
+    const json_t *request = keep_json(json_loads(text, 0, NULL));
+    assert(renewal_grant("/nonexistent", "db2", "", request, &grant, NULL) != ERR_OK);
+    assert(strcmp(pem_update_authority(text, text), text) == 0 || strstr(text, "-----BEGIN") != NULL);
+}
+
 void fuzz_setup(const uint8_t *bytes, size_t length)
 {
     const char *text = keep_memory(strndup((const char *)bytes, length));
     check_token(text);
     check_console(text);
     check_bundle(text);
+    check_renewal(text);
     check_ini(text);
     check_undo(text);
     assert(json_object_size(login_read_users(text)) <= length / 4);

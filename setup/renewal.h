@@ -1,0 +1,45 @@
+/* Renews the certificates of one host, whose new keys never leave it. cli/setup/rotate_certificates.c has the whole
+ * picture. Both messages pass through the user postgres, so neither side trusts what it receives.
+ *
+ *     request   {"body": TEXT, "signature": HEX}, signed with the host's operator key, which only root can read.
+ *               TEXT is {"rotation": ID, "pairs": {"agent": {"certificate": the old one, "key": the new public one}}}.
+ *     grant     {"agent.crt": PEM, "ca.crt": PEM}
+ *
+ * A new certificate is a copy of the old one with another key and other dates, so a request gains no name, address or
+ * role. The id keeps an earlier request from being used again. */
+#ifndef SETUP_RENEWAL_H
+#define SETUP_RENEWAL_H
+
+#include <jansson.h>
+#include <stdbool.h>
+
+#include "base/error.h"
+
+enum { ROTATION_ID_BYTES = 16 };
+
+/* --- renewal_host.c. @directory has the host's certificates, and the state of their renewal. */
+
+enum renewal_stage {
+    RENEWAL_DUE,
+    RENEWAL_INSTALLED, /* The programs may still use the old files. */
+    RENEWAL_LOADED,
+};
+
+enum renewal_stage renewal_stage(const char *directory, const char *rotation);
+/* Makes new keys, unless it has some for this rotation. */
+int renewal_request(const char *directory, const char *rotation, json_t **ret_request, struct error *err);
+/* Replaces all files at once, or none. ERR_REFUSED: the grant is not for those keys, or not from the host's CAs. */
+int renewal_install(const char *directory, const char *rotation, const json_t *grant, struct error *err);
+/* Deletes the old keys, and leads to RENEWAL_LOADED. */
+int renewal_finish(const char *directory, const char *rotation, struct error *err);
+
+/* --- renewal_ca.c. @directory has the group's CA, and the servers' in its subdirectory "server". */
+
+/* Signs the CA's certificate again, with the same key, if it would end before one that it issues now. */
+int renewal_extend_ca(const char *directory, bool *ret_is_extended, struct error *err);
+/* ERR_REFUSED unless root on the host @name has made the request for this rotation, with certificates that are not
+ * revoked (base/revoked.h). A server certificate from another CA is left out of the grant. */
+int renewal_grant(const char *directory, const char *name, const char *rotation, const json_t *request,
+                  json_t **ret_grant, struct error *err);
+
+#endif
