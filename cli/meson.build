@@ -7,10 +7,12 @@ cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_ch
   'table.c', 'wait.c')
 
 cli_setup = files('setup/api.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c', 'setup/import.c',
-  'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/revoke.c')
+  'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/renew_host.c', 'setup/revoke.c',
+  'setup/rotate_certificates.c', 'setup/rotate_host.c')
 
 pgregent = executable('pgregent', cli_commands, cli_setup, 'cluster_name.c', 'commands.c', 'help.c', 'main.c',
   'settings.c', 'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
-  dependencies: [curl, declaration_dep, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets, dependency('threads')],
+  dependencies: [curl, declaration_dep, hooks_dep, jansson, keys_dep, net_dep, setup_dep, web_dep, websockets,
+    dependency('threads')],
   include_directories: root, install: true)

@@ -22,6 +22,7 @@
     X(EXPIRES, "expires", "TIME", "how long the token is valid, up to 7d; default: 1h")                      \
     X(BUNDLE, "bundle", "FILE", "write a file for one host instead; needs --name and --address")             \
     X(REVOKE, "revoke", "", "end the current token")                                                         \
+    X(ANSWER, "answer", "", "do this host's part; the unit pgregent-certificates@ runs this")                \
     X(SERVE, "serve", "", "answer joining hosts; the unit pgregent-invite runs this")
 
 #endif

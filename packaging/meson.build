@@ -18,7 +18,8 @@ install_data('../controller/service/api/openapi.yaml', install_dir: datadir / 'p
 install_data('../monitoring/alerts.yaml', '../monitoring/dashboard.json', install_dir: datadir / 'pgregent/monitoring')
 
 install_data('systemd/sysusers.conf', rename: 'pgregent.conf', install_dir: paths['sysusersdir'])
-foreach unit : ['pgregentd.service', 'pgregent-agent.service']
+foreach unit : ['pgregentd.service', 'pgregent-agent.service', 'pgregent-certificates.socket',
+    'pgregent-certificates@.service', 'pgregent-rotation.service']
   configure_file(input: 'systemd' / unit + '.in', output: unit, configuration: paths, install_dir: paths['unitdir'])
 endforeach
 

@@ -168,7 +168,8 @@ static int await_workers(struct error *err)
 /* The drop-ins go first: they would wait for the agent. */
 static int run_services(struct leave *leave, struct error *err)
 {
-    static const char *const units[] = {"pgregent-invite", "pgregentd", "pgregent-agent"};
+    static const char *const units[] = {"pgregent-invite", "pgregent-rotation", "pgregentd",
+                                        "pgregent-agent"};
     int rv = remove_file(POLKIT_RULE, err);
     (void)leave;
     for (char **name = list_directory(UNIT_DIR); rv == ERR_OK && name != NULL && *name != NULL; name++) {

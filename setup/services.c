@@ -40,6 +40,14 @@ static int enable_unit(const char *unit, struct error *err)
     return SYSTEMCTL(err, "enable", text_printf(PGREGENT_UNITDIR "/%s.service", unit));
 }
 
+/* Those that the agent's unit starts, for the same reason. Only a rotation needs them, and says if they are missing. */
+static void link_rotation_units(void)
+{
+    (void)SYSTEMCTL(NULL, "link", PGREGENT_UNITDIR "/pgregent-certificates.socket",
+                    PGREGENT_UNITDIR "/pgregent-certificates@.service",
+                    PGREGENT_UNITDIR "/pgregent-rotation.service");
+}
+
 /* --- The agent */
 
 static bool plan_agent(struct setup *setup)
@@ -95,6 +103,7 @@ int agent_launch(const struct setup *setup, struct error *err)
              ? account_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
                            NULL, err)
              : rv;
+    link_rotation_units();
     rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
 }

@@ -47,6 +47,12 @@ bool spec_has(const char *spec, const char *list, const char *name)
     return find_item(text_split(spec, '\n'), list, name) != NULL;
 }
 
+const char *spec_line(const char *spec, const char *list, const char *name)
+{
+    char **item = find_item(text_split(spec, '\n'), list, name);
+    return item == NULL ? "" : *item;
+}
+
 const char *spec_add(const char *spec, const char *list, const char *name, const char *members)
 {
     char **lines = text_split(spec, '\n');

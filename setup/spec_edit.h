@@ -8,6 +8,8 @@
 /* @list is "nodes" or "frontends". */
 unsigned spec_count(const char *spec, const char *list);
 bool spec_has(const char *spec, const char *list, const char *name);
+/* "" if there is none. */
+const char *spec_line(const char *spec, const char *list, const char *name);
 /* @members follow the name: "host: 10.0.0.12, port: 5432". */
 const char *spec_add(const char *spec, const char *list, const char *name, const char *members);
 const char *spec_remove(const char *spec, const char *list, const char *name);

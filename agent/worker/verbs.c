@@ -18,6 +18,7 @@
 #include "agent/worker/planned_stop.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
+#include "agent/worker/certificates.h"
 #include "agent/worker/clone.h"
 #include "agent/worker/configure.h"
 #include "agent/worker/copy.h"
@@ -37,6 +38,7 @@ enum {
 };
 
 enum access {
+    IGNORES,         /* Has nothing to do with the server, whatever state that is in. */
     READS,           /* After the identity checks. */
     CHANGES,         /* Also waits for the lock, ends a running copy, and refuses an outdated request. */
     CHANGES_IF_IDLE, /* The same, but fails at once during another operation or repair. */
@@ -79,6 +81,7 @@ static const struct verb {
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
     {"hold_archiver", verb_hold_archiver, READS}, /* archiver.h */
     {"unblock", verb_unblock, READS},             /* unblock.h */
+    {"certificates", verb_certificates, IGNORES}, /* certificates.h */
 };
 
 static const struct verb *find_verb(const char *name)
@@ -213,6 +216,10 @@ void worker_main(void)
     }
     log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,
              job.node);
+    if (verb != NULL && verb->access == IGNORES) {
+        verb->run(&job);
+        job_finish(&job);
+    }
     node_locate(&job);
     if (settles && !rollback_is_due(&job)) {
         job_finish(&job);

@@ -58,6 +58,18 @@ const struct command setup_commands[] = {
          "Run it as root on the host that has the CA, where you ran \"pgregent init\". A token serves any number of\n"
          "hosts, on port 7434, until it expires or is replaced. A token or a bundle gives full access to the\n"
          "cluster and its data."},
+    {.name = "rotate certificates",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .options = OPTIONS(USE_AS(SERVE, "retry the hosts that are left; the unit pgregent-rotation runs this"),
+                        USE(ANSWER)),
+     .run = run_rotate_certificates,
+     .summary = "give all hosts new certificates and keys",
+     .more =
+         "Run it as root on the host that has the CA, where you ran \"pgregent init\". It renews those of the\n"
+         "controllers, the agents, root, PostgreSQL and PgBouncer, and disconnects no client. A host that is down\n"
+         "gets them when it returns, and an interrupted run continues by itself. The old ones stay valid.",
+     .skips_settings = true},
     {.name = "node add",
      .arguments = "[CLUSTER] NODE",
      .least = 1,

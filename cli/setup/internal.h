@@ -9,6 +9,7 @@ int run_init(struct cli *cli);
 int run_join(struct cli *cli);
 int run_leave(struct cli *cli);
 int run_invite(struct cli *cli);
+int run_rotate_certificates(struct cli *cli);
 int run_node_add(struct cli *cli);
 int run_node_remove(struct cli *cli);
 

@@ -1,4 +1,4 @@
-"""Renews a host's certificates and replaces the group's CA on a real installation, as docs/security.md says."""
+"""Installs a bundle's certificates and replaces the group's CA on a real installation, as docs/security.md says."""
 import pytest
 
 from lab.guides import blocks
@@ -13,7 +13,7 @@ def renew(site, machines):
         return script.replace("15-main", f"{site.version}-main")
 
     first = site.machines[0]
-    write, install, reload, verify = blocks("security.md", "Renew a host's certificates")
+    write, install, reload, verify = blocks("security.md", "Install certificates from a bundle")
     for machine in machines:
         first.run(here(write, machine))
         bundle = f"/root/{machine.name}.json"

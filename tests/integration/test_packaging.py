@@ -28,6 +28,14 @@ def test_systemd_has_nothing_to_say_about_the_unit(tmp_path, name, folder):
     assert verify(unit) == (0, "")
 
 
+def test_systemd_has_nothing_to_say_about_the_units_of_a_rotation(tmp_path):
+    for name in ("pgregent-certificates.socket", "pgregent-certificates@.service", "pgregent-rotation.service"):
+        text = (BUILD / "packaging" / name).read_text()
+        (tmp_path / name).write_text(text.replace("/usr/bin", str((BUILD / "cli").resolve())))
+    for name in ("pgregent-certificates.socket", "pgregent-rotation.service"):
+        assert verify(tmp_path / name) == (0, "")
+
+
 def test_drop_in_for_local_mode_gives_the_hook_its_privileges(tmp_path):
     unit = tmp_path / "pgregentd.service"
     unit.write_text((BUILD / "packaging/pgregentd.service").read_text().replace("/usr/sbin/pgregentd", str(PROGRAMS["pgregentd"]))

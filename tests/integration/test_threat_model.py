@@ -31,6 +31,7 @@ TESTS = {
     "get the clear password of `pgregent`": "test_server_that_asks_for_the_clear_password_gets_none",
     "read the keys of root or the controller": "test_each_secret_has_one_reader",
     "have a set-up command open a file of root's": "test_plan_refuses_files_of_root_and_warns_of_new_access",
+    "get or install a certificate of its choice in a rotation": "test_only_roots_key_of_the_host_gets_certificates",
     "change anything with it": "test_the_certificate_says_who_it_is",
     "change hook commands, which come from local files": "test_specification_takes_no_hook",
     "sign certificates, except on the first host, which has `ca.key`": "test_each_secret_has_one_reader",

@@ -1,0 +1,120 @@
+/* rotate certificates --answer: root's part on each host, for one message of the CA's host (rotate_certificates.c).
+ *
+ *     {"rotation": ID}                   answers {"request": …} (setup/renewal.h)
+ *     {"rotation": ID, "grant": …}       installs the certificates, and has the programs load them
+ *
+ * Once they are loaded, either message answers {"issued": {"agent": SECONDS, …}}. A failure answers {"problem": …}.
+ * The user postgres can send anything here. It names no path, and gets only public keys and certificates. */
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/json_stream.h"
+#include "base/problem_json.h"
+#include "cli/setup/rotation.h"
+#include "setup/pem.h"
+#include "setup/pooler.h"
+#include "setup/renewal.h"
+
+#define CONTROLLER_SERVER_CA CONTROLLER_HOME "/.postgresql/root.crt"
+
+enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };
+
+/* A program that does not run reads the files when it starts. */
+static int reload_unit(const char *unit, struct error *err)
+{
+    return SYSTEMCTL(NULL, "is-active", unit) == ERR_OK ? SYSTEMCTL(err, "reload", unit) : ERR_OK;
+}
+
+static int reload_server(const struct setup *setup, struct error *err)
+{
+    const char *pg_ctl = text_printf("%s/pg_ctl", setup->host.bin_dir), *data = setup->host.data_dir;
+    return account_run(&setup->postgres, ARGUMENTS(pg_ctl, "status", "-D", data), NULL, NULL) == ERR_REJECTED
+               ? ERR_OK
+               : account_run(&setup->postgres, ARGUMENTS(pg_ctl, "reload", "-D", data), NULL, err);
+}
+
+static int update_controllers_copy(struct error *err)
+{
+    const char *old = file_text(CONTROLLER_SERVER_CA);
+    const char *text = pem_update_authority(old, file_text(SERVER_CA_FILE));
+    return strcmp(old, text) == 0 ? ERR_OK
+                                  : file_put(CONTROLLER_SERVER_CA, text, (uid_t)-1, (gid_t)-1, 0644, err);
+}
+
+/* The agent is last, because it then closes the connection that waits for the answer. */
+static int reload_programs(const struct setup *setup, struct error *err)
+{
+    bool is_pooler_affected =
+        setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL;
+    int rv = update_controllers_copy(err);
+    rv = rv == ERR_OK ? reload_unit("pgregentd", err) : rv;
+    rv = rv == ERR_OK ? reload_server(setup, err) : rv;
+    rv = rv == ERR_OK && is_pooler_affected ? reload_unit("pgbouncer", err) : rv;
+    return rv == ERR_OK ? reload_unit("pgregent-agent", err) : rv;
+}
+
+static json_t *list_times_of_issue(void)
+{
+    json_t *times = keep_json(json_object());
+    for (const char *const *pair = bundle_pairs; *pair != NULL; pair++) {
+        X509 *certificate = pem_read_certificate(file_text(text_printf(TLS_DIR "/%s.crt", *pair)));
+        if (certificate != NULL) {
+            struct tls_identity identity;
+            tls_identity_read(certificate, &identity);
+            (void)json_object_set_new(times, *pair, json_integer(identity.issued_s));
+        }
+        X509_free(certificate);
+    }
+    return times;
+}
+
+/* The process for the previous message may still be at work. */
+static int take_host(struct setup *ret_setup, struct error *err)
+{
+    uint64_t start_ms = clock_now_ms();
+    int rv;
+    do {
+        rv = setup_lock(err);
+    } while (rv == ERR_REFUSED && pause_within(start_ms, LOCK_WAIT_MS));
+    setup_init(ret_setup);
+    return rv == ERR_OK ? setup_load(ret_setup, err) : rv;
+}
+
+static int handle_message(const json_t *message, json_t *answer, struct error *err)
+{
+    const char *rotation = json_text_at(message, "rotation");
+    const json_t *grant = json_object_get(message, "grant");
+    struct setup setup;
+    int rv = take_host(&setup, err);
+    if (rv == ERR_OK && renewal_stage(TLS_DIR, rotation) == RENEWAL_DUE) {
+        if (grant == NULL) {
+            json_t *request;
+            rv = renewal_request(TLS_DIR, rotation, &request, err);
+            (void)json_object_set(answer, "request", rv == ERR_OK ? request : NULL);
+            return rv;
+        }
+        rv = renewal_install(TLS_DIR, rotation, grant, err);
+    }
+    if (rv == ERR_OK && renewal_stage(TLS_DIR, rotation) == RENEWAL_INSTALLED) {
+        rv = reload_programs(&setup, err);
+        rv = rv == ERR_OK ? renewal_finish(TLS_DIR, rotation, err) : rv;
+    }
+    (void)json_object_set(answer, "issued", rv == ERR_OK ? list_times_of_issue() : NULL);
+    return rv;
+}
+
+int answer_rotation(void)
+{
+    static char bytes[MESSAGE_SIZE_MAX];
+    struct error err = {0};
+    json_t *answer = keep_json(json_object());
+    size_t length =
+        fread(bytes, 1, sizeof bytes, stdin); /* Before the lock, which a slow sender must not hold. */
+    int rv = handle_message(keep_json(json_loadb(bytes, length, 0, NULL)), answer, &err);
+    if (rv != ERR_OK) {
+        (void)json_object_set_new(answer, "problem", problem_encode(error_problem(&err)));
+        say_problem(stderr, "error", error_problem(&err));
+    }
+    (void)json_dumpf(answer, stdout, JSON_COMPACT);
+    return EXIT_DONE;
+}

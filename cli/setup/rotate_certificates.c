@@ -1,0 +1,282 @@
+/* rotate certificates: gives every host new keys and certificates, from the host that has the CA.
+ *
+ * Only root can write a host's certificates, and only root on the CA's host can sign. Neither has a port, so they
+ * talk through the agent's, one host at a time:
+ *
+ *     this command ──TLS──> pgregent-agent ──pgregent-certificates.socket──> root (renew_host.c)
+ *
+ *   1. Root on the host makes new keys, which stay there. It signs a request with its operator key.
+ *   2. The CA copies each old certificate for its new key, unless the host is revoked.
+ *   3. Root on the host verifies them against the CAs that it has, exchanges its whole directory in one rename, and
+ *      reloads the programs.
+ *
+ * The agent only carries the messages, and can forge neither (setup/renewal.h). The controllers only say which hosts
+ * there are, so nothing enters the Raft log. The CAs keep their keys: old and new certificates work together, in any
+ * order and for any time, and the old ones stay valid.
+ *
+ * A rotation has a random id, under which a host remembers how far it is, so each step can be repeated. ROTATION_FILE
+ * lists the hosts that are left. While it exists, the unit pgregent-rotation (--serve) tries them again, also after a
+ * boot. It and the command take turns by a lock on the CA's directory. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/fields.h"
+#include "base/problem_json.h"
+#include "cli/setup/rotation.h"
+#include "setup/renewal.h"
+
+#define UNIT "pgregent-rotation"
+/* {"id": ID, "hosts": {"db3": why it failed last, or null if it has not been tried}} */
+#define ROTATION_FILE CA_DIR "/rotation.json"
+
+enum { RETRY_S = 10 };
+
+struct pass {
+    struct rotation rotation;
+    struct setup setup;
+    bool is_unattended;
+    json_t *hosts;            /* Those that the cluster has now. */
+    json_t *left;             /* As in the file. */
+    json_t *renewed, *failed; /* In this pass: names, and problems. */
+    bool has_error;           /* A host has failed although it is up. */
+};
+
+/* Until this process ends. */
+static int lock_ca(const struct pass *pass, struct error *err)
+{
+    int fd = open(CA_DIR, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && !pass->is_unattended && pass->rotation.cli->output == OUTPUT_TEXT &&
+        flock(fd, LOCK_EX | LOCK_NB) != 0) {
+        say_in(stderr, COLOR_NONE, "waiting for another pass over the hosts to end\n");
+    }
+    return fd >= 0 && flock(fd, LOCK_EX) == 0 ? ERR_OK : path_error(err, "lock", CA_DIR);
+}
+
+static void load_rotation(struct pass *pass)
+{
+    json_t *state = keep_json(json_loads(file_text(ROTATION_FILE), 0, NULL));
+    pass->rotation.id = text_of(state, "id");
+    pass->left = json_object_get(state, "hosts");
+}
+
+static int save_rotation(const struct pass *pass, struct error *err)
+{
+    if (json_object_size(pass->left) == 0) {
+        return unlink(ROTATION_FILE) == 0 || errno == ENOENT ? directory_sync(CA_DIR, err)
+                                                             : path_error(err, "remove", ROTATION_FILE);
+    }
+    json_t *state = keep_json(json_pack("{s:s, s:O}", "id", pass->rotation.id, "hosts", pass->left));
+    return file_put(ROTATION_FILE, keep_memory(json_dumps(state, JSON_INDENT(1))), 0, 0, 0600, err);
+}
+
+static int extend_authorities(const struct pass *pass, struct error *err)
+{
+    static const char *const directories[] = {CA_DIR, CA_DIR "/server"};
+    int rv = ERR_OK;
+    for (size_t i = 0; rv == ERR_OK && i < sizeof directories / sizeof directories[0]; i++) {
+        bool is_extended;
+        rv = renewal_extend_ca(directories[i], &is_extended, err);
+        if (rv == ERR_OK && is_extended && !pass->is_unattended) {
+            say_problem(
+                stderr, "warning",
+                PROBLEM(.code = "ca_extended",
+                        .message = PHRASE("%s/ca.crt has been extended", directories[i]),
+                        .detail = "It keeps its key, so copies of the old file work until they expire.",
+                        .hint = "Before then, give the new file to the clients that have a copy."));
+        }
+    }
+    return rv;
+}
+
+static int open_pass(struct cli *cli, struct pass *pass, struct error *err)
+{
+    pass->rotation.cli = cli;
+    pass->renewed = keep_json(json_array());
+    pass->failed = keep_json(json_array());
+    if (!path_exists(CA_DIR "/ca.key")) {
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
+                                    .hint =
+                                        "Run the command where you ran \"pgregent init\", or restore " CA_DIR
+                                        " here from your backup."));
+    }
+    setup_init(&pass->setup);
+    int rv = lock_ca(pass, err);
+    rv = rv == ERR_OK ? setup_load(&pass->setup, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    pass->rotation.cluster = pass->setup.bundle.cluster;
+    if (cli->n_arguments > 0 && strcmp(cli->arguments[0], pass->rotation.cluster) != 0) {
+        return error_report(err, ERR_NOT_FOUND,
+                            PROBLEM(.code = "unknown_cluster",
+                                    .message = PHRASE("this host belongs to the cluster %s, not to %s",
+                                                      pass->rotation.cluster, cli->arguments[0])));
+    }
+    load_rotation(pass);
+    rv = extend_authorities(pass, err);
+    rv = rv == ERR_OK ? rotation_connect(&pass->rotation, &pass->setup, err) : rv;
+    return rv == ERR_OK ? rotation_list_hosts(&pass->rotation, &pass->hosts, err) : rv;
+}
+
+/* The unit logs a failure only when its cause changes. */
+static void note_failure(struct pass *pass, const char *name, const struct error *why)
+{
+    struct problem problem = error_problem(why);
+    bool is_down = why->code == ERR_UNREACHABLE;
+    bool is_news = !pass->is_unattended || strcmp(text_of(pass->left, name), why->message) != 0;
+    problem.subject = name;
+    if (!starts_with(why->message, text_printf("%s: ", name))) {
+        problem.message = text_printf("%s: %s", name, why->message);
+    }
+    if (is_news && pass->rotation.cli->output == OUTPUT_TEXT) {
+        say_problem(stderr, is_down ? "warning" : "error", problem);
+    }
+    pass->has_error |= !is_down;
+    (void)json_array_append_new(pass->failed, problem_encode(problem));
+    (void)json_object_set_new(pass->left, name, fields_encode_text(why->message, sizeof why->message));
+}
+
+static int visit_hosts(struct pass *pass, struct error *err)
+{
+    const char *name;
+    json_t *due = keep_json(json_copy(pass->left)), *value;
+    int rv = ERR_OK;
+    json_object_foreach(due, name, value)
+    {
+        const json_t *host = json_object_get(pass->hosts, name);
+        struct error why = {0};
+        if (host == NULL) { /* It has been removed. */
+            (void)json_object_del(pass->left, name);
+        } else if (rotation_renew_host(&pass->rotation, name, host, &why) != ERR_OK) {
+            note_failure(pass, name, &why);
+        } else {
+            (void)json_object_del(pass->left, name);
+            (void)json_array_append_new(pass->renewed, json_string(name));
+            if (pass->rotation.cli->output == OUTPUT_TEXT) {
+                say("%s has new certificates\n", name);
+                (void)fflush(stdout);
+            }
+        }
+        rv = save_rotation(pass, err);
+        if (rv != ERR_OK) {
+            break;
+        }
+    }
+    return rv;
+}
+
+/* --- The unit */
+
+static int run_unattended_pass(struct cli *cli)
+{
+    struct pass pass = {.is_unattended = true};
+    struct error err = {0};
+    int rv = open_pass(cli, &pass, &err);
+    rv = rv == ERR_OK ? visit_hosts(&pass, &err) : rv;
+    rv = rv == ERR_OK ? save_rotation(&pass, &err) : rv; /* Removes a file that lists no host. */
+    tls_context_free(pass.rotation.tls);
+    return rv == ERR_OK ? EXIT_DONE : setup_complain(&err);
+}
+
+/* Each pass is a process, which gives back its lock and its memory. */
+static int serve(struct cli *cli)
+{
+    while (path_exists(ROTATION_FILE)) {
+        pid_t child = fork();
+        if (child == 0) {
+            int exit_code = settings_load(cli);
+            return exit_code == EXIT_DONE ? run_unattended_pass(cli) : exit_code;
+        }
+        if (child < 0 || waitpid(child, NULL, 0) != child) {
+            return complain(EXIT_FAILED, "could not start a process: %s", strerror(errno));
+        }
+        if (path_exists(ROTATION_FILE)) {
+            (void)sleep(RETRY_S);
+        }
+    }
+    return EXIT_DONE;
+}
+
+/* --- The command */
+
+static bool was_interrupted(const struct pass *pass)
+{
+    const char *name;
+    json_t *failure;
+    json_object_foreach(pass->left, name, failure)
+    {
+        if (json_is_null(failure) && json_object_get(pass->hosts, name) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A host that stays away must not keep the others from their next rotation. */
+static int begin_rotation(struct pass *pass, struct error *err)
+{
+    if (!was_interrupted(pass)) {
+        const char *name;
+        json_t *host;
+        pass->rotation.id = random_hex(ROTATION_ID_BYTES);
+        pass->left = keep_json(json_object());
+        json_object_foreach(pass->hosts, name, host)
+        {
+            (void)json_object_set_new(pass->left, name, json_null());
+        }
+    } else if (pass->rotation.cli->output == OUTPUT_TEXT) {
+        say("continuing the interrupted rotation with %s\n", text_list_keys(pass->left));
+    }
+    int rv = save_rotation(pass, err);
+    return rv == ERR_OK ? SYSTEMCTL(err, "restart", UNIT) : rv;
+}
+
+static int report_outcome(const struct pass *pass)
+{
+    json_t *answer = keep_json(json_pack("{s:s, s:O, s:O}", "cluster", pass->rotation.cluster, "renewed",
+                                         pass->renewed, "waiting", pass->failed));
+    if (print_answer(pass->rotation.cli, answer)) {
+        return pass->has_error ? EXIT_FAILED : EXIT_DONE;
+    }
+    if (json_object_size(pass->left) == 0) {
+        say("all hosts of %s have new certificates\n", pass->rotation.cluster);
+    } else {
+        say("still waiting for %s\n", text_list_keys(pass->left));
+        say_hint(stdout, "This host tries again every %d seconds. See \"journalctl -u " UNIT "\".", RETRY_S);
+    }
+    return pass->has_error ? EXIT_FAILED : EXIT_DONE;
+}
+
+static int rotate(struct cli *cli)
+{
+    struct pass pass = {0};
+    struct error err = {0};
+    int exit_code;
+    if (open_pass(cli, &pass, &err) != ERR_OK) {
+        exit_code = setup_complain(&err);
+    } else if (begin_rotation(&pass, &err) != ERR_OK || visit_hosts(&pass, &err) != ERR_OK) {
+        exit_code = setup_complain_midway(&err, "rotate certificates");
+    } else {
+        exit_code = report_outcome(&pass);
+    }
+    tls_context_free(pass.rotation.tls);
+    return exit_code;
+}
+
+int run_rotate_certificates(struct cli *cli)
+{
+    bool answers = cli->options[OPTION_ANSWER] != NULL, serves = cli->options[OPTION_SERVE] != NULL;
+    int exit_code = answers || serves ? EXIT_DONE : settings_load(cli);
+    exit_code = exit_code == EXIT_DONE ? require_root() : exit_code;
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    (void)signal(SIGPIPE, SIG_IGN); /* A peer may close its connection at any time. */
+    return answers ? answer_rotation() : serves ? serve(cli) : rotate(cli);
+}
