@@ -38,12 +38,12 @@ groups:
           description: Free space in its data_dir. A controller stops when it cannot write.
 
       - alert: PgregentCertificateExpiring
-        expr: pgregent_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: pgregent_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The certificate of controller {{ $labels.instance }} expires within 14 days
-          description: Install a new certificate, and send SIGHUP to pgregentd.
+          summary: The certificate of controller {{ $labels.instance }} expires within 30 days
+          description: Run "pgregent rotate certificates" on the host that has the CA.
 
   - name: pgregent-clusters
     rules:
@@ -191,3 +191,13 @@ groups:
         annotations:
           summary: Slot {{ $labels.slot }} of {{ $labels.cluster }} may not survive a failover
           description: Run "pgregent status {{ $labels.cluster }}" for the reason.
+
+      - alert: PgregentHostCertificateExpiring
+        expr: >-
+          min by (job, cluster, node) (pgregent_node_certificate_expiry_timestamp_seconds
+          and on (job, instance) pgregent_leader == 1) - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate on {{ $labels.node }} of {{ $labels.cluster }} expires within 30 days
+          description: Run "pgregent rotate certificates" on the host that has the CA.

@@ -79,8 +79,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: pgregent, instance: c1}
             exp_annotations:
-              summary: The certificate of controller c1 expires within 14 days
-              description: Install a new certificate, and send SIGHUP to pgregentd.
+              summary: The certificate of controller c1 expires within 30 days
+              description: Run "pgregent rotate certificates" on the host that has the CA.
 
   - name: PgregentWritesBlocked
     interval: 1m
@@ -434,3 +434,20 @@ tests:
         values: 1x10
     alert_rule_test:
       - {eval_time: 10m, alertname: PgregentCannotFailOver}
+
+  - name: PgregentHostCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x17
+      - series: pgregent_node_certificate_expiry_timestamp_seconds{job="pgregent",instance="c1",cluster="main",node="pg2",certificate="server"}
+        values: 9000000x9 2000000x7
+    alert_rule_test:
+      - {eval_time: 14m30s, alertname: PgregentHostCertificateExpiring}
+      - eval_time: 15m
+        alertname: PgregentHostCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main, node: pg2}
+            exp_annotations:
+              summary: A certificate on pg2 of main expires within 30 days
+              description: Run "pgregent rotate certificates" on the host that has the CA.

@@ -6,6 +6,7 @@
 #include "agent/files.h"
 #include "agent/lock.h"
 #include "agent/process/agent.h"
+#include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/passwords.h"
 #include "agent/process/revocations.h"
@@ -84,6 +85,7 @@ static void answer_status(struct client *client)
                               json_boolean(own_roles_are_locked_out()));
     (void)json_object_set_new(json_object_get(answer, "result"), "settings",
                               trial_describe(&client->agent->config));
+    (void)json_object_set_new(json_object_get(answer, "result"), "certificates", expiry_describe());
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

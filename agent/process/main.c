@@ -10,6 +10,7 @@
 #include "agent/lock.h"
 #include "agent/worker/planned_stop.h"
 #include "agent/process/agent.h"
+#include "agent/process/expiry.h"
 #include "agent/process/gate.h"
 #include "agent/process/operation.h"
 #include "agent/process/peers.h"
@@ -106,6 +107,7 @@ static void on_reload(uv_signal_t *handle, int signal)
     }
     free_contexts(&agent);
     agent = next;
+    expiry_load(&agent.config);
     pooler_configure(&agent);
     log_configure(agent.config.log_level, agent.config.log_format == AGENT_LOG_JSON);
     log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"", config_path);
@@ -173,6 +175,7 @@ static int run(void)
         return EXIT_FAILURE;
     }
     revocations_load(&agent.config);
+    expiry_load(&agent.config);
     recover_files();
     health_open(&agent);
     pooler_configure(&agent);

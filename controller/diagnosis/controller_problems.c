@@ -48,7 +48,9 @@ static void report_certificate(struct report *report, const char *name, int64_t 
     if (expiry_ms == 0 || days >= CERTIFICATE_WARNING_DAYS) {
         return;
     }
-    const char *hint = PHRASE("Install a new certificate on %s and send SIGHUP to pgregentd.", name);
+    const char *hint = PHRASE("Run \"pgregent rotate certificates\" on the host that has the CA. If %s was "
+                              "set up by hand, install a new certificate and send SIGHUP to pgregentd.",
+                              name);
     if (left_ms <= 0) {
         problem_list_add(report->problems, REPORT_ERROR, NULL,
                          PROBLEM(.code = "certificate_expired", .subject = name,

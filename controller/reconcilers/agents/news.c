@@ -104,6 +104,7 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     read_text(pooler, "reason", news->pooler_reason, sizeof news->pooler_reason);
 
     news->is_locked_out = json_is_true(json_object_get(result, "locked_out"));
+    expiry_read(news, json_object_get(result, "certificates"));
     read_suspects(json_object_get(result, "suspect"), news);
     news->free_bytes = json_count_at(disk, "free_bytes");
     news->total_bytes = json_count_at(disk, "total_bytes");

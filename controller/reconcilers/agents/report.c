@@ -177,6 +177,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
             report_pooler(contact, report);
         }
         report_suspects(contact, report);
+        expiry_report(contact, report);
         /* A host that is down is reported as such. */
         core_node_status(core, i, &status);
         if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&

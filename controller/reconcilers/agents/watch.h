@@ -8,6 +8,7 @@
 enum {
     SILENT_MS = 10000, /* An agent that does not answer for so long is reported, and its last word is void. */
     REASON_SIZE = 512,
+    CERTIFICATE_KINDS = 5,
 };
 
 /* What has become of a node's server, by its agent. */
@@ -39,6 +40,8 @@ struct news {
     uint64_t full_since_ms;           /* 0: it has room. */
 
     bool is_locked_out; /* The replication role of `init` has another password than this host's passfile. */
+
+    int64_t expiry_s[CERTIFICATE_KINDS]; /* Of its host's certificates, by the wall clock; 0: unknown. */
 
     /* The WAL files whose archive_command it has killed, or empty, and where it keeps their copies. */
     char suspects[REASON_SIZE / 2], suspect_directory[REASON_SIZE / 2];
@@ -97,6 +100,10 @@ void handover_forget(struct watch *watch);
 /* discarded.c: keeps the agents' reports in a memo, and warns where `on_loss: hold` cannot work. */
 void discarded_tick(struct watch *watch, const struct core *core);
 void discarded_report(const struct watch *watch, const struct core *core, struct reconciler_report *report);
+
+/* expiry.c */
+void expiry_read(struct news *news, const json_t *certificates);
+void expiry_report(const struct contact *contact, struct reconciler_report *report);
 
 /* report.c */
 void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report);

@@ -287,7 +287,8 @@ def test_metrics_are_well_formed_and_documented(watched):
     assert done.returncode == 0, done.stdout + done.stderr
     names = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
     assert len(names) == len(set(names))
-    assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == set()
+    assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == {
+        "pgregent_node_certificate_expiry_timestamp_seconds"}  # It comes from agents, and this group has none.
     page = (ROOT / "docs/monitoring.md").read_text()
     assert [name for name in names if f"`{name.removeprefix('pgregent_')}`" not in page] == []
 

@@ -1,0 +1,69 @@
+/* Warns before a certificate on a node's host expires. The agent's last word counts even while it is unreachable,
+ * because an expired certificate makes it so. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "controller/reconcilers/agents/watch.h"
+
+enum { DAY_S = 86400, WARNING_DAYS = 30 };
+
+static const char *const kinds[CERTIFICATE_KINDS] = {"agent", "server", "operator", "ca", "server-ca"};
+
+void expiry_read(struct news *news, const json_t *certificates)
+{
+    for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
+        news->expiry_s[i] = (int64_t)json_count_at(certificates, kinds[i]);
+    }
+}
+
+/* Lists those that expire after @from_s and up to @to_s. Returns when the first of them does; 0 if there is none. */
+static int64_t list_expiring(const struct news *news, int64_t from_s, int64_t to_s,
+                             char ret_list[PHRASE_SIZE])
+{
+    int64_t first_s = 0;
+    *ret_list = '\0';
+    for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
+        int64_t expiry_s = news->expiry_s[i];
+        size_t used = strlen(ret_list);
+        if (expiry_s > from_s && expiry_s <= to_s) {
+            (void)snprintf(ret_list + used, PHRASE_SIZE - used, "%s%s", used == 0 ? "" : ", ", kinds[i]);
+            first_s = first_s == 0 || expiry_s < first_s ? expiry_s : first_s;
+        }
+    }
+    return first_s;
+}
+
+void expiry_report(const struct contact *contact, struct reconciler_report *report)
+{
+    static const char hint[] =
+        "Run \"pgregent rotate certificates\" on the host that has the CA. On a host that "
+        "was set up by hand, install new ones and reload its programs.";
+    const struct news *news = &contact->news;
+    const char *name = contact->name;
+    int64_t now_s = clock_wall_ms() / 1000;
+    char list[PHRASE_SIZE];
+    for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
+        if (news->expiry_s[i] != 0) {
+            report_gauge(report, "pgregent_node_certificate_expiry_timestamp_seconds",
+                         "When a certificate on the node's host expires.",
+                         json_pack("{s:s, s:s}", "node", name, "certificate", kinds[i]),
+                         (double)news->expiry_s[i]);
+        }
+    }
+    if (list_expiring(news, 0, now_s, list) != 0) {
+        problem_list_add(report->problems, REPORT_ERROR, name,
+                         PROBLEM(.code = "certificate_expired", .subject = name,
+                                 .message = PHRASE("certificates on %s have expired: %s", name, list),
+                                 .hint = hint));
+    }
+    int64_t first_s = list_expiring(news, now_s, now_s + (int64_t)WARNING_DAYS * DAY_S, list);
+    if (first_s != 0) {
+        long long days = (first_s - now_s) / DAY_S;
+        problem_list_add(report->problems, REPORT_WARNING, name,
+                         PROBLEM(.code = "certificate_expiring", .subject = name,
+                                 .message = PHRASE("certificates on %s expire, the first in %lld day%s: %s",
+                                                   name, days, days == 1 ? "" : "s", list),
+                                 .hint = hint));
+    }
+}
