@@ -59,8 +59,9 @@ char *scram_format(const char *password, const char *salt_seed, char ret_verifie
     scram_sign(salted, SCRAM_KEY_SIZE, "Client Key", client_key);
     scram_sign(salted, SCRAM_KEY_SIZE, "Server Key", server_key);
     (void)SHA256(client_key, SCRAM_KEY_SIZE, stored_key);
-    (void)snprintf(ret_verifier, SCRAM_TEXT_SIZE, SCRAM_PREFIX "1:%s$%s:%s", base64(salt, SALT_SIZE, texts[0]),
-                   base64(stored_key, SCRAM_KEY_SIZE, texts[1]), base64(server_key, SCRAM_KEY_SIZE, texts[2]));
+    (void)snprintf(ret_verifier, SCRAM_TEXT_SIZE, SCRAM_PREFIX "1:%s$%s:%s",
+                   base64(salt, SALT_SIZE, texts[0]), base64(stored_key, SCRAM_KEY_SIZE, texts[1]),
+                   base64(server_key, SCRAM_KEY_SIZE, texts[2]));
     return ret_verifier;
 }
 

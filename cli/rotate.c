@@ -115,7 +115,8 @@ static int follow(struct cli *cli, struct progress *progress)
         (void)usleep(POLL_MS * 1000);
     }
     return complain_of(EXIT_FAILED,
-                       PROBLEM(.code = "rotation_blocked", .message = "the rotation of the passwords is waiting",
+                       PROBLEM(.code = "rotation_blocked",
+                               .message = "the rotation of the passwords is waiting",
                                .detail = progress->waits_for,
                                .hint = "Fix that. The rotation then continues by itself, and all logins work "
                                        "meanwhile."));
@@ -124,8 +125,9 @@ static int follow(struct cli *cli, struct progress *progress)
 int run_rotate_passwords(struct cli *cli)
 {
     struct progress progress = {0};
-    int exit_code = confirm(cli, "This gives pgregent's roles in %s and its PgBouncer consoles new passwords.",
-                            cli->arguments[0]);
+    int exit_code =
+        confirm(cli, "This gives pgregent's roles in %s and its PgBouncer consoles new passwords.",
+                cli->arguments[0]);
     exit_code = exit_code == EXIT_DONE ? request(cli, &progress) : exit_code;
     progress.moved_ms = clock_now_ms();
     return exit_code == EXIT_DONE ? follow(cli, &progress) : exit_code;

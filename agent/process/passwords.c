@@ -128,7 +128,8 @@ static void begin_update(void)
 /* A fence, for example, ends a session only after its authentication. These classes of errors may come before. */
 static bool has_authenticated(const struct error *err)
 {
-    return err == NULL || (*err->sqlstate != '\0' && strstr("08 28 53 57", TEXT("%.2s", err->sqlstate)) == NULL);
+    return err == NULL ||
+           (*err->sqlstate != '\0' && strstr("08 28 53 57", TEXT("%.2s", err->sqlstate)) == NULL);
 }
 
 static void on_login(struct pg_session *session, void *data, const struct error *err)
@@ -204,7 +205,8 @@ void passwords_tick(const struct agent *agent)
 
 void passwords_ask_console(struct console_change *ret_change)
 {
-    *ret_change = clock_now_ms() < passwords.console_until_ms ? passwords.console : (struct console_change){0};
+    *ret_change =
+        clock_now_ms() < passwords.console_until_ms ? passwords.console : (struct console_change){0};
     ret_change->state = CONSOLE_PENDING;
 }
 

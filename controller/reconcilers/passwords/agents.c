@@ -119,7 +119,8 @@ static json_t *compose_for_leader(const struct rotation *rotation, const struct 
         (void)json_object_set_new(arguments, "verifiers",
                                   json_pack("{s:s, s:s, s:s}", INIT_CONTROLLER_ROLE,
                                             files->verifiers.controller, INIT_REPLICATION_ROLE,
-                                            files->verifiers.replication, PROBE_ROLE, files->verifiers.probe));
+                                            files->verifiers.replication, PROBE_ROLE,
+                                            files->verifiers.probe));
     }
     return arguments;
 }
@@ -128,11 +129,11 @@ static void ask(struct rotation *rotation, const struct core *core, uint32_t nod
 {
     struct agent_contact *contact = &rotation->agents[node];
     const struct own_files *files = &rotation->files;
-    const struct agent_order order = {
-        .verb = PASSWORDS_VERB,
-        .cluster = core->cluster,
-        .node = &core->record.nodes[node].spec,
-        .arguments = core->leads ? compose_for_leader(rotation, core, node) : json_object()};
+    const struct agent_order order = {.verb = PASSWORDS_VERB,
+                                      .cluster = core->cluster,
+                                      .node = &core->record.nodes[node].spec,
+                                      .arguments = core->leads ? compose_for_leader(rotation, core, node)
+                                                               : json_object()};
     struct error err;
     if (changes_console) {
         (void)json_object_set_new(order.arguments, "console", json_string(files->due_console.verifier));

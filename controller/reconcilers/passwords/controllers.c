@@ -13,20 +13,21 @@ void rotation_tell_controllers(struct rotation *rotation, const struct core *cor
 {
     const struct holder *self = &rotation->self.holder;
     const struct roles *roles = core->leads ? rotation_find_roles(rotation, core) : NULL;
-    rotation->host->tell_controllers(
-        rotation->host->data, core->cluster,
-        json_pack("{s:{s:o, s:i, s:o*, s:b, s:s*}}", "passwords", "passfile",
-                  passfile_encode(&rotation->files.passfile), "console", (int)self->console, "trouble",
-                  json_printable(self->trouble), "misfit", rotation->self.misfit_since_ms != 0, "compare",
-                  roles != NULL ? roles->controller : NULL));
+    rotation->host->tell_controllers(rotation->host->data, core->cluster,
+                                     json_pack("{s:{s:o, s:i, s:o*, s:b, s:s*}}", "passwords", "passfile",
+                                               passfile_encode(&rotation->files.passfile), "console",
+                                               (int)self->console, "trouble", json_printable(self->trouble),
+                                               "misfit", rotation->self.misfit_since_ms != 0, "compare",
+                                               roles != NULL ? roles->controller : NULL));
 }
 
 void rotation_take_news(struct rotation *rotation, const struct passfile *news)
 {
     const struct passfile *own = &rotation->files.passfile;
     passfile_merge(&rotation->files.news, news);
-    rotation->has_news |= rotation->files.err.code == ERR_OK &&
-                          (news->generation > own->generation || passfile_newest(news) > passfile_newest(own));
+    rotation->has_news |=
+        rotation->files.err.code == ERR_OK &&
+        (news->generation > own->generation || passfile_newest(news) > passfile_newest(own));
 }
 
 /* Its own entry, or else the one that has been silent for longest. */

@@ -4,8 +4,8 @@
 
 static bool blame(const struct holder *holder, const char *what, const char *more, char ret_why[PHRASE_SIZE])
 {
-    (void)text_format(ret_why, PHRASE_SIZE, "the %s of %s %s%s", holder->is_controller ? "controller" : "agent",
-                      holder->name, what, more);
+    (void)text_format(ret_why, PHRASE_SIZE, "the %s of %s %s%s",
+                      holder->is_controller ? "controller" : "agent", holder->name, what, more);
     return true;
 }
 
@@ -52,7 +52,8 @@ static bool is_finished(const struct rotation_facts *facts, char ret_why[PHRASE_
 {
     for (const struct holder *it = facts->holders; it < facts->holders + facts->n_holders; it++) {
         if (it->is_heard && it->generation < facts->generation) {
-            return !blame(it, *it->trouble != '\0' ? "cannot take new passwords: " : "still uses the old ones",
+            return !blame(it,
+                          *it->trouble != '\0' ? "cannot take new passwords: " : "still uses the old ones",
                           it->trouble, ret_why);
         }
         if (it->is_heard && it->console == CONSOLE_DUE) {
@@ -81,7 +82,8 @@ struct rotation_plan rotation_decide(const struct rotation_facts *facts)
     } else if (facts->applied < facts->generation) {
         plan.step = ROTATION_APPLY;
         if (!rotation_find_obstacle(facts, plan.waits_for)) {
-            (void)text_format(plan.waits_for, PHRASE_SIZE, "the primary's agent has not changed the roles yet");
+            (void)text_format(plan.waits_for, PHRASE_SIZE,
+                              "the primary's agent has not changed the roles yet");
         }
     } else if (!is_finished(facts, plan.waits_for)) {
         plan.step = ROTATION_FINISH;
@@ -96,8 +98,8 @@ static int64_t later(int64_t a, int64_t b)
 
 int64_t rotation_choose_generation(const struct rotation_facts *facts, int64_t now_ms)
 {
-    enum { GAP = 2 };                   /* Leaves room for an operator's password (base/passfile.c). */
-    const int64_t most = 10 * now_ms;   /* No clock is that wrong. An agent cannot use the numbers up. */
+    enum { GAP = 2 };                 /* Leaves room for an operator's password (base/passfile.c). */
+    const int64_t most = 10 * now_ms; /* No clock is that wrong. An agent cannot use the numbers up. */
     int64_t known = facts->knows_roles && facts->applied < most ? facts->applied : 0;
     for (const struct holder *it = facts->holders; it < facts->holders + facts->n_holders; it++) {
         known = it->is_heard && it->generation < most ? later(known, it->generation) : known;

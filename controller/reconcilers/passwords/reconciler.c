@@ -135,7 +135,8 @@ static void lead(struct rotation *rotation, const struct core *core)
     if (rotation->leading_since_ms == 0) {
         rotation->leading_since_ms = rotation_now_ms(rotation);
     }
-    (void)text_format(rotation->files.compared, SCRAM_TEXT_SIZE, "%s", roles != NULL ? roles->controller : "");
+    (void)text_format(rotation->files.compared, SCRAM_TEXT_SIZE, "%s",
+                      roles != NULL ? roles->controller : "");
     rotation_gather(rotation, core, &facts);
     const struct rotation_plan plan = rotation_decide(&facts);
     if (plan.step != rotation->plan.step) {
@@ -221,8 +222,8 @@ int passwords_rotate(void *self, const struct core *core, int64_t *ret_generatio
         return refuse(why, "Fix that, and run the command again.", err);
     }
     if (facts.generation > 0 && facts.newest == facts.generation && !facts.knows_roles) {
-        return refuse(rotation_decide(&facts).waits_for, "Check \"pgregent status\", and run the command again.",
-                      err);
+        return refuse(rotation_decide(&facts).waits_for,
+                      "Check \"pgregent status\", and run the command again.", err);
     }
     *ret_generation = find_unfinished(rotation, &facts);
     if (*ret_generation != 0) {

@@ -13,10 +13,10 @@ enum {
 };
 
 static const char *const rotation_step_names[] = {[ROTATION_DONE] = "done",
-                                         [ROTATION_DISTRIBUTE] = "distribute",
-                                         [ROTATION_APPLY] = "apply",
-                                         [ROTATION_FINISH] = "finish",
-                                         [ROTATION_UNKNOWN] = "unknown"};
+                                                  [ROTATION_DISTRIBUTE] = "distribute",
+                                                  [ROTATION_APPLY] = "apply",
+                                                  [ROTATION_FINISH] = "finish",
+                                                  [ROTATION_UNKNOWN] = "unknown"};
 
 /* NULL: it has not been heard. */
 static const struct word *find_controller(const struct rotation *rotation, const char *name)
@@ -126,9 +126,10 @@ static void report_wait(const struct rotation *rotation, struct reconciler_repor
     enum rotation_step step = rotation->plan.step;
     if (step != ROTATION_DONE && step != ROTATION_UNKNOWN &&
         rotation_now_ms(rotation) - rotation->step_since_ms > PATIENCE_MS) {
-        warn(report, PROBLEM(.code = "rotation_blocked", .message = "the rotation of the passwords is waiting",
-                             .detail = rotation->plan.waits_for,
-                             .hint = "Fix that. The rotation then continues by itself."));
+        warn(report,
+             PROBLEM(.code = "rotation_blocked", .message = "the rotation of the passwords is waiting",
+                     .detail = rotation->plan.waits_for,
+                     .hint = "Fix that. The rotation then continues by itself."));
     }
 }
 
@@ -166,8 +167,9 @@ void rotation_report(const struct rotation *rotation, const struct core *core,
     const struct rotation_plan plan = rotation_decide(&facts);
     report_member(report, "passwords",
                   json_pack("{s:I, s:s, s:o?, s:o, s:o}", "generation", (json_int_t)facts.newest, "step",
-                            rotation_step_names[plan.step], "waits_for", json_printable(plan.waits_for), "absent",
-                            list_hosts(&facts, is_absent), "kept_consoles", list_hosts(&facts, keeps_console)));
+                            rotation_step_names[plan.step], "waits_for", json_printable(plan.waits_for),
+                            "absent", list_hosts(&facts, is_absent), "kept_consoles",
+                            list_hosts(&facts, keeps_console)));
     report_wait(rotation, report);
     if (roles != NULL) {
         report_expiry(roles, report);

@@ -25,9 +25,10 @@ static void test_the_operators_lines_stay(void **state)
     assert_string_equal(passfile.password, "o:ld");
     passfile_activate(&passfile, 10);
     char *written = passfile_format(text, &passfile, &(struct passfile_exception){"::1", "5432", "o:ld"}, 1);
-    assert_string_equal(written, "\\:\\:1:5432:*:alice:o\\:ld:exception\n# mine\n*:*:*:bob:b\n*:*:db:alice:new\n"
-                                 "# pgregent generation 10\n# pgregent spare 10 mate new\n"
-                                 "# pgregent spare 0 - o:ld\n");
+    assert_string_equal(written,
+                        "\\:\\:1:5432:*:alice:o\\:ld:exception\n# mine\n*:*:*:bob:b\n*:*:db:alice:new\n"
+                        "# pgregent generation 10\n# pgregent spare 10 mate new\n"
+                        "# pgregent spare 0 - o:ld\n");
     free(written);
 }
 
@@ -109,8 +110,9 @@ static struct passfile load(const char *directory, const char *name, const char 
 
 static void test_the_console_changes_only_after_pgbouncer_has_loaded_it(void **state)
 {
-    static const char *const names[][2] = {
-        {"pgpass", "pgregent"}, {"probe-main.pgpass", "pgregent_probe"}, {"console.pgpass", "pgregent_console"}};
+    static const char *const names[][2] = {{"pgpass", "pgregent"},
+                                           {"probe-main.pgpass", "pgregent_probe"},
+                                           {"console.pgpass", "pgregent_console"}};
     static struct own_files files = {.cluster = "main"};
     char directory[] = "/tmp/pgregent-passwords-XXXXXX", due[SCRAM_TEXT_SIZE];
     (void)state;
@@ -128,7 +130,8 @@ static void test_the_console_changes_only_after_pgbouncer_has_loaded_it(void **s
 
     passfile_activate(&files.news, 10);
     own_files_update(&files);
-    assert_true(scram_accepts(files.verifiers.controller, load(directory, names[0][0], names[0][1]).password));
+    assert_true(
+        scram_accepts(files.verifiers.controller, load(directory, names[0][0], names[0][1]).password));
     assert_true(scram_accepts(files.verifiers.probe, load(directory, names[1][0], names[1][1]).password));
     assert_true(scram_accepts(files.verifiers.replication, "mate"));
     memcpy(due, files.due_console.verifier, sizeof due);
