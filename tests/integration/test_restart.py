@@ -208,12 +208,16 @@ def test_stops_at_a_standby_that_does_not_start(site):
     (pg2.data / "postgresql.conf").write_text(f"{text}unix_socket_directories = '/absent'\n")
     with site.undisturbed():
         said = site.restart("--pending", expect=1)
-    assert "stopped after 0 of 2 steps" in said and "pg2 is down and did not start" in said and "/absent" in said
+    assert "stopped after 0 of 2 steps" in said and "/absent" in said
     assert [server.postmaster for server in (pg1, pg3)] == before
     assert "the rolling restart stopped" in site.group.run("status").stdout
-    assert "pg2 does not answer" in site.group.cli("restart", CLUSTER, expect=3)["message"]
-    (pg2.data / "postgresql.conf").write_text(text)
-    pg2.start()
+    if site.agents:
+        assert "pg2 has its last good files back" in said and "/absent" not in pg2.value("SHOW unix_socket_directories")
+    else:
+        assert "pg2 is down and did not start" in said
+        assert "pg2 does not answer" in site.group.cli("restart", CLUSTER, expect=3)["message"]
+        (pg2.data / "postgresql.conf").write_text(text)
+        pg2.start()
     site.group.cli("restart", CLUSTER, "--cancel")
     assert "the rolling restart stopped" not in site.group.run("status").stdout
 
@@ -270,10 +274,10 @@ def test_a_primary_that_does_not_start_is_replaced_and_its_schedule_dropped(site
     group = site.group
     primary = next(server for server in site.servers if server.name == group.status()["primary"])
     group.cli("switchover", CLUSTER, "--at", "+1h")
-    primary.configure(unix_socket_directories="/absent")
+    (primary.data / "recovery.conf").touch()  # No earlier configuration helps against that.
     writer = Writer(site.client, site.pooler.dsn(), interval=0.05, patience=120)
     writer.wait_write()
-    assert f"{primary.name} did not come back" in site.restart("--pending", expect=1)
+    assert f"{primary.name} did not come back" in site.restart("--node", primary.name, expect=1)
     writer.wait_write()
     status = group.status()
     writes = writer.stop()
