@@ -150,7 +150,9 @@ static bool can_begin(struct settings_state *state, const struct core *core)
         return refuse(order, PROBLEM(.code = REASON_RESTART_RUNNING,
                                      .message = "a rolling restart is in progress", .hint = follow));
     }
-    if ((world_is_suspended(core) || restarts_now) && !fitness_of_cluster(core, 0, &why)) {
+    /* The synchronous set settles by itself, and the restart waits for that. */
+    if ((world_is_suspended(core) || restarts_now) && !fitness_of_cluster(core, 0, &why) &&
+        strcmp(why.code, "synchronous_set_changing") != 0) {
         return refuse(order, problem_borrow(&why));
     }
     return has_standby_to_try(order, core);
