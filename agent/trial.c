@@ -51,7 +51,7 @@ json_t *trial_settings(const json_t *trial)
 
 uint64_t trial_version(const struct agent_config *config, const json_t *trial)
 {
-    struct declared_paths paths;
+    struct declared_paths paths = {0};
     char path[PATH_MAX];
     uint64_t version = json_count_at(json_object_get(trial, "current"), "version");
     if (version == 0 || trial_has(trial, "writing")) {
@@ -99,7 +99,8 @@ static const char *read_boot_id(char ret_id[BOOT_ID_SIZE])
 json_t *moment_in(uint64_t ms)
 {
     char id[BOOT_ID_SIZE];
-    return json_pack("{s:s, s:I}", "boot", read_boot_id(id), "ms", (json_int_t)(clock_now_ms() + ms));
+    return json_pack("{s:s, s:I}", "boot", read_boot_id(id), "ms",
+                     (json_int_t)clock_now_ms() + (json_int_t)ms);
 }
 
 uint64_t moment_ms(const json_t *moment)

@@ -121,9 +121,7 @@ const char *undo_declared_settings(const char *text, const char *parameters)
 
 const char *undo_declared_rules(const char *text)
 {
-    return strstr(text, "# BEGIN pgregent " DECLARED_BLOCK) == NULL
-               ? text
-               : unwrap(text, DECLARED_BLOCK, is_never, NULL);
+    return strstr(text, "# BEGIN pgregent") == NULL ? text : unwrap(text, DECLARED_BLOCK, is_never, NULL);
 }
 
 /* As the controllers do in a release (controller/act/steps/release.c). */

@@ -18,6 +18,7 @@ NOT_OURS = {
         "archiving ", "failed on ", ": archiver", "walsender ", "startup process failure", "shutting down",
         "the database system is", "does not exist", "file ", "pg_hba", "pg_hba.conf", "authentication failed",
         "is a lower setting than on the ", " is a lower setting", "postgres ", "base",
+        "prepared transactions", "lock file", "could not write", "listening on",
         "command line", "configuration file"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery"],
