@@ -46,6 +46,7 @@ static void test_bundle_with_a_bad_member_is_refused(void **state)
         "{\"settings\": {\"include\": \"/x\"}}",
         "{\"settings\": {\"a = 1\\nb\": \"2\"}}",
         "{\"settings\": []}",
+        "{\"declared\": {\"include\": \"/x\"}}",
         "{\"files\": {\"ca.crt\": \"x\"}}",
         "{\"origin_port\": 0}",
         "{\"hba\": null}",
