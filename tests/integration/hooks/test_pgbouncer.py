@@ -320,6 +320,17 @@ def test_unprivileged_hook_frees_the_clients_of_a_silent_host_only(trio, front):
             pooler.stop()
 
 
+def test_console_is_reached_with_a_spare_password(trio, front):
+    _, hook = start(front, trio)
+    passfile = front.directory / "console.pgpass"
+    passfile.write_text("*:*:*:pgregent:old\n# pgregent spare 20 - other\n"
+                        f"# pgregent spare 10 - {postgres.password('pgregent')}\n")
+    passfile.chmod(0o600)
+    shutil.chown(passfile, USER)
+    hook.env["PGBOUNCER_ADMIN"] = hook.env["PGBOUNCER_ADMIN"].partition("password=")[0] + f"passfile={passfile}"
+    assert hook("check", 1, *trio) == ""
+
+
 def test_read_pools_are_found_by_suffix_and_prefer_their_site(trio, front):
     pg1, pg2, pg3 = trio
     pooler, hook = start(front, trio, "app = host=10.0.1.1\nlogs_ro = dbname=logs_ro\nx_ro = dbname=app\n")

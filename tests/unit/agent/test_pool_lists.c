@@ -129,6 +129,16 @@ static void test_no_database_breaks_the_list(void **state)
                 POOLS("app" WRITE "app_ro" WRITE "app_ro_ro" READ "app_ro\n" SIXTY "x" WRITE));
 }
 
+static void test_only_the_named_user_gets_a_new_verifier(void **state)
+{
+#define BLOCK USERS_BEGIN "\n\"b\" \"role\"\n" USERS_END "\n"
+    char *text = user_list_replace("\"a\" \"old\"\n\"ab\" \"old\"\n" BLOCK "\"a\" \"last\"", "a", "new");
+    (void)state;
+    assert_string_equal(text, "\"a\" \"new\"\n\"ab\" \"old\"\n" BLOCK "\"a\" \"new\"\n");
+    assert_null(user_list_replace(text, "b", "new"));
+    free(text);
+}
+
 static void write_at_time(const char *path, const char *text, time_t when)
 {
     assert_true(file_replace(path, text, false));
@@ -185,6 +195,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_operators_users_stay_and_win),
+        cmocka_unit_test(test_only_the_named_user_gets_a_new_verifier),
         cmocka_unit_test(test_a_role_that_has_left_is_barred_for_a_day),
         cmocka_unit_test(test_no_role_breaks_the_list),
         cmocka_unit_test(test_pools_come_and_go_with_the_present_routes),
