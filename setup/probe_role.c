@@ -1,9 +1,8 @@
 /* The role as which the controllers test the poolers, and its passfile.
  *
- * Only the primary's host can create the role, and hosts that are set up already have no way to get a new secret from
- * it. So each host derives the password from that of the replication role, which all of them have. After a change of
- * that one, running this step on each host, in any order, makes them agree again. A controller whose password is
- * missing or refused meanwhile tests with the frontend's own dsn. */
+ * Only the primary's host can create the role. Each host derives its password from that of the replication role, which
+ * all of them have, so this step can run on them in any order. A rotation derives it in the same way. A controller
+ * whose password is missing or refused tests with the frontend's own dsn. */
 #include "cluster/probe_role.h"
 
 #include <string.h>
