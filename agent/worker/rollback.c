@@ -269,10 +269,11 @@ static void finish_interrupted(struct job *job, json_t *trial)
 
 static bool may_be_caused_by_settings(enum start_outcome outcome, const char *reason)
 {
+    /* A lock file cannot be created in a socket directory that does not exist. */
+    bool is_locked = strstr(reason, "lock file") != NULL && strstr(reason, "No such file") == NULL;
     return outcome == START_SET_TOO_LOW ||
            (outcome == START_NOT_RECOVERED && strstr(reason, "prepared transactions") != NULL) ||
-           (outcome == START_FAILED && strstr(reason, "lock file") == NULL &&
-            strstr(reason, "could not write") == NULL);
+           (outcome == START_FAILED && !is_locked && strstr(reason, "could not write") == NULL);
 }
 
 bool rollback_after_failure(struct job *job, enum start_outcome outcome, const char *reason)

@@ -26,7 +26,7 @@ NOT_OURS = {
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
         "Connection refused"],
     "PgBouncer": ["login rejected", "no such user", "client connections exceeded"],
-    "the system": ["local ", "Permission denied"],
+    "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
         "on_shortage: block", "restore_command ", "data_directory ", " user=", "pgregent_reload_test = ",
         "# Written by pgregent", "# BEGIN pgregent", "# END pgregent"],
