@@ -220,6 +220,9 @@ def test_stops_at_a_standby_that_does_not_start(site):
         pg2.start()
     site.group.cli("restart", CLUSTER, "--cancel")
     assert "the rolling restart stopped" not in site.group.run("status").stdout
+    if site.agents:  # The lower limit went with the rejected files.
+        pg2.configure(max_connections=150)
+        site.restart("--node", "pg2")
 
 
 def test_cancelling_leaves_a_standby_with_a_long_reader_running(site):

@@ -168,8 +168,9 @@ RELOAD, RESTART, BAD = "work_mem={n}MB", "max_files_per_process=10{n} --restart"
 STEPS = [("settings.checked", RELOAD, None), ("settings.trying", RELOAD, "applied"),
          ("settings.tried", RELOAD, "applied"), ("settings.proven", RELOAD, "applied"),
          ("settings.confirmed", RELOAD, "applied"), ("settings.applied", RELOAD, "applied"),
-         ("settings.rolling_back", BAD, "rolled_back"), ("settings.reverted", BAD, "rolled_back"),
-         ("settings.rolled_back", BAD, "rolled_back"), ("settings.restarting", RESTART, "applied"),
+         ("settings.rolling_back", BAD, "rolled_back"), ("settings.rolled_back", BAD, "rolled_back"),
+         ("settings.reverted", BAD + " --node {last}", "rolled_back"),
+         ("settings.restarting", RESTART, "applied"),
          ("settings.requested", RESTART, "applied"), ("restart.reloaded", RESTART, "applied"),
          ("restart.stopped", RESTART, "applied")]
 
@@ -178,8 +179,8 @@ STEPS = [("settings.checked", RELOAD, None), ("settings.trying", RELOAD, "applie
 @pytest.mark.parametrize("number", range(len(STEPS)), ids=[step[0] for step in STEPS])
 def test_the_leader_dies_at_each_step(site, number):
     failpoint, change, outcome = STEPS[number]
-    change = change.format(n=10 + number)
-    with site.undisturbed():
+    with site.undisturbed() as primary:
+        change = change.format(n=10 + number, last=site.others(primary)[-1].name)
         leader = lead_with(site, failpoint)
         pid = "systemctl show --property MainPID pgregentd"
         before = leader.run(pid)
