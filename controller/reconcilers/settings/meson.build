@@ -1,5 +1,6 @@
 # Apart, because the API reads the memo too.
-settings_memo = static_library('settings_memo', 'decide.c', 'memo.c', dependencies: [declaration_dep, reconcile_dep])
+settings_memo = static_library('settings_memo', 'capacity.c', 'decide.c', 'memo.c',
+  dependencies: [declaration_dep, reconcile_dep])
 settings_memo_dep = declare_dependency(link_with: settings_memo, dependencies: [declaration_dep, reconcile_dep])
 
 settings_needs = [restart_dep, settings_memo_dep]

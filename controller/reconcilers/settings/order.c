@@ -13,6 +13,7 @@
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/settings/capacity.h"
 #include "controller/reconcilers/settings/state.h"
 
 enum {
@@ -207,6 +208,29 @@ static void pass_over(struct settings_order *order, const struct core *core, str
     order->node++;
 }
 
+/* Returns false after refusing. The primary's warnings stand for all nodes. */
+static bool has_capacity(struct settings_order *order, const struct core *core)
+{
+    const struct node *nodes = core->record.nodes;
+    const json_t *changes = json_object_get(order->job.result, "changes");
+    unsigned n_nodes = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        n_nodes += nodes[i].spec.name[0] != '\0' && !nodes[i].leaving;
+    }
+    for (size_t i = 0; i < json_array_size(changes); i++) {
+        struct kept_problem why;
+        enum capacity capacity =
+            capacity_judge(json_array_get(changes, i), nodes[order->node].spec.name, n_nodes, &why);
+        if (capacity == CAPACITY_TOO_LOW) {
+            return refuse(order, problem_borrow(&why));
+        }
+        if (capacity == CAPACITY_DOUBTFUL && order->node == core->record.primary) {
+            warn(order, why.message);
+        }
+    }
+    return true;
+}
+
 static void end_check(struct settings_order *order, const struct core *core)
 {
     const struct job *job = &order->job;
@@ -217,7 +241,7 @@ static void end_check(struct settings_order *order, const struct core *core)
         (void)refuse(order, problem_borrow(&job->problem));
     } else if (job->code != ERR_OK) {
         pass_over(order, core, problem_borrow(&job->problem));
-    } else {
+    } else if (has_capacity(order, core)) {
         add_node(order, name, job->result);
         if (job->has_probe) {
             (void)json_object_set_new(order->probed, name, json_true());

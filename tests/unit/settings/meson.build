@@ -1,4 +1,4 @@
-foreach name : ['decide', 'memo']
+foreach name : ['capacity', 'decide', 'memo']
   test('settings_' + name, executable('test_settings_' + name, 'test_' + name + '.c',
     dependencies: [settings_memo_dep, cmocka]), suite: 'unit')
 endforeach
