@@ -281,7 +281,8 @@ static void tick_waiting(const struct turn *turn)
         rolling->stage = SURVEYED;
         turn->job->nodes = fitness_in_service(turn->core);
         run(turn, run_survey_restart, SQL_TIMEOUT_MS, false, "reading the configuration files");
-    } else if (was_refused) { /* The primary has not read the files yet, and they may be the cure. */
+    } else if (was_refused || (rolling->stage == TRIED && turn->job->code == ERR_OK)) {
+        /* A primary that refuses logins has not read the files yet, and they may be the cure. */
         prepare(turn);
     } else if (turn->job->code != ERR_OK && rolling->stage == GUARDED &&
                ++rolling->failures < START_ATTEMPTS) {
@@ -296,8 +297,6 @@ static void tick_waiting(const struct turn *turn)
         fail(turn, "%s", DESCRIBE(&why));
     } else if (rolling->stage == SURVEYED) {
         try_files(turn);
-    } else if (rolling->stage == TRIED) {
-        prepare(turn);
     } else if (rolling->stage == PREPARED) {
         guard(turn);
     } else {

@@ -149,24 +149,24 @@ static void append_entry(json_t *memo, json_t *entry)
     }
 }
 
-json_t *memo_begin(const json_t *memo, const struct new_trial *new)
+json_t *memo_begin(const json_t *memo, const struct new_trial *given)
 {
-    const struct settings_proposal *proposal = new->proposal;
+    const struct settings_proposal *proposal = given->proposal;
     json_t *next = memo != NULL ? json_deep_copy(memo) : json_pack("{s:[]}", "history");
-    json_t *earlier = json_object_get(next, "trial"), *parameters = json_deep_copy(new->parameters);
+    json_t *earlier = json_object_get(next, "trial"), *parameters = json_deep_copy(given->parameters);
     (void)json_object_update(parameters, json_object_get(earlier, "parameters"));
     if (earlier != NULL && memo_state(earlier) == VERSION_ROLLING_BACK) {
         finish_rollback(next, earlier);
         earlier = json_object_get(next, "trial");
     }
-    json_t *trial = json_pack("{s:I, s:o, s:o, s:o, s:O*}", "version", (json_int_t) new->version,
+    json_t *trial = json_pack("{s:I, s:o, s:o, s:o, s:O*}", "version", (json_int_t)given->version,
                               "declaration", json_deep_copy(proposal->declaration), "parameters", parameters,
-                              "probed", json_deep_copy(new->probed), "previous", earlier);
-    json_t *entry = json_pack("{s:I, s:I, s:o}", "version", (json_int_t) new->version, "time_ms",
-                              (json_int_t) new->time_ms, "changes",
+                              "probed", json_deep_copy(given->probed), "previous", earlier);
+    json_t *entry = json_pack("{s:I, s:I, s:o}", "version", (json_int_t)given->version, "time_ms",
+                              (json_int_t)given->time_ms, "changes",
                               declaration_differences(settings_declaration(memo), proposal->declaration));
     set_text(entry, "operator", proposal->operator_name);
-    set_wish(trial, proposal, new->restart_id);
+    set_wish(trial, proposal, given->restart_id);
     if (!proposal->restarts && proposal->at_ms == 0 && earlier != NULL &&
         memo_state(earlier) == VERSION_SCHEDULED) {
         (void)json_object_set_new(trial, "restarts", json_true()); /* Another change does not cancel it. */
@@ -174,7 +174,7 @@ json_t *memo_begin(const json_t *memo, const struct new_trial *new)
     }
     append_entry(next, entry);
     set_state(next, trial, VERSION_TRYING);
-    set_number(next, "last", new->version);
+    set_number(next, "last", given->version);
     (void)json_object_set_new(next, "trial", trial);
     return next;
 }

@@ -40,7 +40,7 @@ struct new_trial {
     uint64_t restart_id;
     const json_t *parameters, *probed;
 };
-json_t *memo_begin(const json_t *memo, const struct new_trial *trial);
+json_t *memo_begin(const json_t *memo, const struct new_trial *given);
 
 /* For the version on trial, which has not been restarted for. */
 json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *proposal, uint64_t restart_id);
