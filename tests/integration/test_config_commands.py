@@ -1,11 +1,14 @@
 """`pgregent config`, and the section postgresql of a specification, against real servers."""
 import concurrent.futures
+import json
 
 import pytest
 
 from lab import postgres
 from lab.controllers import CLUSTER, Controllers
 from lab.hosts import Lab, wait_for
+from machines import Machine
+from test_quick_start import TOKEN
 
 # What is typed, and what the server then shows.
 VALUES = {
@@ -58,3 +61,24 @@ def test_settings_arrive_as_typed_and_survive_other_operators_and_a_readoption(l
     group.cli("config", "unset", "lock_timeout", "--hba", rule)
     assert shown("lock_timeout") == {"0"}
     assert "hba" not in group.cli("config", "get")
+
+
+@pytest.mark.on_request
+def test_init_imports_what_patroni_has_left_and_a_new_host_gets_it(lab: Lab) -> None:
+    db1, db2 = (Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2))
+    db1.install()
+    db2.install()
+    rule = "host all former all reject"
+    parameters = {"work_mem": "9MB", "jit": False, "wal_keep_size": "1MB"}
+    dynamic = {"postgresql": {"parameters": parameters, "pg_hba": [rule]}}
+    db1.run(f"""echo '{json.dumps(dynamic)}' >{db1.data}/patroni.dynamic.json
+                printf '%s\\n' 'work_mem = 9MB' 'jit = False' 'wal_keep_size = 1MB' >>{db1.etc}/postgresql.conf
+                sed -i '1i {rule}' {db1.etc}/pg_hba.conf""")
+    assert "Patroni" not in db1.run("pgregent init --dry-run --no-import")
+    output = db1.run("pgregent init --yes")
+    assert "Not imported from Patroni: wal_keep_size" in output
+    db2.run("pgregent join --yes", typed=TOKEN.search(output)[1])
+    assert json.loads(db2.run("pgregent config get --json")) == {
+        "parameters": {"work_mem": "9MB", "jit": "off"}, "hba": [rule]}
+    wait_for(lambda: [node["settings_version"] for node in db1.status()["nodes"]] == [1, 1], "both have it", every=0.5)
+    wait_for(lambda: db1.status()["settings"]["state"] == "applied", "its trial is over", every=0.5)
