@@ -78,7 +78,7 @@ static void follow_cluster(struct watch *watch, const struct core *core)
     }
     drop_result(watch);
     json_decref(watch->memo);
-    /* jansson has no reference to a constant. */
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): jansson has no reference to a constant. */
     watch->memo = json_incref((json_t *)(uintptr_t)memo);
     watch->epoch = core->record.epoch;
     watch->due_ms = now + SETTLE_MS;
