@@ -345,6 +345,8 @@ def test_real_answers_are_as_described(watched):
     standby.configure(archive_cleanup_command="true", work_mem="8MB")
     wait_for(lambda: api.get(f"{MAIN}/drift")["adoption"]["left_out"], "the standby is compared", every=0.2)
     standby.configure(archive_cleanup_command=None, work_mem=None)
+    assert api.get(f"{MAIN}/settings")["version"] == 0
+    assert api.post(f"{MAIN}/settings/apply", {"specification": "{}"})["version"] is None
     assert api.post(f"{MAIN}/restart", {"dry_run": True})["steps"]
     primary.sql("CREATE UNLOGGED TABLE cache ()")
     assert api.post(f"{MAIN}/switchover", {"dry_run": True})["problems"]
