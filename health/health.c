@@ -58,6 +58,7 @@ struct link {
     struct pg_query query;
     struct probe_memory memory;
     uint64_t asked_ms;
+    uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
     bool waiting; /* For a callback. */
 };
 
@@ -291,6 +292,7 @@ static struct watched *take_callback(struct link *link)
 static void ask(struct link *link, const char *sql, pg_query_cb cb)
 {
     link->asked_ms = loop_ms(link->node);
+    link->asked_clock_ms = clock_now_ms();
     link->waiting = pg_session_query(link->session, &link->query, sql, 0, cb) == 0;
 }
 
@@ -343,7 +345,7 @@ static void on_read(struct pg_query *query, const struct error *err)
                          link->memory.is_loaded, loop_ms(node));
         detector_disks(&node->detector, link->memory.is_wal_busy, link->memory.is_data_busy, loop_ms(node));
         node->answered_clock_ms = clock_now_ms();
-        node->observation.answer_took_ms = loop_ms(node) - link->asked_ms;
+        node->observation.answer_took_ms = node->answered_clock_ms - link->asked_clock_ms;
         measure_lag(node, link);
     } else {
         link->memory = (struct probe_memory){.prepared = false};

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 #include <cmocka.h>
 
@@ -25,6 +26,7 @@ static struct health *health;
 static struct observation last[SERVERS];
 static unsigned told[SERVERS];
 static unsigned verdicts_seen; /* Of the primary: one bit each. */
+static uint64_t told_ms;       /* Of the primary, last. */
 
 static const struct settings settings = {
     .cluster = "main",
@@ -47,6 +49,7 @@ static void on_observed(void *data, const struct observation *observation)
     told[node]++;
     if (node == PRIMARY) {
         verdicts_seen |= 1U << observation->verdict;
+        told_ms = clock_now_ms();
     }
 }
 
@@ -377,6 +380,46 @@ static void watch(void)
     health_watch(health, &settings, nodes, SERVERS);
 }
 
+enum { STALL_MS = 100 };
+
+static void let_answers_arrive(uv_prepare_t *prepare)
+{
+    (void)prepare;
+    (void)usleep(STALL_MS * 1000 / 5);
+}
+
+static void stall(uv_poll_t *poll, int status, int events)
+{
+    (void)poll;
+    (void)status;
+    (void)events;
+    (void)usleep(STALL_MS * 1000);
+}
+
+/* Otherwise an answer from before a promotion could pass for one from after it. */
+static void test_r12_answer_that_waited_in_a_stalled_turn_is_that_old(void **state)
+{
+    static uv_prepare_t prepare;
+    static uv_poll_t poll;
+    int ready = eventfd(1, 0); /* Always, and so before any answer. */
+    (void)state;
+    assert_int_equal(uv_prepare_init(&loop, &prepare), 0);
+    assert_int_equal(uv_prepare_start(&prepare, let_answers_arrive), 0);
+    assert_int_equal(uv_poll_init(&loop, &poll, ready), 0);
+    assert_int_equal(uv_poll_start(&poll, UV_READABLE, stall), 0);
+    uint64_t asked_after_ms = clock_now_ms() + 2 * STALL_MS;
+    const struct observation *seen = &last[PRIMARY];
+    unsigned before;
+    do {
+        before = told[PRIMARY];
+        AWAIT(told[PRIMARY] > before);
+    } while (told_ms - seen->answer_age_ms - seen->answer_took_ms < asked_after_ms);
+    uv_close((uv_handle_t *)&prepare, NULL);
+    uv_close((uv_handle_t *)&poll, NULL);
+    (void)close(ready);
+    assert_true(seen->answer_took_ms >= STALL_MS);
+}
+
 static void test_watching_again_keeps_connections(void **state)
 {
     (void)state;
@@ -446,6 +489,7 @@ int main(void)
         TEST(test_r12_locked_catalog_is_alive),
         TEST(test_r12_no_connection_slot_left_is_alive),
         TEST(test_r12_own_stall_is_not_the_nodes_silence),
+        TEST(test_r12_answer_that_waited_in_a_stalled_turn_is_that_old),
         TEST(test_watching_again_keeps_connections),
         TEST(test_r14_standby_tells_its_timeline_when_it_receives_no_more),
     };
