@@ -164,7 +164,7 @@ static const struct key discarded_keys[] = {
     KEYS_END,
 };
 static const struct key settings_keys[] = {
-    KEY_ARRAY("allow", KEY_LIST, struct agent_config, allowed, n_allowed, .type.kind = VALUE_TEXT),
+    KEY_ARRAY("allow", KEY_LIST, struct agent_config, allowed.words, allowed.n, .type.kind = VALUE_TEXT),
     KEYS_END,
 };
 static const struct key health_keys[] = {

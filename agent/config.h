@@ -5,10 +5,11 @@
 #include <sys/socket.h>
 
 #include "base/log.h"
+#include "cluster/permission.h"
 #include "cluster/spec.h"
 #include "yaml/keys.h"
 
-enum { COMMAND_ARGUMENTS_MAX = 32, TAGS_MAX = 16, TAG_SIZE = 128, ALLOWED_MAX = 32 };
+enum { COMMAND_ARGUMENTS_MAX = 32, TAGS_MAX = 16, TAG_SIZE = 128 };
 
 #define CLUSTER_MEMORY_FILE "cluster.json" /* In state_dir: what routing_save() returns. */
 
@@ -40,8 +41,7 @@ struct agent_config {
     char command[COMMAND_ARGUMENTS_MAX][TEXT_SIZE];
     enum on_low_space on_low_space;
     uint64_t discarded_max_bytes;
-    unsigned n_allowed;
-    char allowed[ALLOWED_MAX][128]; /* settings.allow */
+    struct allowance allowed;
     char health_listen[80];
     bool health_tls;
     char health_dsn[TEXT_SIZE];

@@ -2,6 +2,6 @@
 cluster = static_library('cluster', 'names.c', 'skip_list.c', 'stamp.c', include_directories: root)
 cluster_dep = declare_dependency(link_with: cluster, include_directories: root)
 
-# Apart, because it allocates.
-declaration = static_library('declaration', 'declaration.c', dependencies: base_dep)
+# Apart, because they allocate.
+declaration = static_library('declaration', 'declaration.c', 'permission.c', dependencies: base_dep)
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)

@@ -7,4 +7,11 @@
     "WITH RECURSIVE privileged AS (SELECT oid FROM pg_authid WHERE rolsuper OR rolreplication"               \
     " UNION SELECT member FROM pg_auth_members JOIN privileged ON roleid = privileged.oid) TABLE privileged"
 
+/* A query for the names of the roles that a declared rule of pg_ident.conf may not lead to by default. */
+#define GUARDED_ROLES_SQL                                                                                    \
+    "SELECT rolname FROM pg_roles WHERE oid IN (" PRIVILEGED_ROLES_SQL ")"                                   \
+    " OR rolname = 'pgregent' OR rolcreaterole OR pg_has_role(oid, 'pg_execute_server_program', 'MEMBER')"   \
+    " OR pg_has_role(oid, 'pg_write_server_files', 'MEMBER')"                                                \
+    " OR pg_has_role(oid, 'pg_read_server_files', 'MEMBER')"
+
 #endif

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/permission.h"
+#include "cluster/permission.h"
 #include "agent/worker/effect.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/local.h"
@@ -80,14 +80,7 @@ __attribute__((noreturn)) static void refuse_unpermitted(struct job *job, const 
 static bool is_privileged(struct job *job, const char *role)
 {
     char *literal = local_quote(job, role);
-    PGresult *result = local_ask(
-        job,
-        TEXT(
-            "SELECT FROM pg_roles WHERE rolname = %.200s::name AND (oid IN (" PRIVILEGED_ROLES_SQL ")"
-            " OR rolname = 'pgregent' OR rolcreaterole OR pg_has_role(oid, 'pg_execute_server_program', 'MEMBER')"
-            " OR pg_has_role(oid, 'pg_write_server_files', 'MEMBER')"
-            " OR pg_has_role(oid, 'pg_read_server_files', 'MEMBER'))",
-            literal));
+    PGresult *result = local_ask(job, TEXT("SELECT WHERE %.200s::name IN (" GUARDED_ROLES_SQL ")", literal));
     bool is_found = PQntuples(result) > 0;
     PQclear(result);
     PQfreemem(literal);
@@ -108,8 +101,8 @@ static void require_permitted_rules(struct job *job, const struct change *change
     for (size_t i = 0; i < json_array_size(rules); i++) {
         const char *rule = json_string_value(json_array_get(rules, i)), *word = NULL;
         struct names roles = {0};
-        (void)(file == DECLARED_HBA ? permits_hba_rule(job->config, rule, &word)
-                                    : permits_ident_rule(job->config, rule, &roles, &word));
+        (void)(file == DECLARED_HBA ? permits_hba_rule(&job->config->allowed, rule, &word)
+                                    : permits_ident_rule(&job->config->allowed, rule, &roles, &word));
         for (size_t n = 0; word == NULL && n < roles.n; n++) {
             word = strlen(roles.list[n]) > ROLE_MAX || is_privileged(job, roles.list[n]) ? ALLOW_PRIVILEGED
                                                                                          : NULL;
@@ -131,7 +124,7 @@ static void require_permitted(struct job *job, const struct change *change)
     {
         struct program program;
         const char *wanted = json_string_value(value);
-        if (permits_parameter(job->config, name, wanted) ||
+        if (permits_parameter(&job->config->allowed, name, wanted) ||
             json_equal(value, json_object_get(json_object_get(change->present, "parameters"), name))) {
             continue;
         }

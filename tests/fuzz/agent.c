@@ -5,7 +5,7 @@
 
 #include "agent/activity.h"
 #include "agent/declared.h"
-#include "agent/permission.h"
+#include "cluster/permission.h"
 #include "agent/postmaster.h"
 #include "agent/process/http.h"
 #include "agent/process/patroni.h"
@@ -181,8 +181,8 @@ static void read_declared(const char *text)
     free(with);
     free(block);
     setting_split_list(text, &words);
-    assert(permits_hba_rule(&config, text, &word) == (word == NULL));
-    assert(permits_ident_rule(&config, text, &words, &word) == (word == NULL));
+    assert(permits_hba_rule(&config.allowed, text, &word) == (word == NULL));
+    assert(permits_ident_rule(&config.allowed, text, &words, &word) == (word == NULL));
     names_release(&words);
 }
 

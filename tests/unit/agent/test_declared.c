@@ -8,7 +8,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "agent/permission.h"
+#include "cluster/permission.h"
 #include "agent/settings.h"
 #include "agent/trial.h"
 #include "agent/worker/effect.h"
@@ -101,13 +101,14 @@ static void test_controller_chooses_no_program_or_path(void **state)
         {"shared_preload_libraries", "pg_stat_statements, auto_explain"}};
     (void)state;
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
-        config.n_allowed = 0;
-        assert_false(permits_parameter(&config, refused[i][0], refused[i][1]));
-        (void)text_format(config.allowed[config.n_allowed++], sizeof *config.allowed, "%s", refused[i][0]);
-        assert_true(permits_parameter(&config, refused[i][0], refused[i][1]));
+        config.allowed.n = 0;
+        assert_false(permits_parameter(&config.allowed, refused[i][0], refused[i][1]));
+        (void)text_format(config.allowed.words[config.allowed.n++], sizeof *config.allowed.words, "%s",
+                          refused[i][0]);
+        assert_true(permits_parameter(&config.allowed, refused[i][0], refused[i][1]));
     }
     for (size_t i = 0; i < sizeof permitted / sizeof permitted[0]; i++) {
-        assert_true(permits_parameter(&config, permitted[i][0], permitted[i][1]));
+        assert_true(permits_parameter(&config.allowed, permitted[i][0], permitted[i][1]));
     }
 }
 
@@ -125,13 +126,13 @@ static void test_rules_that_ask_for_no_secret_need_permission(void **state)
     const char *word;
     (void)state;
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
-        assert_int_equal(permits_hba_rule(&config, rules[i][0], &word), rules[i][1] == NULL);
+        assert_int_equal(permits_hba_rule(&config.allowed, rules[i][0], &word), rules[i][1] == NULL);
         assert_string_equal(word != NULL ? word : "", rules[i][1] != NULL ? rules[i][1] : "");
     }
-    assert_true(permits_ident_rule(&config, "m /^a.*$ \"the app\"", &roles, &word));
+    assert_true(permits_ident_rule(&config.allowed, "m /^a.*$ \"the app\"", &roles, &word));
     assert_true(roles.n == 1 && names_have(&roles, "the app"));
     for (size_t i = 0; i < sizeof open_maps / sizeof open_maps[0]; i++) {
-        assert_false(permits_ident_rule(&config, open_maps[i], &roles, &word));
+        assert_false(permits_ident_rule(&config.allowed, open_maps[i], &roles, &word));
     }
     names_release(&roles);
 }

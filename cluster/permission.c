@@ -1,4 +1,4 @@
-#include "agent/permission.h"
+#include "cluster/permission.h"
 
 #include <fnmatch.h>
 #include <string.h>
@@ -33,19 +33,19 @@ static bool has_only(const char *text, const char *characters)
     return text[strspn(text, characters)] == '\0';
 }
 
-bool permission_is_listed(const struct agent_config *config, const char *word)
+static bool is_listed(const struct allowance *allowed, const char *word)
 {
-    for (unsigned i = 0; i < config->n_allowed; i++) {
-        if (strcmp(config->allowed[i], word) == 0) {
+    for (unsigned i = 0; i < allowed->n; i++) {
+        if (strcmp(allowed->words[i], word) == 0) {
             return true;
         }
     }
     return false;
 }
 
-bool permits_parameter(const struct agent_config *config, const char *name, const char *value)
+bool permits_parameter(const struct allowance *allowed, const char *name, const char *value)
 {
-    if (permission_is_listed(config, name) || strcmp(name, "search_path") == 0) {
+    if (is_listed(allowed, name) || strcmp(name, "search_path") == 0) {
         return true;
     }
     if (strchr(name, '.') != NULL) {
@@ -83,7 +83,7 @@ static void split_rule(const char *rule, struct names *ret_words)
     }
 }
 
-bool permits_hba_rule(const struct agent_config *config, const char *rule, const char **ret_word)
+bool permits_hba_rule(const struct allowance *allowed, const char *rule, const char **ret_word)
 {
     enum { FIRST_METHOD = 3 }; /* After the type, a database and a role. */
     struct names words;
@@ -93,13 +93,13 @@ bool permits_hba_rule(const struct agent_config *config, const char *rule, const
         const char *needed = *words.list[i] == '@' ? ALLOW_FILES
                              : i >= FIRST_METHOD   ? find_match(open_methods, words.list[i])
                                                    : NULL;
-        *ret_word = needed == NULL || permission_is_listed(config, needed) ? NULL : needed;
+        *ret_word = needed == NULL || is_listed(allowed, needed) ? NULL : needed;
     }
     names_release(&words);
     return *ret_word == NULL;
 }
 
-bool permits_ident_rule(const struct agent_config *config, const char *rule, struct names *roles,
+bool permits_ident_rule(const struct allowance *allowed, const char *rule, struct names *roles,
                         const char **ret_word)
 {
     enum { FIRST_ROLE = 2 }; /* After the map and the system user. */
@@ -108,9 +108,9 @@ bool permits_ident_rule(const struct agent_config *config, const char *rule, str
     *ret_word = NULL;
     for (size_t i = 0; i < words.n && *ret_word == NULL; i++) {
         const char *word = words.list[i];
-        if (*word == '@' && !permission_is_listed(config, ALLOW_FILES)) {
+        if (*word == '@' && !is_listed(allowed, ALLOW_FILES)) {
             *ret_word = ALLOW_FILES;
-        } else if (i >= FIRST_ROLE && !permission_is_listed(config, ALLOW_PRIVILEGED)) {
+        } else if (i >= FIRST_ROLE && !is_listed(allowed, ALLOW_PRIVILEGED)) {
             bool is_open = strcmp(word, "all") == 0 || strpbrk(word, "/+@\\") != NULL;
             *ret_word = is_open ? ALLOW_PRIVILEGED : NULL;
             names_add(roles, word);
