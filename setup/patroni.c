@@ -5,6 +5,8 @@
 #include <strings.h>
 
 #include "cluster/declaration.h"
+#include "cluster/permission.h"
+#include "cluster/privileged_roles.h"
 #include "setup/server.h"
 
 #define LAST_VALUES_SQL                                                                                      \
@@ -66,11 +68,27 @@ static bool is_rule(const char *line)
     return *line != '\0' && *line != '#';
 }
 
+/* One rule that an agent refuses would make it refuse the whole import. */
+static bool is_permitted(const struct patroni_source *source, const char *section, const char *rule)
+{
+    static const struct allowance by_default;
+    struct names roles = {0};
+    const char *word;
+    bool is = strcmp(section, "hba") == 0 ? permits_hba_rule(&by_default, rule, &word)
+                                          : permits_ident_rule(&by_default, rule, &roles, &word);
+    for (const char *const *role = source->guarded_roles; role != NULL && *role != NULL; role++) {
+        is &= !names_have(&roles, *role);
+    }
+    names_release(&roles);
+    return is;
+}
+
 /* Declared rules go above the others, and the first match decides. So none can be taken after one that is left out. */
-static json_t *select_rules(const json_t *given, const char *section, const char *file, json_t *left_out)
+static json_t *select_rules(const struct patroni_source *source, const json_t *given, const char *section,
+                            json_t *left_out)
 {
     json_t *rules = json_array();
-    char **line = text_split(file, '\n');
+    char **line = text_split(strcmp(section, "hba") == 0 ? source->hba : source->ident, '\n');
     for (size_t i = 0; i < json_array_size(given); i++) {
         const char *text = json_string_value(json_array_get(given, i)),
                    *rule = text_trim(text == NULL ? "" : text);
@@ -84,7 +102,8 @@ static json_t *select_rules(const json_t *given, const char *section, const char
         const char *why = *line == NULL || strcmp(text_trim(*line++), rule) != 0
                               ? "the server has other rules"
                           : declaration_check_rule(section, rule, &err) != ERR_OK ? explain_refusal(&err)
-                                                                                  : NULL;
+                          : !is_permitted(source, section, rule) ? "needs settings.allow in agent.yaml"
+                                                                 : NULL;
         if (why != NULL) {
             leave_out(left_out, text_printf("pg_%s from rule %zu on", section, i + 1), why);
             break;
@@ -104,8 +123,8 @@ json_t *patroni_select(const struct patroni_source *source, json_t *left_out)
     }
     json_t *parameters =
         select_parameters(json_object_get(section, "parameters"), source->settings, left_out);
-    json_t *hba = select_rules(json_object_get(section, "pg_hba"), "hba", source->hba, left_out);
-    json_t *ident = select_rules(json_object_get(section, "pg_ident"), "ident", source->ident, left_out);
+    json_t *hba = select_rules(source, json_object_get(section, "pg_hba"), "hba", left_out);
+    json_t *ident = select_rules(source, json_object_get(section, "pg_ident"), "ident", left_out);
     json_t *whole =
         keep_json(json_pack("{s:o, s:o, s:o}", "parameters", parameters, "hba", hba, "ident", ident));
     if (declaration_read(whole, &declaration, &err) != ERR_OK) {
@@ -152,6 +171,7 @@ int patroni_survey(struct setup *setup, struct error *err)
         (void)json_object_set_new(source.settings, text_printf("%.*s", (int)length, *pair),
                                   json_string(*pair + length + ((*pair)[length] == '=')));
     }
+    source.guarded_roles = session_column(&session, GUARDED_ROLES_SQL);
     (void)json_object_update(source.settings, host->settings);
     json_t *left_out = keep_json(json_array()), *declaration = patroni_select(&source, left_out);
     host->imported = json_object_size(declaration) == 0 ? NULL : declaration;

@@ -6,9 +6,10 @@
 #include "setup/setup.h"
 
 struct patroni_source {
-    const char *dynamic;     /* The text of patroni.dynamic.json, */
-    const char *hba, *ident; /* and of the server's files. */
-    json_t *settings;        /* The last value of each parameter in its files, as text. */
+    const char *dynamic;              /* The text of patroni.dynamic.json, */
+    const char *hba, *ident;          /* and of the server's files. */
+    json_t *settings;                 /* The last value of each parameter in its files, as text. */
+    const char *const *guarded_roles; /* GUARDED_ROLES_SQL, ended by NULL. NULL: none. */
 };
 
 /* A declaration in normal form, kept as by keep_json(). Adds a text to the array @left_out for each omission. */

@@ -241,6 +241,26 @@ static void test_only_what_the_server_uses_is_imported_from_patroni(void **state
                 " \"pg_ident from rule 1 on (the server has other rules)\"]");
 }
 
+static void test_rules_that_an_agent_would_refuse_are_not_imported(void **state)
+{
+    const struct patroni_source source = {
+        .dynamic =
+            "{\"postgresql\": {\"parameters\": {\"jit\": false},"
+            " \"pg_hba\": [\"local all all peer\", \"host all all 127.0.0.1/32 trust\", \"host all all all md5\"],"
+            " \"pg_ident\": [\"m alice app\", \"m root postgres\"]}}",
+        .hba = "local all all peer\nhost all all 127.0.0.1/32 trust\nhost all all all md5\n",
+        .ident = "m alice app\nm root postgres\n",
+        .settings = keep_json(json_pack("{s:s}", "jit", "off")),
+        .guarded_roles = ARGUMENTS("postgres")};
+    json_t *left_out = keep_json(json_array());
+    (void)state;
+    expect_json(
+        patroni_select(&source, left_out),
+        "{\"parameters\": {\"jit\": \"off\"}, \"hba\": [\"local all all peer\"], \"ident\": [\"m alice app\"]}");
+    expect_json(left_out, "[\"pg_hba from rule 2 on (needs settings.allow in agent.yaml)\","
+                          " \"pg_ident from rule 2 on (needs settings.allow in agent.yaml)\"]");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -256,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_an_edit_keeps_what_another_operator_has_changed),
         cmocka_unit_test(test_a_change_of_nodes_leaves_the_settings_out),
         cmocka_unit_test(test_only_what_the_server_uses_is_imported_from_patroni),
+        cmocka_unit_test(test_rules_that_an_agent_would_refuse_are_not_imported),
     };
     int n_failed = cmocka_run_group_tests(tests, NULL, NULL);
     keep_nothing();
