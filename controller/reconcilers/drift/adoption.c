@@ -7,6 +7,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/declaration.h"
+#include "cluster/permission.h"
 #include "controller/reconcilers/drift/compare.h"
 #include "controller/reconcilers/drift/exemptions.h"
 #include "controller/reconcilers/drift/value.h"
@@ -108,15 +109,12 @@ struct place {
 static const char *find_obstacle(enum rule_file file, const struct access_rule *rule)
 {
     struct error err;
-    /* What an agent permits by default. */
-    const char *const *methods = ARGUMENTS("reject", "scram-sha-256", "md5", "password", "peer");
-    while (file == FILE_HBA && *methods != NULL && strcmp(*methods, rule_method(rule)) != 0) {
-        methods++;
-    }
+    static const struct allowance by_default;
+    const char *word;
     if (*rule->options != '\0') {
         return "It has options, which may hold a secret. Copy it by hand, or use \"pgregent config edit\".";
     }
-    if (*methods == NULL) {
+    if (file == FILE_HBA && !permits_hba_rule(&by_default, rule->text, &word)) {
         return "Its method needs settings.allow in each agent.yaml. Then use \"pgregent config edit\".";
     }
     if (!is_utf8(rule->text)) {

@@ -220,7 +220,7 @@ bool rules_have_text(const struct access_rules *rules, const char *text)
     return false;
 }
 
-const char *rule_method(const struct access_rule *rule)
+static const char *rule_method(const struct access_rule *rule)
 {
     return rule->fields.list[rule->fields.n - 1];
 }

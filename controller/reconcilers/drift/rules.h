@@ -37,8 +37,6 @@ const struct access_rule *rules_find(const struct access_rules *rules, const str
 /* For rules that were declared: PostgreSQL shows options in a spelling of its own. */
 bool rules_have_text(const struct access_rules *rules, const char *text);
 
-/* Of a rule of pg_hba.conf. */
-const char *rule_method(const struct access_rule *rule);
 /* Might it matter which of two rules of pg_hba.conf comes first? */
 bool rules_compete(const struct access_rule *a, const struct access_rule *b);
 
