@@ -201,7 +201,7 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
         assert not re.search(r"path\.failed .*state=refusing", machine.run("journalctl -u pgregentd"))
 
     before = db1.path("/etc/pgregent/probe-main.pgpass").read_text()
-    wait_for(lambda: db1.run("pgregent rotate passwords"), "a rotation", every=1)
+    db1.run("pgregent rotate passwords")
     wait_for(lambda: " 0 errors" in db1.run("pgregent check"), "a clean check", every=1)
     assert db1.path("/etc/pgregent/probe-main.pgpass").read_text() != before
     site.make_primary(db3)  # Needs the new passwords of the controllers and of replication.

@@ -60,7 +60,7 @@ def test_a_rotation_survives_a_lost_host_a_killed_leader_and_failovers(lab):
     # A host is down.
     with site.rebooting(db3):
         wait_for(lambda: db1.status().get("passwords", {}).get("absent") == ["db3"], "db3 is missed", every=0.5)
-        output = wait_for(lambda: db2.run("pgregent rotate passwords"), "a rotation", every=1)
+        output = db2.run("pgregent rotate passwords")
         assert "db3 does not answer" in output
         assert has_only_new_passwords(db1, old[db1]) and has_only_new_passwords(db2, old[db2])
         assert "password_expiring" not in codes(db1)
