@@ -9,7 +9,7 @@
 enum {
     POLL_MS = 200,
     SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
-    PATIENCE_MS = 3000,     /* After so long without progress, the user is told what is waited for. */
+    PATIENCE_MS = 3000,     /* A wait is told once it has lasted so long. */
     STALL_MAX_MS = 900000,  /* Longer than a server may take to restart. */
 };
 
@@ -20,6 +20,7 @@ struct watch {
     json_t *told; /* The nodes that have the version, as keys. */
     char state[32], waits_for[PHRASE_SIZE], restarting[64];
     uint64_t answered_ms, progress_ms;
+    uint64_t waiting_ms; /* Since when for that; 0: the user has been told. */
 };
 
 static bool is_in(const json_t *entry, const char *state)
@@ -71,9 +72,12 @@ static void report_progress(struct watch *watch, const json_t *cluster)
     if (is_news(text_of(entry, "state"), watch->state, sizeof watch->state) && is_in(entry, "rolling_back")) {
         note_progress(watch, "rolling back");
     }
-    if (watch->cli->output == OUTPUT_TEXT && is_under_way(entry) &&
-        clock_now_ms() - watch->progress_ms > PATIENCE_MS &&
-        is_news(text_of(entry, "waits_for"), watch->waits_for, sizeof watch->waits_for)) {
+    if (is_news(text_of(entry, "waits_for"), watch->waits_for, sizeof watch->waits_for)) {
+        watch->waiting_ms = clock_now_ms();
+    }
+    if (watch->cli->output == OUTPUT_TEXT && is_under_way(entry) && *text_of(entry, "waits_for") != '\0' &&
+        watch->waiting_ms != 0 && clock_now_ms() - watch->waiting_ms > PATIENCE_MS) {
+        watch->waiting_ms = 0;
         say("  waiting: %s\n", watch->waits_for);
         (void)fflush(stdout);
     }

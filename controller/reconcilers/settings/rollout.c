@@ -155,6 +155,16 @@ static void request_restart(const struct turn *turn, const struct settings_move 
     job_request(turn->job, turn->state->host, request);
 }
 
+static const char *explain_suspension(const struct record *record)
+{
+    if (record->paused) {
+        return "the cluster is paused";
+    }
+    return record_is_unsettled(record) && record->recovery.kind == RECOVERY_SWITCHOVER
+               ? "the primary is being restarted or switched over"
+               : "the cluster has no working primary at the moment";
+}
+
 static void begin(const struct turn *turn, const struct settings_world *world,
                   const struct settings_move *move)
 {
@@ -164,9 +174,7 @@ static void begin(const struct turn *turn, const struct settings_world *world,
     switch (move->kind) {
     case MOVE_NONE:
         state->progress_ms = turn->now_ms;
-        note_wait(turn, !world->is_suspended        ? ""
-                        : turn->core->record.paused ? "the cluster is paused"
-                                                    : "the cluster has no working primary at the moment");
+        note_wait(turn, world->is_suspended ? explain_suspension(&turn->core->record) : "");
         return;
     case MOVE_WAIT:
         if (move->why != NULL) {
