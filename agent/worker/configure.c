@@ -208,8 +208,7 @@ static void check(struct job *job, const struct change *change)
         staging_find_fault(job, &staging, change->settings, differs(change, DECLARED_IDENT), fault);
     staging_close(&staging);
     if (has_fault) {
-        job_refuse(job, PROBLEM(.code = "settings_rejected", .message = fault,
-                                .detail = "Nothing was changed there."));
+        job_refuse(job, PROBLEM(.code = "settings_rejected", .message = fault));
     }
     job->result = json_pack("{s:o, s:b, s:b, s:b, s:b}", "changes", changes, "hba",
                             differs(change, DECLARED_HBA), "ident", differs(change, DECLARED_IDENT),

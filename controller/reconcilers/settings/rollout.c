@@ -271,7 +271,11 @@ static void end_call(const struct turn *turn, const struct settings_move *move)
         note_success(turn, move, notes);
     } else if (has_disproved_trial(turn, move)) {
         notes->trouble = (struct kept_problem){0};
-        enter(turn, VERSION_ROLLING_BACK, move->node, DESCRIBE(&job->problem));
+        if (configure_blames(notes->said, move->version)) {
+            fail(turn, move->node);
+        } else {
+            enter(turn, VERSION_ROLLING_BACK, move->node, DESCRIBE(&job->problem));
+        }
     } else {
         const bool is_refused = job->code == ERR_REFUSED && move->kind == MOVE_TRY &&
                                 !(goes_forward(turn) && memo_state(turn->trial) == VERSION_TRYING &&

@@ -15,6 +15,7 @@ static const char values_sql[] =
     "SELECT DISTINCT ON (1) lower(f.name), f.setting, CASE"
     " WHEN s.source = 'command line' THEN 'the command line of the server overrides it'"
     " WHEN s.pending_restart THEN NULL"
+    " WHEN s.name IS NULL AND f.error IS NOT NULL THEN 'the server and its extensions have no such parameter'"
     " WHEN NOT f.applied THEN coalesce(f.error, 'the configuration files have an error')"
     " WHEN s.source = 'default' AND s.context <> 'postmaster' THEN 'the server has not read it' END, f.sourcefile"
     " FROM pg_file_settings AS f LEFT JOIN pg_settings AS s ON lower(s.name) = lower(f.name) ORDER BY 1, seqno DESC";
