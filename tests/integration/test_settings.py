@@ -89,6 +89,7 @@ def test_shared_buffers_that_cannot_be_allocated(site):
         assert "shared memory" in site.config("set shared_buffers=4000GB --restart", expect=1)
     assert site.show("shared_buffers") == before and site.started()[primary] == started[primary]
     assert "shared_buffers" not in site.config("get")
+    assert "restart_failed" not in site.machines[0].run("pgregent status --json")
 
 
 @pytest.mark.on_request

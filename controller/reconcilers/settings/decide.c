@@ -292,8 +292,11 @@ static struct settings_move go_back(const struct settings_world *world)
     if ((node = find(world, will_release)) != NO_NODE) {
         return wait_for(node, "has not replayed the primary's lower limits");
     }
-    return may_restart && find(world, needs_restart) != NO_NODE ? just(MOVE_RESTART, NO_NODE)
-                                                                : enter(world, VERSION_ROLLED_BACK);
+    if (may_restart && find(world, needs_restart) != NO_NODE) {
+        return just(MOVE_RESTART, NO_NODE);
+    }
+    /* Its advice to fix the cause and restart again no longer holds. */
+    return world->shows_failure ? just(MOVE_CANCEL_RESTART, NO_NODE) : enter(world, VERSION_ROLLED_BACK);
 }
 
 struct settings_move settings_decide(const struct settings_world *world)

@@ -63,6 +63,7 @@ struct settings_world {
     bool is_suspended;    /* By a failover, a switchover or a pause. */
     bool is_restarting;   /* A rolling restart runs, */
     bool spreads_failure; /* which began before the trial failed, and has not been cancelled. */
+    bool shows_failure;   /* The restart at which the trial failed is still reported. */
     bool has_restarts;    /* Not all attempts are used up. */
     bool is_overdue;      /* There has been no progress for too long. */
     bool is_surveyed;     /* Or needs no survey. */

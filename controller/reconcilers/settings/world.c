@@ -192,6 +192,8 @@ static void describe_restart(const struct settings_state *state, const struct co
     world->wish = find_wish(core, trial);
     world->is_restarting = restart->phase != RESTART_NONE;
     world->spreads_failure = !is_later && !restart->is_cancelled && restart->failure[0] == '\0';
+    world->shows_failure =
+        world->wish == WISH_NOW && !is_later && !restart->is_cancelled && restart->failure[0] != '\0';
     world->has_restarts = !is_later || (restart->id - since_id < RESTARTS_MAX && !restart->is_cancelled);
     /* The node at which a restart has stopped is proven again before another restart takes on the next. */
     if (trial != NULL && world->state != VERSION_ROLLING_BACK && is_later && restart->failure[0] != '\0' &&

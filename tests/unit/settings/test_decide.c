@@ -145,6 +145,7 @@ static void restart_next(void)
         if (model.flaw == FLAW_DOES_NOT_START && i == model.victim && server->version == TRIAL) {
             go_back(server);
             server->is_blaming = true;
+            model.world.shows_failure = true;
             break;
         }
         server->running = server->version;
@@ -218,10 +219,10 @@ static void carry_out(struct settings_move move)
     case MOVE_RESTART:
         REQUIRE(model.has_asked);
         world->is_restarting = true;
-        world->spreads_failure = false;
+        world->spreads_failure = world->shows_failure = false;
         model.only = move.node;
         break;
-    case MOVE_CANCEL_RESTART: world->is_restarting = false; break;
+    case MOVE_CANCEL_RESTART: world->is_restarting = world->shows_failure = false; break;
     case MOVE_ENTER: enter(move.state); break;
     case MOVE_FAIL: enter(VERSION_ROLLING_BACK); break;
     }
@@ -234,6 +235,7 @@ static void check_outcome(void)
     REQUIRE(state == VERSION_APPLIED || state == VERSION_ROLLED_BACK || state == VERSION_RESTART_PENDING);
     REQUIRE((state == VERSION_RESTART_PENDING) ==
             (!model.has_asked && model.limit_change != 0 && model.flaw != FLAW_LOCKS_OUT));
+    REQUIRE(!model.world.shows_failure || model.seed % 2 == 1);
     REQUIRE(model.flaw != FLAW_NONE || state != VERSION_ROLLED_BACK);
     REQUIRE(model.flaw != FLAW_LOCKS_OUT || state == VERSION_ROLLED_BACK);
     for (uint32_t i = 0; i < NODES; i++) {
