@@ -7,6 +7,7 @@
 
 enum {
     POLL_MS = 200,
+    TELL_MS = 5000,      /* A step that takes longer says what it waits for. */
     LOST_MS = 10000,     /* A new leader has heard all other controllers by then. */
     PATIENCE_MS = 60000, /* For one step, which may meet a failover. */
 };
@@ -25,6 +26,7 @@ struct progress {
     uint64_t moved_ms;   /* When the last of those began. */
     uint64_t unknown_ms; /* Since when the leader lacks this generation; 0: it has it. */
     char waits_for[PHRASE_SIZE];
+    bool has_told_wait; /* Of this step. */
 };
 
 static int request(struct cli *cli, struct progress *progress)
@@ -45,11 +47,22 @@ static void tell_step(const struct cli *cli, const char *step, struct progress *
         if (strcmp(steps[i].name, step) == 0) {
             progress->n_told = i + 1;
             progress->moved_ms = clock_now_ms();
+            progress->has_told_wait = false;
             if (cli->output == OUTPUT_TEXT) {
                 say("%s\n", steps[i].text);
                 (void)fflush(stdout);
             }
         }
+    }
+}
+
+static void tell_wait(const struct cli *cli, struct progress *progress)
+{
+    if (cli->output == OUTPUT_TEXT && !progress->has_told_wait && *progress->waits_for != '\0' &&
+        clock_now_ms() - progress->moved_ms > TELL_MS) {
+        progress->has_told_wait = true;
+        say("  waiting: %s\n", progress->waits_for);
+        (void)fflush(stdout);
     }
 }
 
@@ -112,6 +125,7 @@ static int follow(struct cli *cli, struct progress *progress)
         if (exit_code >= 0) {
             return exit_code;
         }
+        tell_wait(cli, progress);
         (void)usleep(POLL_MS * 1000);
     }
     return complain_of(EXIT_FAILED,

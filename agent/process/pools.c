@@ -48,6 +48,7 @@ enum column { KIND, NAME, VALUE, COLUMN_NR };
 static struct {
     const struct agent *agent;
     bool is_busy, is_reload_due;
+    bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
     struct asker local, primary, console;
     char primary_server[PEER_ADDRESS_SIZE]; /* Of that session. */
     struct error refusal;                   /* Of this round's servers. */
@@ -121,6 +122,8 @@ static void look_at_logins(uv_timer_t *timer);
  * logging in, and then disconnects the pool's clients. So it comes at a moment without such a login. */
 static void on_pools(const PGresult *result, const struct error *err)
 {
+    pools.is_stopped =
+        err != NULL && (err->code == ERR_NOT_LISTENING || !path_exists(pools.agent->config.pooler_socket));
     if (err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0') {
         complain(err->message);
     }
@@ -194,7 +197,7 @@ static void on_updated(uv_work_t *work, int status)
         *pools.complaint = '\0';
     }
     if (pools.update.console.state != CONSOLE_PENDING &&
-        !path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir))) {
+        (pools.is_stopped || !path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir)))) {
         passwords_note_console(&pools.update.console);
     }
     reload_if_due();

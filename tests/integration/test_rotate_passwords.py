@@ -111,11 +111,13 @@ def test_a_rotation_survives_a_lost_host_a_killed_leader_and_failovers(lab):
     for machine in site.machines:
         wait_for(functools.partial(has_only_new_passwords, machine, old[machine]), "new passwords", every=1)
 
-    # A password that is changed by hand stays, is reported, and ends with the next rotation.
+    # A password that is changed by hand stays, is reported, and ends with the next rotation. A PgBouncer is stopped.
     primary = site.wait_healthy()
     primary.sql("SET password_encryption = 'scram-sha-256'; ALTER ROLE pgregent PASSWORD 'by hand'")
     wait_for(lambda: "passfile_outdated" in codes(db2), "a warning", every=1)
+    db3.run("systemctl stop pgbouncer")
     db2.run("pgregent rotate passwords")
+    db3.run("systemctl start pgbouncer")
     site.make_primary(db1)
     wait_for(lambda: "passfile_outdated" not in codes(db2), "no warning", every=1)
     assert site.verdict().sound
