@@ -111,6 +111,8 @@ static const char *pooler_drop_in(const struct setup *setup)
         "[Service]\n"
         "Restart=on-failure\n"
         "RestartSec=300ms\n"
+        "# It holds all its clients until the last transaction ends, which may wait for this host's own standby.\n"
+        "TimeoutStopSec=10s\n"
         "ExecStartPre=/bin/sh -c '" AGENT " --await-route; [ $$? != 1 ]'\n"
         "# Why it does not start, for \"pgregent status\".\n"
         "ExecStartPost=-+/bin/rm -f " POOLER_LOG "\n"
