@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "cluster/pending_restart.h"
 #include "cluster/storage_report.h"
 
 /* The views pg_stat_replication and pg_stat_activity look up roles and databases: a locked catalog would stop
@@ -45,7 +46,8 @@ static const char question[] =
     "  (SELECT count(*) FROM pg_get_replication_slots() AS slot WHERE slot_type = 'logical' AND NOT temporary"
     "   AND to_jsonb(slot) @> '{\"synced\": true, \"invalidation_reason\": null}') END,"
     " CASE WHEN pg_conf_load_time()::text <> $1 THEN"
-    "  (SELECT string_agg(name, ',' ORDER BY name) FROM pg_show_all_settings() WHERE pending_restart) END,"
+    "  (SELECT string_agg(name, ',' ORDER BY name) FROM pg_show_all_settings()"
+    "   WHERE " PENDING_RESTART_SQL ") END,"
     " CASE WHEN standby THEN (SELECT wait_event FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup') END,"
     /* Reading the lock table disturbs other sessions, so it is done as rarely as reading the files. */
     " CASE WHEN standby AND pg_conf_load_time()::text <> $1 THEN (SELECT min(name) FROM pg_lock_status()"

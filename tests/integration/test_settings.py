@@ -93,6 +93,15 @@ def test_shared_buffers_that_cannot_be_allocated(site):
 
 
 @pytest.mark.on_request
+def test_a_failed_value_that_no_file_had_before_does_not_restart_the_primary(site):
+    started = site.started()
+    with site.undisturbed() as primary:
+        assert "shared memory" in site.config("set min_dynamic_shared_memory=4000GB --restart", expect=1)
+    assert site.started()[primary] == started[primary]
+    assert not any(node["pending_restart"] for node in primary.status()["nodes"])
+
+
+@pytest.mark.on_request
 def test_a_version_is_still_on_trial_at_a_later_restart(site):
     with site.undisturbed():
         site.config("set shared_buffers=4000GB")

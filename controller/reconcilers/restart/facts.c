@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cluster/pending_restart.h"
 #include "controller/act/action/action.h"
 #include "controller/reconcilers/restart/plan.h"
 
@@ -13,7 +14,8 @@
 static const char summary_sql[] =
     "SELECT count(*) FROM pg_file_settings;"
     "SELECT " STARTED_US_SQL ", (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::bigint,"
-    " (SELECT string_agg(name, ',' ORDER BY name) FROM pg_settings WHERE pending_restart AND source <> 'command line'),"
+    " (SELECT string_agg(name, ',' ORDER BY name) FROM pg_settings"
+    "  WHERE " PENDING_RESTART_SQL " AND source <> 'command line'),"
     " (SELECT concat(sourcefile || ':' || sourceline || ': ', CASE WHEN error = 'setting could not be applied'"
     "   THEN 'invalid value for ' || name ELSE error END) FROM pg_file_settings"
     "  WHERE error NOT LIKE '%without restarting%' AND (error <> 'setting could not be applied'"
