@@ -8,6 +8,7 @@
  *   current     The state that the files are to have.
  *   held        Limits that they have in place of its own. With "held_for_start", only until the server runs.
  *   altered     Changes to postgresql.auto.conf that are still to be made.
+ *   displaced   The value of ALTER SYSTEM that each declared parameter had, if any, when it was first declared.
  *   writing     "try", "back" or "edits": the files may be half written.
  *   previous    The confirmed state before the current one.
  *   confirm_by  The moment at which an unconfirmed state is given up.

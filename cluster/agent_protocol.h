@@ -39,6 +39,7 @@ enum agent_code {
  *   try      The same, then writes the files, reloads, and makes new logins. If one that worked before fails, it goes
  *            back and refuses with SETTINGS_ROLLED_BACK. It also goes back unless `confirm` follows within
  *            "confirm_within_ms" (default: a minute). Repeating it starts that time anew. It never restarts.
+ *            With "restores", a parameter that it removes gets back the ALTER SYSTEM value that declaring it had reset.
  *   confirm  Ends that wait, before or after a restart. Refuses with SETTINGS_ROLLED_BACK unless the files hold
  *            "version". Values that need a restart stay on trial until a start has succeeded.
  *   revert   If the files hold "version", confirmed or not, goes back to what they held before, with the values of

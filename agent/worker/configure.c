@@ -165,6 +165,23 @@ static void plan_altered(struct job *job, struct change *change)
     }
 }
 
+static bool declares(const json_t *settings, const char *name)
+{
+    return json_object_get(json_object_get(settings, "parameters"), name) != NULL;
+}
+
+static void plan_restored(struct change *change)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(json_object_get(change->trial, "displaced"), name, value)
+    {
+        if (declares(change->present, name) && !declares(change->settings, name)) {
+            (void)json_object_set(change->altered, name, value);
+        }
+    }
+}
+
 static void read_change(struct job *job, struct change *ret_change)
 {
     struct error err = {0};
@@ -182,6 +199,9 @@ static void read_change(struct job *job, struct change *ret_change)
     find_paths(job, ret_change->trial, &ret_change->paths);
     ret_change->present = declared_read(&ret_change->paths);
     plan_altered(job, ret_change);
+    if (json_is_true(json_object_get(job->arguments, "restores"))) {
+        plan_restored(ret_change);
+    }
 }
 
 /* Sets the job's result. */
@@ -248,6 +268,21 @@ static void add_undo(struct job *job, const struct change *change, json_t *state
     (void)json_object_set_new(state, "undo", undo);
 }
 
+static void note_displaced(struct job *job, const struct change *change)
+{
+    json_t *altered = parameters_read_altered(job->data), *displaced = json_object(), *value;
+    const char *name;
+    json_object_foreach(json_object_get(change->settings, "parameters"), name, value)
+    {
+        const json_t *source =
+            declares(change->present, name) ? json_object_get(change->trial, "displaced") : altered;
+        if (json_object_get(source, name) != NULL) {
+            (void)json_object_set(displaced, name, json_object_get(source, name));
+        }
+    }
+    (void)json_object_set_new(change->trial, "displaced", displaced);
+}
+
 static void begin_trial(struct job *job, const struct change *change)
 {
     static const char *const outdated[] = {"failed", "cause", "reason", "held", "held_for_start"};
@@ -262,6 +297,7 @@ static void begin_trial(struct job *job, const struct change *change)
     if (!trial_has(trial, "proven")) {
         (void)json_object_set_new(trial, "proven", json_deep_copy(json_object_get(trial, "previous")));
     }
+    note_displaced(job, change);
     add_undo(job, change, json_object_get(trial, "previous"));
     add_undo(job, change, json_object_get(trial, "proven"));
     (void)json_array_extend(pending, json_object_get(trial, "pending"));
