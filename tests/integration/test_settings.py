@@ -111,6 +111,29 @@ def test_a_version_is_still_on_trial_at_a_later_restart(site):
 
 
 @pytest.mark.on_request
+def test_a_failed_boot_keeps_what_was_in_effect_and_restarts_no_other_server(site):
+    rule = "host all former all reject"
+    for machine in site.machines:
+        machine.sql("ALTER SYSTEM SET shared_buffers = '24MB'")
+    with site.undisturbed() as primary:
+        standby = site.others(primary)[0]
+        site.config("set shared_buffers=4000GB")
+        site.config(f"set work_mem=11MB --hba '{rule}'")
+        started = site.started()
+        with site.rebooting(standby):
+            pass
+        wait_for(lambda: site.wait_outcome()["state"] == "rolled_back", "the rollback", every=0.5)
+    assert {machine for machine, time in site.started().items() if time != started[machine]} == {standby}
+    declared = site.config("get")
+    assert rule in declared and "shared_buffers" not in declared and site.show("work_mem") == 3 * ["11MB"]
+    for machine in site.machines:
+        assert rule in machine.path(f"{machine.etc}/pg_hba.conf").read_text()
+        assert machine.value("SELECT to_json(setting) FROM pg_file_settings WHERE name = 'shared_buffers'"
+                             " ORDER BY seqno DESC LIMIT 1") == "24MB"
+    site.machines[0].run("pgregent restart --pending --yes")
+
+
+@pytest.mark.on_request
 def test_a_rule_that_rejects_everyone(site):
     with site.undisturbed():
         assert "rejects connection" in site.config(f"set --hba '{REJECT_ALL}'", expect=1)

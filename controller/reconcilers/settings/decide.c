@@ -236,10 +236,10 @@ static bool can_revert(const struct settings_world *world, const struct settings
     return has_trial(world, node) && !(world->is_overdue && node->is_resting);
 }
 
-/* An agent takes back one version only. */
+/* An agent takes back one version only, and knows nothing of a way back that is newer than the trial. */
 static struct settings_move take_back(const struct settings_world *world, uint32_t node)
 {
-    return world->nodes[node].has_gone_back && world->fallback != 0
+    return (world->nodes[node].has_gone_back && world->fallback != 0) || world->fallback > world->trial
                ? call(world, MOVE_TRY, node, world->fallback)
                : call(world, MOVE_REVERT, node, world->trial);
 }
@@ -247,6 +247,12 @@ static struct settings_move take_back(const struct settings_world *world, uint32
 static bool is_first_to_revert(const struct settings_world *world, const struct settings_node *node)
 {
     return can_revert(world, node) && node->is_unconfirmed;
+}
+
+/* Its agent would return to the failed version. */
+static bool is_back_unconfirmed(const struct settings_world *world, const struct settings_node *node)
+{
+    return node->is_heard && node->version == world->fallback && node->is_unconfirmed && !node->is_resting;
 }
 
 /* The primary goes first, and drops a limit that it has raised before any standby's files do. If it also has to raise
@@ -258,6 +264,9 @@ static struct settings_move go_back(const struct settings_world *world)
     uint32_t node;
     if (world->is_restarting) {
         return just(world->spreads_failure ? MOVE_CANCEL_RESTART : MOVE_NONE, NO_NODE);
+    }
+    if ((node = find(world, is_back_unconfirmed)) != NO_NODE) {
+        return call(world, MOVE_CONFIRM, node, world->fallback);
     }
     if ((node = find(world, is_first_to_revert)) != NO_NODE) {
         return take_back(world, node);

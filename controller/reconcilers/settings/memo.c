@@ -172,6 +172,7 @@ json_t *memo_begin(const json_t *memo, const struct new_trial *given)
         (void)json_object_set_new(trial, "restarts", json_true()); /* Another change does not cancel it. */
         (void)json_object_set(trial, "at_ms", json_object_get(earlier, "at_ms"));
     }
+    (void)json_object_set_new(trial, "has_waited", json_boolean(earlier != NULL));
     append_entry(next, entry);
     set_state(next, trial, VERSION_TRYING);
     set_number(next, "last", given->version);
@@ -188,14 +189,67 @@ json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *pro
     return next;
 }
 
-/* By now the files may hold an earlier trial, or the rules of this one without its parameters. Only a try clears that,
- * and version 0 cannot be tried. */
-static void number_the_empty_version(json_t *memo)
+/* Gives the parameters @names in @scope the values that @good has for them. */
+static void take_parameters(json_t *scope, const json_t *good, json_t *names)
 {
+    const char *name;
+    json_t *ignored;
+    if (json_object_get(scope, "parameters") == NULL) {
+        (void)json_object_set_new(scope, "parameters", json_object());
+    }
+    json_t *parameters = json_object_get(scope, "parameters");
+    json_object_foreach(names, name, ignored)
+    {
+        json_t *value = json_object_get(json_object_get(good, "parameters"), name);
+        (void)(value != NULL ? json_object_set(parameters, name, value) : json_object_del(parameters, name));
+    }
+}
+
+/* The declaration on trial without its changes that need a restart. NULL: that would be too large. */
+static json_t *give_up_restart(const json_t *trial, const json_t *good)
+{
+    json_t *kept = json_deep_copy(json_object_get(trial, "declaration")), *nodes = json_object(),
+           *normal = NULL, *scope;
+    json_t *names = json_object_get(trial, "parameters");
+    const char *node;
+    struct error err;
+    json_object_foreach(json_object_get(good, "nodes"), node, scope)
+    {
+        (void)json_object_set_new(nodes, node, json_object());
+    }
+    (void)json_object_update(nodes, json_object_get(kept, "nodes"));
+    (void)json_object_set_new(kept, "nodes", nodes);
+    take_parameters(kept, good, names);
+    json_object_foreach(nodes, node, scope)
+    {
+        take_parameters(scope, json_object_get(json_object_get(good, "nodes"), node), names);
+    }
+    const bool is_valid = declaration_read(kept, &normal, &err) == ERR_OK;
+    json_decref(kept);
+    return is_valid ? normal : NULL;
+}
+
+/* What has been in effect while the version waited, such as a rule that keeps somebody out, stays. No node has had the
+ * result before, so it is a new version. So is the empty declaration, because version 0 cannot be tried. */
+static void choose_way_back(json_t *memo, const json_t *trial, json_t *entry)
+{
+    const json_t *good = json_object_get(json_object_get(memo, "good"), "declaration");
+    const bool has_waited = json_is_true(json_object_get(trial, "has_waited"));
     const int64_t version = (int64_t)json_count_at(memo, "last") + 1;
+    if (good != NULL && !has_waited) {
+        return;
+    }
+    json_t *kept = has_waited ? give_up_restart(trial, good) : NULL;
+    kept = kept != NULL ? kept : good != NULL ? json_deep_copy(good) : json_object();
+    if (good != NULL ? !json_equal(kept, good) : json_object_size(kept) > 0) {
+        set_text(entry, "reason",
+                 PHRASE("%s. What needs no restart stays in effect, as version %lld",
+                        json_text_at(entry, "reason"), (long long)version));
+    }
     set_number(memo, "last", version);
-    (void)json_object_set_new(memo, "good",
-                              json_pack("{s:I, s:{}}", "version", (json_int_t)version, "declaration"));
+    (void)json_object_set_new(
+        memo, "good",
+        json_pack("{s:I, s:o, s:b}", "version", (json_int_t)version, "declaration", kept, "restores", true));
 }
 
 json_t *memo_enter(const json_t *memo, const struct transition *to)
@@ -203,7 +257,7 @@ json_t *memo_enter(const json_t *memo, const struct transition *to)
     const enum version_state state = to->state;
     json_t *next = json_deep_copy(memo), *trial = json_object_get(next, "trial");
     json_t *entry = find_entry(next, memo_version(trial));
-    const bool was_trying = memo_state(trial) == VERSION_TRYING;
+    const enum version_state before = memo_state(trial);
     if (state == VERSION_ROLLED_BACK) {
         finish_rollback(next, trial);
         return next;
@@ -214,14 +268,19 @@ json_t *memo_enter(const json_t *memo, const struct transition *to)
     set_number(trial, "restart_id", (int64_t)to->restart_id);
     if (state == VERSION_ROLLING_BACK) {
         set_number(entry, "failed_ms", to->time_ms);
-        (void)json_object_set_new(trial, "restarts", json_boolean(!was_trying));
+        (void)json_object_set_new(
+            trial, "restarts",
+            json_boolean(before == VERSION_RESTARTING || (before != VERSION_TRYING && to->meets_restart)));
         set_number(trial, "at_ms", 0);
-        if (memo_fallback(next) == NULL && !was_trying) {
-            number_the_empty_version(next);
+        if (before != VERSION_TRYING) {
+            choose_way_back(next, trial, entry);
         }
         return next;
     }
     supersede_previous(next, trial);
+    if (state == VERSION_RESTART_PENDING || state == VERSION_SCHEDULED) {
+        (void)json_object_set_new(trial, "has_waited", json_true());
+    }
     if (state == VERSION_RESTART_PENDING) {
         (void)json_object_set_new(trial, "restarts", json_false());
         set_number(trial, "at_ms", 0);

@@ -9,8 +9,11 @@
  *   restarts    They were asked for. While rolling back: there may have been some.
  *   restart_id  Of the last rolling restart before this state.
  *   parameters  Those that need a restart.
+ *   has_waited  It, or a version that it has superseded, was left in effect to wait for a restart.
  *   probed      The nodes that admitted the probe role before the trial.
- *   previous    An earlier trial that waited for its restart. It is taken up again if this one fails while trying. */
+ *   previous    An earlier trial that waited for its restart. It is taken up again if this one fails while trying.
+ *
+ * A good version that no operator has proposed, but that is what remains of a failed one, has "restores": true. */
 #ifndef SETTINGS_MEMO_H
 #define SETTINGS_MEMO_H
 
@@ -51,6 +54,7 @@ struct transition {
     enum version_state state;
     int64_t time_ms;
     uint64_t restart_id;
+    bool meets_restart; /* An operator's rolling restart runs, or has failed, since the last transition. */
     const char *node, *reason;
 };
 json_t *memo_enter(const json_t *memo, const struct transition *to);

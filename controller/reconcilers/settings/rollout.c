@@ -21,6 +21,8 @@ enum {
     PROOF_DEADLINE_MS = 45000,
 };
 
+#define OWN_INITIATIVE "pgregent" /* The operator of a restart that nobody asked for. */
+
 /* One tick. */
 struct turn {
     struct settings_state *state;
@@ -47,6 +49,14 @@ static bool has_code(const struct job *job, const char *code)
 
 /* --- The memo */
 
+static bool meets_restart(const struct turn *turn)
+{
+    const struct restart *restart = &turn->core->record.restart;
+    return restart->id > json_count_at(turn->trial, "restart_id") &&
+           strcmp(restart->operator_name, OWN_INITIATIVE) != 0 &&
+           (restart->phase != RESTART_NONE || restart->failure[0] != '\0');
+}
+
 static void enter(const struct turn *turn, enum version_state next, uint32_t node, const char *reason)
 {
     const struct reconciler_host *host = turn->state->host;
@@ -54,6 +64,7 @@ static void enter(const struct turn *turn, enum version_state next, uint32_t nod
     json_t *memo = memo_enter(turn->memo, &(struct transition){.state = next,
                                                                .time_ms = turn->core->wall_ms,
                                                                .restart_id = turn->core->record.restart.id,
+                                                               .meets_restart = meets_restart(turn),
                                                                .node = name_of(turn, node),
                                                                .reason = reason});
     if (next == VERSION_ROLLING_BACK) {
@@ -102,19 +113,24 @@ static void fail(const struct turn *turn, uint32_t node)
 
 /* --- Beginning a move */
 
+static const json_t *find_version(const struct turn *turn, const struct settings_move *move)
+{
+    return move->version == memo_version(turn->trial) ? turn->trial : memo_fallback(turn->memo);
+}
+
 static json_t *settings_for(const struct turn *turn, const struct settings_move *move)
 {
-    const json_t *source =
-        move->version == memo_version(turn->trial) ? turn->trial : memo_fallback(turn->memo);
-    return declaration_for_node(json_object_get(source, "declaration"), name_of(turn, move->node));
+    return declaration_for_node(json_object_get(find_version(turn, move), "declaration"),
+                                name_of(turn, move->node));
 }
 
 static void configure(const struct turn *turn, const struct settings_move *move, routine run,
                       const char *action, const char *doing)
 {
-    configure_prepare(turn->job,
-                      json_pack("{s:s, s:I, s:o*}", "action", action, "version", (json_int_t)move->version,
-                                "settings", move->kind == MOVE_TRY ? settings_for(turn, move) : NULL));
+    configure_prepare(
+        turn->job, json_pack("{s:s, s:I, s:o*, s:O*}", "action", action, "version", (json_int_t)move->version,
+                             "settings", move->kind == MOVE_TRY ? settings_for(turn, move) : NULL, "restores",
+                             json_object_get(find_version(turn, move), "restores")));
     note_wait(turn, PHRASE("%s %s version %" PRId64, name_of(turn, move->node), doing, move->version));
     job_run(turn->job, turn->state->host, turn->core, run, move->node,
             move->kind == MOVE_PROVE ? PROOF_DEADLINE_MS : CONFIGURE_DEADLINE_MS, false);
@@ -147,7 +163,7 @@ static void request_restart(const struct turn *turn, const struct settings_move 
 {
     struct request *request =
         job_new_request(turn->core, REQUEST_RESTART,
-                        turn->trial == NULL ? "pgregent" : json_text_at(turn->trial, "operator"));
+                        turn->trial == NULL ? OWN_INITIATIVE : json_text_at(turn->trial, "operator"));
     request->pending_only = true;
     request->cancels = move->kind == MOVE_CANCEL_RESTART;
     (void)snprintf(request->node, sizeof request->node, "%s",

@@ -7,7 +7,16 @@
 
 #include "controller/reconcilers/settings/decide.h"
 
-enum { NODES = 4, GOOD = 1, TRIAL = 2, SEEDS = 20000, STORMY_STEPS = 60, STEPS = 400, PATIENCE = 100 };
+enum {
+    NODES = 4,
+    GOOD = 1,
+    TRIAL = 2,
+    KEPT = 3,
+    SEEDS = 20000,
+    STORMY_STEPS = 60,
+    STEPS = 400,
+    PATIENCE = 100
+};
 
 enum flaw { FLAW_NONE, FLAW_LOCKS_OUT, FLAW_DOES_NOT_START, FLAW_NR };
 
@@ -160,8 +169,9 @@ static void enter(enum version_state state)
     if (state == VERSION_ROLLING_BACK) {
         world->wish = world->state == VERSION_TRYING ? WISH_NONE : WISH_NOW;
         world->spreads_failure = world->is_restarting;
+        world->fallback = world->state != VERSION_TRYING && draw(2) == 0 ? KEPT : GOOD;
     } else if (state == VERSION_APPLIED || state == VERSION_ROLLED_BACK) {
-        world->fallback = state == VERSION_APPLIED ? TRIAL : GOOD;
+        world->fallback = state == VERSION_APPLIED ? TRIAL : world->fallback;
         world->trial = 0;
     }
     world->state = state;
@@ -187,6 +197,8 @@ static void carry_out(struct settings_move move)
     struct settings_world *world = &model.world;
     struct server *server = &model.servers[move.node == NO_NODE ? 0 : move.node];
     const struct server *primary = &model.servers[world->primary];
+    const bool may_leave_trial =
+        server == primary || server->is_unconfirmed || limit_of(primary->running) <= limit_of(GOOD);
     model.idle_steps = move.kind == MOVE_NONE ? 0 : model.idle_steps + 1;
     REQUIRE(!world->is_suspended || move.kind == MOVE_NONE);
     switch (move.kind) {
@@ -197,6 +209,7 @@ static void carry_out(struct settings_move move)
         if (move.version == world->trial) {
             check_try(move.node);
         }
+        REQUIRE(move.version != KEPT || server->version != TRIAL || may_leave_trial);
         *server = (struct server){.is_up = server->is_up,
                                   .version = move.version,
                                   .running = server->running,
@@ -213,7 +226,7 @@ static void carry_out(struct settings_move move)
         server->is_unconfirmed = false;
         break;
     case MOVE_REVERT:
-        REQUIRE(server == primary || server->is_unconfirmed || limit_of(primary->running) <= limit_of(GOOD));
+        REQUIRE(may_leave_trial && world->fallback != KEPT);
         go_back(server);
         break;
     case MOVE_RESTART:
@@ -239,7 +252,7 @@ static void check_outcome(void)
     REQUIRE(model.flaw != FLAW_NONE || state != VERSION_ROLLED_BACK);
     REQUIRE(model.flaw != FLAW_LOCKS_OUT || state == VERSION_ROLLED_BACK);
     for (uint32_t i = 0; i < NODES; i++) {
-        REQUIRE(model.servers[i].version == (state == VERSION_ROLLED_BACK ? GOOD : TRIAL));
+        REQUIRE(model.servers[i].version == (state == VERSION_ROLLED_BACK ? model.world.fallback : TRIAL));
         REQUIRE(!model.servers[i].is_unconfirmed);
     }
     REQUIRE(state == VERSION_RESTART_PENDING || pending_change(&model.servers[model.world.primary]) == 0 ||

@@ -83,7 +83,29 @@ static void test_a_pending_version_survives_the_failure_of_the_next(void **state
     assert_int_equal(state_of(2), VERSION_ROLLED_BACK);
 }
 
-static void test_a_failed_restart_goes_back_behind_all_that_waited_for_it(void **state)
+static void declare(const char *text, const char *restart_parameter)
+{
+    json_t *declaration = json_loads(text, 0, NULL), *none = json_object();
+    json_t *parameters =
+        restart_parameter == NULL ? json_object() : json_pack("{s:b}", restart_parameter, true);
+    const struct settings_proposal proposal = {.declaration = declaration, .operator_name = "ann"};
+    replace(memo_begin(memo, &(struct new_trial){.proposal = &proposal,
+                                                 .version = (int64_t)json_count_at(memo, "last") + 1,
+                                                 .parameters = parameters,
+                                                 .probed = none}));
+    json_decref(declaration);
+    json_decref(parameters);
+    json_decref(none);
+}
+
+static void expect_declared(const char *text)
+{
+    json_t *expected = json_loads(text, 0, NULL);
+    assert_true(json_equal(settings_declaration(memo), expected));
+    json_decref(expected);
+}
+
+static void test_another_change_keeps_the_time_of_the_restart(void **state)
 {
     (void)state;
     propose("a", 5000);
@@ -92,10 +114,36 @@ static void test_a_failed_restart_goes_back_behind_all_that_waited_for_it(void *
     assert_int_equal(json_count_at(memo_trial(memo), "at_ms"), 5000);
     enter(VERSION_RESTARTING);
     assert_int_equal(state_of(1), VERSION_SUPERSEDED);
+}
+
+static void test_a_version_that_fails_at_once_is_given_up_whole(void **state)
+{
+    (void)state;
+    declare("{\"parameters\": {\"huge_pages\": \"on\", \"jit\": \"off\"}}", "huge_pages");
+    enter(VERSION_RESTARTING);
     enter(VERSION_ROLLING_BACK);
+    assert_true(json_is_true(json_object_get(memo_trial(memo), "restarts")));
+    expect_declared("{}");
+    assert_int_equal(settings_version(memo), 2);
+}
+
+static void test_a_later_start_that_fails_gives_up_only_what_waited_for_it(void **state)
+{
+    (void)state;
+    declare("{\"nodes\": {\"db2\": {\"parameters\": {\"huge_pages\": \"off\"}}}}", "huge_pages");
+    enter(VERSION_APPLIED);
+    declare("{\"parameters\": {\"huge_pages\": \"on\", \"jit\": \"off\"}}", "huge_pages");
+    enter(VERSION_RESTART_PENDING);
+    declare(
+        "{\"parameters\": {\"huge_pages\": \"on\", \"jit\": \"off\"}, \"hba\": [\"host all former all reject\"]}",
+        NULL);
+    enter(VERSION_RESTART_PENDING);
+    enter(VERSION_ROLLING_BACK);
+    assert_true(json_is_false(json_object_get(memo_trial(memo), "restarts"))); /* Nobody asked for one. */
     enter(VERSION_ROLLED_BACK);
-    assert_int_equal(json_object_size(settings_declaration(memo)), 0);
-    assert_int_equal(settings_version(memo), 3);
+    expect_declared("{\"parameters\": {\"jit\": \"off\"}, \"hba\": [\"host all former all reject\"],"
+                    " \"nodes\": {\"db2\": {\"parameters\": {\"huge_pages\": \"off\"}}}}");
+    assert_int_equal(settings_version(memo), 4);
 }
 
 static void test_the_history_is_bounded(void **state)
@@ -117,7 +165,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_a_failed_version_is_no_longer_declared, tear_down),
         cmocka_unit_test_teardown(test_a_pending_version_survives_the_failure_of_the_next, tear_down),
-        cmocka_unit_test_teardown(test_a_failed_restart_goes_back_behind_all_that_waited_for_it, tear_down),
+        cmocka_unit_test_teardown(test_another_change_keeps_the_time_of_the_restart, tear_down),
+        cmocka_unit_test_teardown(test_a_version_that_fails_at_once_is_given_up_whole, tear_down),
+        cmocka_unit_test_teardown(test_a_later_start_that_fails_gives_up_only_what_waited_for_it, tear_down),
         cmocka_unit_test_teardown(test_the_history_is_bounded, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
