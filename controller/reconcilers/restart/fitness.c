@@ -1,6 +1,7 @@
 #include "controller/reconcilers/restart/fitness.h"
 
 #include "cluster/reasons.h"
+#include "controller/core/status.h"
 #include "controller/diagnosis/phase.h"
 
 static bool object(struct kept_problem *ret_why, struct problem problem)
@@ -77,7 +78,11 @@ bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem
 static bool may_acknowledge(const struct core *core, uint32_t node)
 {
     const struct node *it = &core->record.nodes[node];
-    return node != core->record.primary && it->spec.sync && !it->drained && status_of(core, node).streaming;
+    const struct node_status status = status_of(core, node);
+    /* One that has left the synchronous set for its impairment does not return by itself. */
+    const bool is_impaired = core->fitness[node].is_impaired || core_lacks_data(core, node);
+    return node != core->record.primary && it->spec.sync && !it->drained && status.streaming &&
+           (status.synchronous || !is_impaired);
 }
 
 bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_problem *ret_why)
