@@ -128,7 +128,7 @@ def test_a_failed_boot_keeps_what_was_in_effect_and_restarts_no_other_server(sit
     assert rule in declared and "shared_buffers" not in declared and site.show("work_mem") == 3 * ["11MB"]
     for machine in site.machines:
         assert rule in machine.path(f"{machine.etc}/pg_hba.conf").read_text()
-        assert machine.value("SELECT to_json(setting) FROM pg_file_settings WHERE name = 'shared_buffers'"
+        assert machine.value("SELECT setting FROM pg_file_settings WHERE name = 'shared_buffers'"
                              " ORDER BY seqno DESC LIMIT 1") == "24MB"
     site.machines[0].run("pgregent restart --pending --yes")
 
@@ -162,6 +162,26 @@ def test_a_rule_by_hand_that_rejects_everyone_stops_a_restart(site):
         finally:
             for machine, path in files.items():
                 path.write_text(texts[machine])
+
+
+@pytest.mark.on_request
+def test_a_standby_that_cannot_replay_after_a_failover_is_restarted(site):
+    primary = site.wait_healthy()
+    raised, other = site.others(primary)
+    limit = site.show("max_connections")[0] + 30
+    site.config(f"set max_connections={limit}")
+    with site.rebooting(raised):
+        pass
+    site.wait_healthy(can_fail_over=True)
+    client = site.client()
+    other.run(f"pgregent node drain {other.name} --wait")
+    with site.without_power(primary):
+        client.wait_write(raised.address)
+        other.run(f"pgregent node drain {other.name} --undo")
+        wait_for(lambda: other.value("SELECT pg_is_wal_replay_paused()::int"), "replay has stopped", every=0.5)
+    wait_for(lambda: other.value("SHOW max_connections") == limit, "it has restarted", timeout=120, every=1)
+    client.stop()
+    wait_for(lambda: site.wait_outcome()["state"] == "applied", "nothing is pending", every=0.5)
 
 
 @pytest.mark.on_request

@@ -189,12 +189,15 @@ static struct settings_move spread(const struct settings_world *world)
 
 static struct settings_move conclude(const struct settings_world *world)
 {
-    const uint32_t holding = find(world, will_release);
+    const uint32_t holding = find(world, will_release), low = find(world, is_too_low);
     if (!world->is_surveyed) {
         return just(MOVE_SURVEY, NO_NODE);
     }
     if (holding != NO_NODE) {
         return wait_for(holding, "has not replayed the primary's lower limits");
+    }
+    if (low != NO_NODE && (world->state == VERSION_RESTART_PENDING || world->state == VERSION_SCHEDULED)) {
+        return just(MOVE_RESTART, low); /* A node that had started with the version was promoted. */
     }
     if (find(world, needs_restart) == NO_NODE) {
         return enter(world, VERSION_APPLIED);

@@ -159,11 +159,18 @@ static void prove(const struct turn *turn, const struct settings_world *world,
     configure(turn, move, run_prove_settings, "confirm", "has to admit logins with");
 }
 
+/* Only for a standby that cannot replay otherwise. */
+static bool restarts_unasked(const struct turn *turn)
+{
+    return turn->trial == NULL || memo_state(turn->trial) == VERSION_RESTART_PENDING ||
+           memo_state(turn->trial) == VERSION_SCHEDULED;
+}
+
 static void request_restart(const struct turn *turn, const struct settings_move *move)
 {
     struct request *request =
         job_new_request(turn->core, REQUEST_RESTART,
-                        turn->trial == NULL ? OWN_INITIATIVE : json_text_at(turn->trial, "operator"));
+                        restarts_unasked(turn) ? OWN_INITIATIVE : json_text_at(turn->trial, "operator"));
     request->pending_only = true;
     request->cancels = move->kind == MOVE_CANCEL_RESTART;
     (void)snprintf(request->node, sizeof request->node, "%s",
@@ -316,7 +323,7 @@ static void end_restart_request(const struct turn *turn, const struct settings_m
     } else {
         note_wait(turn, EXPLAIN(job));
     }
-    if (turn->trial == NULL && move->node != NO_NODE) {
+    if (restarts_unasked(turn) && move->node != NO_NODE) {
         struct node_notes *notes = &turn->state->nodes[move->node];
         notes->restarted_version = job->code == ERR_OK ? memo_version(notes->said) : 0;
         rest(turn, notes, SLOW_RETRY_MS);
