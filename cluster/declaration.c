@@ -63,6 +63,11 @@ static const struct reserved {
     {"ssl", ON, "The controllers and the standbys could not log in over TLS.", NULL},
 };
 
+/* Its other values have spaces. */
+static const struct reserved serializable = {.allowed = "",
+                                             .why = "The standbys would refuse every query.",
+                                             .hint = "Set it for the roles that write, with ALTER ROLE."};
+
 /* @words are separated by single spaces. */
 static bool is_among(const char *words, const char *word, size_t length)
 {
@@ -216,6 +221,9 @@ int declaration_check_parameter(const char *name, const char *value, bool is_for
              (!is_among(rule->allowed, value, strlen(value)) && !declaration_is_secret(name, value)))) {
             return refuse_reserved(rule, name, value, err);
         }
+    }
+    if (strcmp(name, "default_transaction_isolation") == 0 && strcasecmp(value, "serializable") == 0) {
+        return refuse_reserved(&serializable, name, value, err);
     }
     if (!is_for_node && is_among("listen_addresses cluster_name", name, strlen(name))) {
         return error_report(err, ERR_REFUSED,

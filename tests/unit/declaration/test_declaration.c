@@ -93,6 +93,7 @@ static void test_refusals_have_a_code_and_repeat_no_secret(void **state)
         {"parameters: {fsync: of}", "setting_reserved", "fsync"},
         {"parameters: {fsync: 0}", "setting_reserved", "fsync"},
         {"nodes: {db2: {parameters: {synchronous_commit: LOCAL}}}", "setting_reserved", "synchronous_commit"},
+        {"parameters: {default_transaction_isolation: Serializable}", "setting_reserved", "Serializable"},
         {"parameters: {listen_addresses: '*'}", "setting_reserved", "all nodes"},
         {"parameters: {app.jwt_secret: hush}", "setting_secret", "app.jwt_secret"},
         {"parameters: {citus.node_conninfo: 'PASSWORD = hush'}", "setting_secret", "citus.node_conninfo"},
