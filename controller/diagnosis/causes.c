@@ -77,7 +77,9 @@ static const struct cause_rule {
     {CODES(REASON_RESTART_RUNNING), LINK_ANY, CODES(REASON_NO_SPARE_STANDBY, REASON_LEADER_WAITING)},
     {CODES(REASON_LOGIN_REFUSED), LINK_ANY, CODES(REASON_LEADER_WAITING)},
     /* Declared settings */
-    {CODES("settings_await_restart", "settings_changing"), LINK_ANY, CODES("restart_pending")},
+    {CODES("settings_await_restart", "settings_changing"), LINK_ANY,
+     CODES("restart_pending", "limit_too_low", "limit_too_high")},
+    {CODES("restart_failed"), LINK_ANY, CODES("restart_pending")},
 };
 
 /* Within a level, these come first, in this order. */
