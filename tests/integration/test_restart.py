@@ -212,6 +212,7 @@ def test_stops_at_a_standby_that_does_not_start(site):
     assert [server.postmaster for server in (pg1, pg3)] == before
     assert "the rolling restart stopped" in site.group.run("status").stdout
     if site.agents:
+        assert ".rejected" in said
         assert "pg2 has its last good files back" in said and "/absent" not in pg2.value("SHOW unix_socket_directories")
     else:
         assert "pg2 is down and did not start" in said

@@ -175,7 +175,11 @@ static bool has_kept_files(const struct turn *turn)
     }
     if (is_restored || configure_blames(settings, turn->rolling->guarded_version)) {
         json_t *reason = json_printable(json_text_at(is_restored ? edits : settings, "reason"));
-        fail(turn, "%s has its last good files back: %s", turn->step->node,
+        const char *kept =
+            is_restored ? json_string_value(json_array_get(json_object_get(edits, "kept"), 0)) : NULL;
+        const char *name = kept == NULL ? NULL : strrchr(kept, '/');
+        fail(turn, "%s has its last good files back%s: %s", turn->step->node,
+             name == NULL ? "" : PHRASE(", and your edit in %.40s", name + 1),
              reason == NULL ? "its PostgreSQL log has the cause" : json_string_value(reason));
         json_decref(reason);
         return false;

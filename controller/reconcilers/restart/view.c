@@ -153,7 +153,7 @@ static void report_restart(const struct core *core, const char *waits_for, struc
                        restart->n_done, restart->n_steps);
         (void)snprintf(
             hint, sizeof hint,
-            "Fix the cause, then run \"pgregent restart %s\" again. With --cancel it dismisses this warning.",
+            "Fix the cause on every node that has it, then run \"pgregent restart %s\" again. With --cancel it dismisses this warning.",
             core->cluster);
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
