@@ -53,10 +53,28 @@ static bool is_declared_as(const json_t *scope, const char *name, const struct p
     return is;
 }
 
+/* A value for the whole cluster would override that node's own. NULL: there is none. */
+static const char *find_node_apart(const struct cluster_snapshot *cluster, const char *name)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        if (cluster->nodes[i].is_read && drift_is_ignored(&cluster->nodes[i], name) &&
+            json_object_get(json_object_get(declared_for_node(cluster, i), "parameters"), name) == NULL) {
+            return cluster->record->nodes[i].spec.name;
+        }
+    }
+    return NULL;
+}
+
 static void declare(struct adoption *adoption, const char *name, const struct parameter *wanted)
 {
     struct error err = {0};
-    if (wanted->is_secret) {
+    const char *apart = find_node_apart(adoption->cluster, name);
+    if (apart != NULL) {
+        leave_out(
+            adoption, name, NULL,
+            PHRASE("%s keeps a value of its own. Declare that first, with \"pgregent config set --node %s\".",
+                   apart, apart));
+    } else if (wanted->is_secret) {
         leave_out(adoption, name, NULL,
                   "It may hold a secret. If it does not, declare it with \"pgregent config set\".");
     } else if (!is_utf8(wanted->configured)) {

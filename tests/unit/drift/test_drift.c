@@ -187,6 +187,19 @@ static void test_values_of_alter_system_and_those_that_wait_are_named(void **sta
                     "The files agree already, and wait for a restart.");
 }
 
+static void test_an_adoption_overrides_no_value_that_a_node_keeps(void **state)
+{
+    (void)state;
+    ROW(DB1, WORK_MEM, .setting = "65536", .file_value = "64MB");
+    ROW(DB3, .name = "pgregent.ignore_drift", .file_value = "work_mem");
+    cluster.nodes[DB3].is_read = true;
+    expect_adoption("{}", "name", "work_mem");
+    declare("{'nodes': {'db3': {'parameters': {'work_mem': '1MB'}}}}");
+    expect_adoption(
+        "{'nodes': {'db3': {'parameters': {'work_mem': '1MB'}}}, 'parameters': {'work_mem': '64MB'}}", "name",
+        "");
+}
+
 static void test_the_session_of_the_controllers_hides_nothing(void **state)
 {
     (void)state;
@@ -368,6 +381,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_value_has_one_spelling),
         TEST(test_values_of_alter_system_and_those_that_wait_are_named),
+        TEST(test_an_adoption_overrides_no_value_that_a_node_keeps),
         TEST(test_the_session_of_the_controllers_hides_nothing),
         TEST(test_what_is_a_nodes_own_is_no_drift),
         TEST(test_a_difference_can_be_accepted),
