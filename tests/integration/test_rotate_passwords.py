@@ -116,7 +116,7 @@ def test_a_rotation_survives_a_lost_host_a_killed_leader_and_failovers(lab):
     primary.sql("SET password_encryption = 'scram-sha-256'; ALTER ROLE pgregent PASSWORD 'by hand'")
     wait_for(lambda: "passfile_outdated" in codes(db2), "a warning", every=1)
     db3.run("systemctl stop pgbouncer")
-    db2.run("pgregent rotate passwords")
+    db1.run("pgregent rotate certificates && pgregent rotate passwords")
     db3.run("systemctl start pgbouncer")
     site.make_primary(db1)
     wait_for(lambda: "passfile_outdated" not in codes(db2), "no warning", every=1)

@@ -74,10 +74,10 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     struct word *word = &contact->word;
     const json_t *result = json_object_get(answer, "result");
     const char *refusal = json_text_at(json_object_get(answer, "problem"), "message");
-    (void)err; /* The agents' reconciler reports it. */
-    if (answer == NULL) {
+    (void)err;            /* The agents' reconciler reports it. */
+    if (answer == NULL) { /* A reload closes it too, so the last word stands until it is old. */
         contact->link = NULL;
-        hang_up(contact);
+        contact->is_asking = false;
         return;
     }
     contact->is_asking = false;
