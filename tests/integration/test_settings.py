@@ -185,6 +185,20 @@ def test_a_standby_that_cannot_replay_after_a_failover_is_restarted(site):
 
 
 @pytest.mark.on_request
+def test_a_limit_is_raised_while_a_drained_host_is_off(site):
+    primary = site.wait_healthy(can_fail_over=True)
+    away = site.others(primary)[0]
+    limit = primary.value("SHOW max_connections") + 10
+    with site.without_power(away):
+        primary.run(f"pgregent node drain {away.name}")
+        wait_for(lambda: "host_down" in primary.run("pgregent status --json"), "the host is missed", every=0.5)
+        primary.run(f"pgregent config set max_connections={limit} --restart")
+    primary.run(f"pgregent node drain {away.name} --undo")
+    wait_for(lambda: away.value("SHOW max_connections") == limit, "it has the limit", timeout=120, every=1)
+    site.wait_caught_up()
+
+
+@pytest.mark.on_request
 def test_a_change_meets_a_failover(site):
     """Transactions fail with the primary, as in any failover. None that was acknowledged is lost."""
     old = site.wait_healthy(can_fail_over=True)

@@ -7,6 +7,7 @@
 
 #include "base/json_stream.h"
 #include "base/log.h"
+#include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/fitness.h"
@@ -310,6 +311,28 @@ static void tick_waiting(const struct turn *turn)
 
 /* --- A standby. From LEAVING to STARTING the core keeps it out of the synchronous set and the read pools. */
 
+/* The controller on a host that is off never answers, and its pooler has no readers. */
+static bool has_lost_host(const struct core *core)
+{
+    const nodeset in_service = fitness_in_service(core);
+    bool has = false;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        has |= core->record.nodes[i].spec.name[0] != '\0' && (in_service & NODE_BIT(i)) == 0 &&
+               core_host_is_silent(core, i);
+    }
+    return has;
+}
+
+static bool are_readers_moved(const struct core *core, uint32_t node)
+{
+    const struct task *hooks = &core->hooks[HOOK_REPLICAS];
+    if (hooks->state != TASK_RUNNING && hooks->state != TASK_FAILED) {
+        return true;
+    }
+    return (hooks->key & NODE_BIT(node)) == 0 && hooks->failures > 0 && hooks->code == ERR_TIMEOUT &&
+           has_lost_host(core);
+}
+
 static void tick_leaving(const struct turn *turn)
 {
     const struct core *core = turn->core;
@@ -327,8 +350,7 @@ static void tick_leaving(const struct turn *turn)
         wait_for(turn, patience_ms, DESCRIBE(&why));
     } else if (status.synchronous && !is_needed) {
         wait_for(turn, patience_ms, "it is still in synchronous_standby_names");
-    } else if (status.readable || core->hooks[HOOK_REPLICAS].state == TASK_RUNNING ||
-               core->hooks[HOOK_REPLICAS].state == TASK_FAILED) {
+    } else if (status.readable || !are_readers_moved(core, turn->node)) {
         wait_for(turn, patience_ms, "the replicas hooks have not taken it out of the read pools");
     } else if (!turn->has_result) {
         turn->job->patience_ms = patience_ms;
