@@ -2,6 +2,8 @@
 
 #include <stddef.h>
 
+#define AWAITED "has an agent that has yet to report"
+
 typedef bool (*node_test)(const struct settings_world *world, const struct settings_node *node);
 
 static uint32_t find(const struct settings_world *world, node_test test)
@@ -165,7 +167,7 @@ static struct settings_move spread(const struct settings_world *world)
         return call(world, MOVE_PROVE, node, world->trial);
     }
     if ((node = find(world, is_awaited)) != NO_NODE) {
-        return wait_for(node, "has an agent that does not answer");
+        return wait_for(node, AWAITED);
     }
     if ((node = find(world, is_suspect)) != NO_NODE && !world->nodes[node].serves) {
         return wait_for(node, "has not worked since it tried the version");
@@ -275,7 +277,7 @@ static struct settings_move go_back(const struct settings_world *world)
         return take_back(world, node);
     }
     if (primary->is_awaited) {
-        return wait_for(world->primary, "has an agent that does not answer");
+        return wait_for(world->primary, AWAITED);
     }
     if (has_trial(world, primary)) {
         return take_back(world, world->primary);
@@ -299,7 +301,7 @@ static struct settings_move go_back(const struct settings_world *world)
         return move;
     }
     if ((node = find(world, is_awaited)) != NO_NODE) {
-        return wait_for(node, "has an agent that does not answer");
+        return wait_for(node, AWAITED);
     }
     if ((node = find(world, will_release)) != NO_NODE) {
         return wait_for(node, "has not replayed the primary's lower limits");
