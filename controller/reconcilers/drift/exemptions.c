@@ -130,7 +130,9 @@ static bool is_for_the_cluster(const struct record *record, const struct access_
 {
     char *const *fields = rule->fields.list;
     bool is = names_only_our_roles(&record->settings, fields[HBA_USERS]);
-    for (uint32_t i = 0; i < NODES_MAX && strcmp(fields[HBA_DATABASES], "replication") == 0; i++) {
+    const bool is_for_standbys =
+        strcmp(fields[HBA_DATABASES], "replication") == 0 && strcmp(fields[HBA_USERS], "all") == 0;
+    for (uint32_t i = 0; i < NODES_MAX && is_for_standbys; i++) {
         is |= is_address_of(fields[HBA_ADDRESS], record->nodes[i].spec.host) ||
               is_address_of(fields[HBA_ADDRESS], record->nodes[i].spec.replication_host);
     }

@@ -200,6 +200,13 @@ static void test_an_adoption_overrides_no_value_that_a_node_keeps(void **state)
         "");
 }
 
+static void test_the_rule_for_a_backup_job_on_a_node_is_compared(void **state)
+{
+    (void)state;
+    set_hba(DB1, "host replication barman 10.0.0.13/32 md5");
+    expect_drift("name", "pg_hba.conf");
+}
+
 static void test_the_session_of_the_controllers_hides_nothing(void **state)
 {
     (void)state;
@@ -382,6 +389,7 @@ int main(void)
         TEST(test_a_value_has_one_spelling),
         TEST(test_values_of_alter_system_and_those_that_wait_are_named),
         TEST(test_an_adoption_overrides_no_value_that_a_node_keeps),
+        TEST(test_the_rule_for_a_backup_job_on_a_node_is_compared),
         TEST(test_the_session_of_the_controllers_hides_nothing),
         TEST(test_what_is_a_nodes_own_is_no_drift),
         TEST(test_a_difference_can_be_accepted),
