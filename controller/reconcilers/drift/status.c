@@ -78,8 +78,8 @@ static void add_drift(const struct summary *it, const char *primary, const char 
                                it->rules.n == 0 ? "" : " Rules that differ: ",
                                JOIN(&it->rules, RULES_SHOWN, "\""), it->rules.n == 0 ? "" : "."),
                 .hint = PHRASE(
-                    "Run \"pgregent config diff %s\" to see the values, and \"pgregent config adopt %s\" "
-                    "to give all nodes the primary's.",
+                    "Run \"pgregent config diff %s\" to see the values. Declare the right ones with "
+                    "\"pgregent config set\", or the present primary's with \"pgregent config adopt %s\".",
                     cluster, cluster)));
 }
 
