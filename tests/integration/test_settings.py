@@ -157,6 +157,8 @@ def test_a_rule_by_hand_that_rejects_everyone_stops_a_restart(site):
         for machine, path in files.items():
             path.write_text(f"{REJECT_ALL}\n{texts[machine]}")
         try:
+            wait_for(lambda: "hba_refuses_controller" in site.machines[0].run("pgregent status --json"), "a warning",
+                     timeout=120, every=1)
             assert "rejects connection" in site.machines[0].run("pgregent restart main --yes", expect=1)
             assert sum(REJECT_ALL not in path.read_text() for path in files.values()) == 1
         finally:

@@ -65,6 +65,11 @@ static void measure(struct standby *standby, const struct seen *seen)
     }
 }
 
+static bool is_about_unloaded_rules(const struct finding *finding)
+{
+    return finding != NULL && strcmp(finding->code, "hba_refuses_controller") == 0;
+}
+
 static const char *find_failure(const struct reconciler_host *host, const struct core *core, uint32_t node,
                                 const struct observation *seen, char ret_text[TEXT_SIZE])
 {
@@ -76,6 +81,11 @@ static const char *find_failure(const struct reconciler_host *host, const struct
         return ret_text;
     }
     const struct finding *finding = host->find_problem(host->data, core, node, EFFECT_NO_FREEZE);
+    /* Changing the synchronous set reloads the primary, which would put the same edit in force there. */
+    if (is_about_unloaded_rules(finding) && is_about_unloaded_rules(host->find_problem(
+                                                host->data, core, core->record.primary, EFFECT_NO_LOGIN))) {
+        finding = NULL;
+    }
     const json_t *memo = host->memo(host->data, core->cluster, MEMO);
     const char *rehearsed = json_string_value(json_object_get(memo, core->record.nodes[node].spec.name));
     return finding != NULL ? finding->what : rehearsed;
