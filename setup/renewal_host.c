@@ -161,6 +161,12 @@ static int accept_pair(const char *directory, const char *pair, const char *key,
                                  "The host keeps its old certificates.");
 }
 
+/* PostgreSQL would refuse a key of its own that others can read, and go on with the old certificate. */
+static mode_t choose_mode(const char *name, const struct stat *old)
+{
+    return old->st_mode & (strcmp(name, "server.key") == 0 && old->st_uid != 0 ? 0600 : 0664);
+}
+
 /* Hard links keep whatever else is in the directory. Each new file has the owner and mode of the old one. */
 static int write_draft(const char *directory, const char *rotation, json_t *files, struct error *err)
 {
@@ -177,7 +183,7 @@ static int write_draft(const char *directory, const char *rotation, json_t *file
         if (rv == ERR_OK) {
             rv = stat(path, &old) != 0 ? path_error(err, "read", path)
                                        : file_put(text_printf("%s/%s", draft, name), json_string_value(text),
-                                                  old.st_uid, old.st_gid, old.st_mode & 0664, err);
+                                                  old.st_uid, old.st_gid, choose_mode(name, &old), err);
         }
     }
     return rv == ERR_OK ? save_state(draft, rotation, "loaded", json_false(), err) : rv;

@@ -75,6 +75,7 @@ def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
         idle = psycopg2.connect(f"{DSN} host={db1.address}")
     before = {machine: stored_keys(machine) for machine in site.machines}
     owners = list_owners(db2)
+    db2.run(f"chmod g+r {TLS}/server.key")  # PostgreSQL would not load a new key like that.
     shorten_certificates(db1, db2)
     wait_for(lambda: find_expiring(db1) == {"db1": "operator", "db2": "server-ca"}, "status warns", every=0.5)
     assert "does not have the CA" in db2.run("pgregent rotate certificates", expect=3)
