@@ -67,7 +67,7 @@ enum agent_code {
  *   edits    "guarded" after `guard`, until the start has succeeded; "restored" until the next `guard`. */
 #define AGENT_CONFIGURE        "configure"
 #define SETTINGS_NOT_PERMITTED "setting_not_permitted" /* By settings.allow in agent.yaml. */
-#define SETTINGS_REJECTED      "settings_rejected"     /* By the node's PostgreSQL, whose words the message has. */
+#define SETTINGS_REJECTED      "settings_rejected" /* By the node's PostgreSQL, whose words the message has. */
 #define SETTINGS_ROLLED_BACK   "settings_rolled_back"
 
 #endif
