@@ -59,7 +59,7 @@ class Site:
         """Why a switchover is refused; its dry run must give the same reason."""
         dry, real = (self.group.run("switchover", CLUSTER, *options, *more) for more in (["--dry-run"], []))
         assert (dry.returncode, real.returncode) == (3, 3), (dry, real)
-        assert dry.stderr == real.stderr
+        assert dry.stderr and real.stderr.endswith(dry.stderr)  # A warning of drift may come first.
         return real.stderr
 
 
