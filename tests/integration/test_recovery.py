@@ -59,9 +59,13 @@ def test_r2_release_that_breaks_off_is_taken_back():
         cluster.switch_over(cluster["pg2"])
         cluster.wait_whole()
         primary, leader = cluster.primary, cluster.lead("release.done:crash")
+        follower = next(member for member in cluster.group if member is not leader)
+        before = len(follower.log)
         cluster.group.cli("forget", "main", "--release", expect=4)
         assert leader.process.wait(10) == -signal.SIGKILL
         leader.start()
+        # Until the next election, a follower may not know that a release had begun, and call the cluster whole.
+        wait_for(lambda: "kind=proven" in follower.log[before:], "the next leader has proven a rule")
         cluster.judge()
         assert primary.value("SHOW synchronous_standby_names") == 'ANY 2 ("pg1_e2", "pg3_e2")'
         assert primary.value("SELECT count(*) FROM pg_replication_slots WHERE active") == 2
