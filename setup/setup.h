@@ -67,7 +67,7 @@ struct host {
     int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
     int pooler;          /* enum pooler_kind */
     int keeps_local_pools; /* PgBouncer's entries for this host's server do not follow the primary. */
-    json_t *former; /* The paths and unit from before a major upgrade, until nothing names them; or NULL. */
+    json_t *former;   /* The paths and unit from before a major upgrade, until nothing names them; or NULL. */
     json_t *imported; /* What to declare of Patroni's configuration (cluster/declaration.h); or NULL. */
 };
 
