@@ -12,6 +12,7 @@ const char *const hook_event_names[] = {HOOK_EVENT_MAP(X) NULL};
 const char *const promote_names[] = {"neutral", "prefer", "prefer-not", "never", NULL};
 const char *const method_names[] = {"any", "first", NULL};
 const char *const on_shortage_names[] = {"degrade", "block", NULL};
+const char *const commit_site_names[] = {"any", "other", NULL};
 const char *const failover_mode_names[] = {"automatic", "manual", NULL};
 const char *const slots_mode_names[] = {"auto", "off", NULL};
 const char *const write_probe_names[] = {"always", "on_demand", NULL};

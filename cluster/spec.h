@@ -19,6 +19,7 @@ enum {
 enum promote { PROMOTE_NEUTRAL, PROMOTE_PREFER, PROMOTE_PREFER_NOT, PROMOTE_NEVER };
 enum method { METHOD_ANY, METHOD_FIRST };
 enum on_shortage { ON_SHORTAGE_DEGRADE, ON_SHORTAGE_BLOCK };
+enum commit_site { COMMIT_SITE_ANY, COMMIT_SITE_OTHER };
 enum failover_mode { FAILOVER_AUTOMATIC, FAILOVER_MANUAL };
 enum slots_mode { SLOTS_AUTO, SLOTS_OFF };
 enum write_probe { WRITE_PROBE_ALWAYS, WRITE_PROBE_ON_DEMAND };
@@ -28,6 +29,7 @@ enum on_loss { ON_LOSS_REPAIR, ON_LOSS_HOLD };
 extern const char *const promote_names[];
 extern const char *const method_names[];
 extern const char *const on_shortage_names[];
+extern const char *const commit_site_names[];
 extern const char *const failover_mode_names[];
 extern const char *const slots_mode_names[];
 extern const char *const write_probe_names[];
@@ -109,6 +111,9 @@ struct settings {
     char ignored_slots[IGNORED_SLOTS_MAX][64]; /* Patterns; `*` matches any characters. */
     enum write_probe write_probe;
     enum on_loss on_loss;
+    enum commit_site commit_site;   /* durability.site: where the standbys are that commits wait for. */
+    char preferred_site[NAME_SIZE]; /* Empty: none. */
+    uint64_t return_after_ms;
 };
 
 static inline uint64_t settings_reads_max_lag_bytes(const struct settings *settings)
@@ -134,6 +139,11 @@ static inline uint64_t settings_slots_max_wal_bytes(const struct settings *setti
 static inline uint64_t settings_slots_idle_timeout_ms(const struct settings *settings)
 {
     return settings->slots_idle_timeout_ms != 0 ? settings->slots_idle_timeout_ms : UINT64_C(30) * 60 * 1000;
+}
+
+static inline uint64_t settings_return_after_ms(const struct settings *settings)
+{
+    return settings->return_after_ms != 0 ? settings->return_after_ms : UINT64_C(10) * 60 * 1000;
 }
 
 struct spec {

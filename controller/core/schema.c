@@ -83,6 +83,9 @@ static const struct field settings_fields[] = {
     FIELD_ARRAY(struct settings, ignored_slots, n_ignored_slots, TEXT, .since = 2),
     FIELD_ENUM(struct settings, write_probe, write_probe_names, .since = 2),
     FIELD_ENUM(struct settings, on_loss, on_loss_names, .since = 3),
+    FIELD_ENUM(struct settings, commit_site, commit_site_names, .since = 3),
+    FIELD_TEXT(struct settings, preferred_site, .since = 3),
+    FIELD_U64(struct settings, return_after_ms, .since = 3),
     FIELD_END,
 };
 const struct schema settings_schema = SCHEMA("settings", struct settings, settings_fields);

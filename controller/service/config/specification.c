@@ -181,6 +181,17 @@ static int check_upstream(const struct spec *spec, const struct node_spec *node,
     return ERR_OK;
 }
 
+/* A node without a site could be neither counted as remote nor ruled out. */
+static int check_site(const struct spec *spec, const struct node_spec *node, const char *file,
+                      struct error *err)
+{
+    if (spec->settings.commit_site == COMMIT_SITE_ANY || node->site[0] != '\0' ||
+        (!node->sync && node->promote == PROMOTE_NEVER)) {
+        return ERR_OK;
+    }
+    return error_set(err, ERR_INVALID, "%s: durability.site is other, so %s needs a site", file, node->name);
+}
+
 static int check_slots(const void *object, struct error *err)
 {
     enum { SEGMENT_BYTES = 16 << 20 };
@@ -246,6 +257,7 @@ static const struct key durability_keys[] = {
     KEY("acks", struct spec, settings.acks, NUMBER, "1", .most = NODES_MAX - 1),
     KEY("on_shortage", struct spec, settings.on_shortage, WORD, "degrade", .words = on_shortage_names),
     KEY("degrade_after", struct spec, settings.degrade_after_ms, DURATION, "30s"),
+    KEY_IMPLIED("site", struct spec, settings.commit_site, WORD, "any", .words = commit_site_names),
     KEYS_END,
 };
 static const struct key detection_keys[] = {
@@ -275,6 +287,9 @@ static const struct key switchover_keys[] = {
         .most = HOUR_MS),
     KEY("pause_deadline", struct spec, settings.pause_deadline_ms, DURATION, "3s", .least = 100,
         .most = HOUR_MS),
+    KEY("preferred_site", struct spec, settings.preferred_site, NAME, ""),
+    KEY_IMPLIED("return_after", struct spec, settings.return_after_ms, DURATION, "10min", .least = SECOND_MS,
+                .most = YEAR_MS),
     KEYS_END,
 };
 static const struct key rejoin_keys[] = {
@@ -332,6 +347,7 @@ int spec_parse(const char *text, size_t length, const char *name, struct spec *r
     for (unsigned i = 0; rv == ERR_OK && i < ret_spec->n_nodes; i++) {
         const struct node_spec *node = &ret_spec->nodes[i];
         rv = node->replicate_from[0] == '\0' ? ERR_OK : check_upstream(ret_spec, node, name, err);
+        rv = rv == ERR_OK ? check_site(ret_spec, node, name, err) : rv;
     }
     return rv;
 }
