@@ -119,6 +119,9 @@ static void add_needs(struct need *need, const struct schema *schema, const void
 {
     for (const struct field *f = schema->fields; f->type != FIELD_TYPE_END; f++) {
         unsigned count = count_written(f, object);
+        if (count > f->growth.count_max) {
+            raise_need(need, f->growth.since, f->growth.name);
+        }
         for (unsigned i = 0; i < count; i++) {
             const void *value = at(object, f->offset + i * f->size);
             raise_need(need, f->since, f->name);

@@ -13,6 +13,8 @@
  *
  *     FIELD_TEXT(struct node_spec, replication_host, .since = 2),
  *     FIELD_ENUM(struct entry, kind, entry_names, FIELD_VALUES_SINCE([ENTRY_EXAMPLE] = 2)),
+ *
+ * Likewise an array with `.growth` needs that format only while it has more elements than fitted before.
  */
 #ifndef BASE_FIELDS_H
 #define BASE_FIELDS_H
@@ -54,6 +56,11 @@ struct field {
     const struct schema *schema;
     unsigned since;              /* The format that introduced the member; 0: format 1. */
     const uint8_t *values_since; /* FIELD_TYPE_ENUM: the same for each value; NULL: all are of format 1. */
+    struct {
+        unsigned since;     /* The format that enlarged the array; 0: none did. */
+        unsigned count_max; /* In the formats before. */
+        const char *name;   /* Of what does not fit those, for people. */
+    } growth;
 };
 
 #define FIELD_VALUES_MAX        64

@@ -11,7 +11,8 @@ enum {
     NAME_SIZE = 41, /* [a-z0-9_-]{1,40}: with "_e<epoch>" it stays below the 63 bytes of application_name. */
     HOST_SIZE = 128,
     PATH_SIZE_MAX = 192,
-    FRONTENDS_MAX = 4,
+    FRONTENDS_MAX = 16,
+    FRONTENDS_MAX_FORMAT_2 = 4,
     IGNORED_SLOTS_MAX = 8,
     TEXT_SIZE = 256,
 };

@@ -24,7 +24,9 @@ enum {
     TIMELINES_MAX = 32,
     FIRST_RULES_MAX = TIMELINES_MAX + 1,
     HISTORY_MAX = 16,
-    LEDGER_MAX = 48,
+    LEDGER_MAX =
+        6 * FRONTENDS_MAX, /* A switchover checks each frontend twice, and runs its hook four times. */
+    LEDGER_MAX_FORMAT_2 = 48,
     NOTICES_MAX = 64,
     WITNESS_TEXT_SIZE = 96,
     HOOKS_MAX = 16, /* Configured on one controller. */

@@ -162,8 +162,15 @@ bool apply_to_node(struct record *record, const struct entry *entry)
     return true;
 }
 
+/* Controllers of format 2 must drop the same results. Only a later format has more frontends. */
+static unsigned ledger_room(const struct record *record)
+{
+    return record->settings.n_frontends > FRONTENDS_MAX_FORMAT_2 ? LEDGER_MAX : LEDGER_MAX_FORMAT_2;
+}
+
 bool apply_hooks(struct record *record, const struct entry *entry)
 {
+    const unsigned room = ledger_room(record);
     for (unsigned i = 0; i < entry->n_hooks; i++) {
         const struct hook_result *result = &entry->hooks[i];
         unsigned at = 0;
@@ -173,9 +180,10 @@ bool apply_hooks(struct record *record, const struct entry *entry)
                 strcmp(record->ledger[at].node, result->node) != 0)) {
             at++;
         }
-        if (at == LEDGER_MAX) { /* Full: the oldest goes. */
-            at--;
-            (void)memmove(record->ledger, record->ledger + 1, at * sizeof record->ledger[0]);
+        if (at == record->n_ledger && at >= room) { /* Full: the oldest go. */
+            at = room - 1;
+            (void)memmove(record->ledger, record->ledger + (record->n_ledger - at),
+                          at * sizeof record->ledger[0]);
             record->n_ledger = at;
         }
         uint32_t attempts = at == record->n_ledger ? 0 : record->ledger[at].attempts;

@@ -337,6 +337,25 @@ static void test_the_ledger_has_one_line_for_each_hook_event_epoch_and_node(void
     assert_string_equal(record.ledger[1].node, "pg3");
 }
 
+static void test_the_ledger_is_larger_only_with_more_than_four_frontends(void **state)
+{
+    (void)state;
+    record.settings.n_frontends = 5;
+    for (uint32_t epoch = 1; epoch <= LEDGER_MAX + 1; epoch++) {
+        note("hook", HOOK_SWITCH, epoch, "");
+    }
+    assert_int_equal(record.n_ledger, LEDGER_MAX);
+    assert_int_equal(record.ledger[0].epoch, 2);
+
+    record.settings.n_frontends = 4;
+    note("hook", HOOK_SWITCH, LEDGER_MAX + 1, "");
+    assert_int_equal(record.ledger[LEDGER_MAX - 1].attempts, 2);
+    note("hook", HOOK_SWITCH, LEDGER_MAX + 2, "");
+    assert_int_equal(record.n_ledger, 48);
+    assert_int_equal(record.ledger[0].epoch, LEDGER_MAX + 2 - 47);
+    assert_int_equal(record.ledger[47].epoch, LEDGER_MAX + 2);
+}
+
 static void test_the_oldest_make_room_after_many_failovers(void **state)
 {
     enum { FAILOVERS = 2 * TIMELINES_MAX + 1 };
@@ -360,8 +379,8 @@ static void test_the_oldest_make_room_after_many_failovers(void **state)
     assert_int_equal(record.history[0].id, FAILOVERS - HISTORY_MAX + 1);
     assert_int_equal(record.n_timelines, TIMELINES_MAX);
     assert_int_equal(record.timelines[TIMELINES_MAX - 1].number, FAILOVERS + 1);
-    assert_int_equal(record.n_ledger, LEDGER_MAX);
-    assert_int_equal(record.ledger[LEDGER_MAX - 1].epoch, record.epoch);
+    assert_int_equal(record.n_ledger, LEDGER_MAX_FORMAT_2);
+    assert_int_equal(record.ledger[LEDGER_MAX_FORMAT_2 - 1].epoch, record.epoch);
     assert_int_equal(record.n_notices, NOTICES_MAX);
     assert_string_equal(record.notices[NOTICES_MAX - 1].text, "failover finished: pg2 is the primary");
 }
@@ -388,6 +407,7 @@ int main(void)
         TEST(test_r14_what_is_followed_up_of_one_primary_counts_as_one_rule),
         TEST(test_r14_a_price_ends_with_its_epoch_and_max_lag_does_not),
         TEST(test_the_ledger_has_one_line_for_each_hook_event_epoch_and_node),
+        TEST(test_the_ledger_is_larger_only_with_more_than_four_frontends),
         TEST(test_the_oldest_make_room_after_many_failovers),
         TEST(test_r2_candidates_that_are_chosen_in_vain_leave_one_rule_each),
     };

@@ -162,7 +162,7 @@ static int read_entry(const struct clusters *clusters, const json_t *json, struc
 
 void machine_apply(struct clusters *clusters, uint64_t index, const void *bytes, size_t length)
 {
-    static struct entry entry; /* 20 KiB; one loop, and nothing below applies another. */
+    static struct entry entry; /* Large; one loop, and nothing below applies another. */
     struct error err;
     json_t *json = json_loadb(bytes, length, JSON_REJECT_DUPLICATES, NULL);
     int rv;

@@ -47,7 +47,8 @@ static void describe_field(FILE *out, const struct field *field, unsigned format
     static const char *const types[] = {"", "bool", "u32", "u64", "i64", "lsn", "text", "enum", "struct"};
     (void)fprintf(out, "%s", field->name);
     if (field->count_max > 0) {
-        (void)fprintf(out, "[%u]", field->count_max);
+        assert_true(field->growth.since <= FORMAT_NEWEST);
+        (void)fprintf(out, "[%u]", field->growth.since > format ? field->growth.count_max : field->count_max);
     }
     (void)fprintf(out, " %s", types[field->type]);
     if (field->type == FIELD_TYPE_TEXT) {
@@ -140,12 +141,25 @@ static void test_an_object_needs_the_format_of_what_it_uses(void **state)
     assert_string_equal(name, "blue");
 }
 
+static void test_more_than_four_frontends_need_format_3(void **state)
+{
+    (void)state;
+    static struct entry entry = {.kind = ENTRY_SPEC};
+    const char *name = NULL;
+    entry.spec.settings.n_frontends = 4;
+    assert_int_equal(fields_format(&entry_schema, &entry, NULL), 1);
+    entry.spec.settings.n_frontends = 5;
+    assert_int_equal(fields_format(&entry_schema, &entry, &name), 3);
+    assert_string_equal(name, "more than 4 frontends");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_format_1_is_as_released),
         cmocka_unit_test(test_format_2_is_as_released),
         cmocka_unit_test(test_an_object_needs_the_format_of_what_it_uses),
+        cmocka_unit_test(test_more_than_four_frontends_need_format_3),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
