@@ -81,6 +81,25 @@ def test_switch_spoils_one_way_only():
             assert at_b.recv(4) == b"slow" and time.monotonic() - begin >= 0.2
 
 
+def test_sites_are_distant_subnets_that_are_cut_off_as_a_whole():
+    with Lab(wires=Switch) as lab:
+        east = lab.add_site("east", "a", "b")
+        lab.add_site("west", "c")
+        a, b, c, outsider = (lab.host(name, f"10.0.0.{number}") for number, name in enumerate("abcd", 1))
+        assert " 10.2.0.3/16 " in c.run(["ip", "address", "show", "eth0"]).stdout
+        lab.wires.spoil(pairs_of(a, c))  # The end of a fault does not bring them closer.
+        with bound(a) as at_a, bound(c) as at_c:
+            begin = time.monotonic()
+            at_a.sendto(b"ping", at_c.getsockname())
+            at_c.sendto(*at_c.recvfrom(4))
+            assert at_a.recv(4) == b"ping" and time.monotonic() - begin >= 0.02
+        with east.cut_off():
+            assert set(lab.wires.cuts()) == set(pairs_of([a, b], c))
+        with east.isolated():
+            assert set(lab.wires.cuts()) == set(pairs_of([a, b], [c, outsider]))
+        assert not lab.wires.cuts()
+
+
 def bound(host):
     """A socket for datagrams, with a port that others can name."""
     with host.network():

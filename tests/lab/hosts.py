@@ -22,6 +22,7 @@ from lab import clocks, guard, loopback
 from lab.disks import Disk
 from lab.loopback import as_user, port  # noqa: F401
 from lab.names import Names
+from lab.sites import ROUND_TRIP_MS, Site
 from lab.waits import CommandFailed, NotYet, wait_for  # noqa: F401
 from lab.wires import Bridge, network
 
@@ -45,8 +46,8 @@ def process_ticks(pid):
 class Host:
     """One machine: a network of its own, a directory, and the processes that were started in that network."""
 
-    def __init__(self, lab, name, address):
-        self.lab, self.name, self.address = lab, name, address
+    def __init__(self, lab, name, address, site=None):
+        self.lab, self.name, self.address, self.site = lab, name, address, site
         self.directory = lab.directory / name
         self.directory.mkdir()
         self.namespace = self.directory if loopback.IS_USED else guard.NAMESPACES / f"{lab.name}.{name}"
@@ -201,6 +202,7 @@ class Lab:
         self.disks, self.clocks = disks, clocks
         self.names = Names() if names else None
         self.hosts = {}
+        self.sites = {}
         self.last_checks = []  # Called before it is closed, whatever the test was about.
         self._guard = subprocess.Popen(
             [sys.executable, guard.__file__, self.name, *(["--keep"] if keep_files else [])],
@@ -243,12 +245,24 @@ class Lab:
         self._guard.communicate("stay")
         return f"{sys.executable} {guard.__file__} {self.name} </dev/null"
 
+    def add_site(self, name, *host_names):
+        """The hosts of these names will be in it: sites.py."""
+        if loopback.IS_USED:
+            raise loopback.NeedsNamespaces("subnets")
+        if made := self.hosts.keys() & host_names:
+            raise ValueError(f"too late to move {', '.join(sorted(made))} to {name}")
+        site = self.sites[name] = Site(self, name, len(self.sites) + 1, host_names)
+        return site
+
     def host(self, name, address):
-        """@address within 10.0.0.0/8. On loopback the host gets another one."""
-        address = self.wires.address(address) if loopback.IS_USED else address
-        host = self.hosts[name] = Host(self, name, address)
+        """@address within 10.0.0.0/8. On loopback, or in a site, the host gets another one."""
+        site = next((site for site in self.sites.values() if name in site.host_names), None)
+        address = self.wires.address(address) if loopback.IS_USED else site.address(address) if site else address
+        host = self.hosts[name] = Host(self, name, address, site)
         (self.directory / "addresses" / address).write_text(name)
         self.wires.plug(host)
+        if site:
+            self.wires.lengthen(pairs_of(host, site.distant_hosts), ROUND_TRIP_MS / 2)
         if self.names:
             self.names.serve(host)
         return host

@@ -59,13 +59,17 @@ class Wires:
         _run(["ip", "netns", "add", self.namespace.name], why="this machine does not allow network namespaces")
 
     def plug(self, host):
-        """Gives it a network, with its address."""
+        """Gives it a network, with its address. In a site, its interface shows only that subnet."""
         _run(["ip", "netns", "add", host.namespace.name])
         self._connect(host)
-        _ip(host.namespace, "link set lo up", f"address add {host.address}/8 dev eth0", "link set eth0 up")
+        length, routes = (host.site.prefix_length, ["route add 10.0.0.0/8 dev eth0"]) if host.site else (8, [])
+        _ip(host.namespace, "link set lo up", f"address add {host.address}/{length} dev eth0", "link set eth0 up", *routes)
 
     def _connect(self, host):
         raise NotImplementedError
+
+    def lengthen(self, pairs, delay_ms):
+        """From now on their packets take so long, if these wires can delay any."""
 
     def reap(self):
         """After everything in the namespace was killed."""
@@ -110,6 +114,7 @@ class Switch(Wires):
     def __init__(self, lab, seed=0):
         super().__init__(lab)
         self._cuts = {}  # With the packets lost before.
+        self._delays_ms = {}  # By pair, on a good day.
         with network(self.namespace):
             self._process = subprocess.Popen([SWITCH, str(seed)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
                                              start_new_session=True)
@@ -137,10 +142,15 @@ class Switch(Wires):
         counts = self.counts()
         return {pair: counts.get(pair, (0, 0, 0))[1] - before for pair, before in self._cuts.items()}
 
+    def lengthen(self, pairs, delay_ms):
+        self._delays_ms.update(dict.fromkeys(pairs, delay_ms))
+        self.spoil(pairs)
+
     def spoil(self, pairs, delay_ms=0, jitter_ms=0, loss=0, duplicates=0, damage=0):
         """@loss, @duplicates and @damage are shares of 1. Without any, all is well again."""
         for pair in pairs:
-            self._command(f"spoil {' '.join(pair)} {round(1000 * delay_ms)} {round(1000 * jitter_ms)} "
+            delay_us = round(1000 * (self._delays_ms.get(pair, 0) + delay_ms))
+            self._command(f"spoil {' '.join(pair)} {delay_us} {round(1000 * jitter_ms)} "
                           f"{round(1e6 * loss)} {round(1e6 * duplicates)} {round(1e6 * damage)}")
 
     def hold(self, pairs):
