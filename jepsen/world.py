@@ -98,24 +98,6 @@ class World(Cluster):
             yield
             self.boot(*hosts)
 
-    def boot(self, *hosts):
-        """Everything starts that starts with a machine."""
-        for controller in self.group:
-            if controller.host in hosts and controller.process.poll() is not None:
-                controller.start()
-        for server in self.servers:
-            if server.host in hosts:
-                self.start_writer(server)
-                self.start_agent(server)
-                if server.data.exists() and not server.pids():  # Else another power cut has ended, or a hook was here.
-                    server.start(wait=False)
-
-    def start_agent(self, server):
-        """If it has one that has ended. Nobody waits for it: its disk may hang."""
-        agent = self.group.agents.get(server.name)
-        if agent and agent.process.poll() is not None:
-            agent.start(wait=False)
-
     def leader(self):
         """By the controllers' own logs, as asking them may take long; None where nobody leads."""
         terms = {controller: controller.term or 0 for controller in self.group if controller.process.poll() is None}

@@ -30,7 +30,7 @@ POLL = 0.1  # Seconds between two questions to the controllers: each is a proces
 class Cluster:
     """`servers` never change their places, whoever is the primary. @interval: seconds from write to write. Agents
     stop, start and repair the servers; with @ssh_node, that hook does. With @production, there are three servers of that
-    profile, and everybody verifies their certificates.
+    profile, and everybody verifies their certificates. If @lab has sites, a controller in one without a server is a witness.
     """
 
     def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, production=False, **settings):
@@ -47,6 +47,9 @@ class Cluster:
         for member in self.group if site else ():
             member.config["postgres"]["sslmode"] = "verify-full"
             member.environment["PGSSLROOTCERT"] = str(site.ca)
+        for member in self.group:
+            if member.host.site and all(server.host.site is not member.host.site for server in self.servers):
+                member.config["witness"] = True
         self.group.start()
         self.writers = []
         for server in self.servers:
@@ -70,6 +73,36 @@ class Cluster:
     def start_writer(self, server):
         """The client on its own host."""
         self.writers.insert(0, Writer(server.host, server.dsn("writer"), interval=0.2, patience=3600))
+
+    @contextlib.contextmanager
+    def without_site(self, site):
+        """Its hosts fall silent at once, and their programs die. In the end they boot."""
+        with site.isolated():
+            for host in site.hosts:
+                host.kill()
+            yield
+        self.boot(*site.hosts)
+
+    def boot(self, *hosts):
+        """Everything starts that starts with a machine."""
+        for controller in self.group:
+            if controller.host in hosts and controller.process.poll() is not None:
+                controller.start()
+        for frontend in self.frontends:
+            if frontend.host in hosts and frontend.process.poll() is not None:
+                frontend.start()
+        for server in self.servers:
+            if server.host in hosts:
+                self.start_writer(server)
+                self.start_agent(server)
+                if server.data.exists() and not server.pids():  # Else another power cut has ended, or a hook was here.
+                    server.start(wait=False)
+
+    def start_agent(self, server):
+        """If it has one that has ended. Nobody waits for it: its disk may hang."""
+        agent = self.group.agents.get(server.name)
+        if agent and agent.process.poll() is not None:
+            agent.start(wait=False)
 
     def __getitem__(self, name):
         return next(server for server in self.servers if server.name == name)

@@ -171,6 +171,7 @@ class Controllers:
         self.make_certificates()
         self.agents = {}  # By the server's name.
         self.agent_settings = {}  # For those that start later.
+        self.commits_in_other_site = False  # By what apply() was given last.
         self.uses_agents = bool(agents) and not isinstance(agents, dict)
         if agents:
             config.update(node_agents.CONTROLLER_KEYS if self.uses_agents else {"agents": agents})
@@ -185,7 +186,7 @@ class Controllers:
             "tls": {"ca": f"{self.tls}/ca.crt", "cert": f"{self.tls}/{member['name']}.crt",
                     "key": f"{self.tls}/{member['name']}.key"},
             "postgres": {"passfile": str(postgres.passfile(lab))}, "hooks": list(hooks), "log": {"level": "debug"},
-            **raft, **config,
+            **({"site": host.site.name} if host.site else {}), **raft, **config,
         }, keeps_journal) for host, member in zip(hosts, members)]
 
     def make_certificates(self, *options):
@@ -272,12 +273,18 @@ class Controllers:
 
     def is_whole(self, spares_impaired=False):
         """Nothing is being changed, every standby may acknowledge, and the primary may fail. @spares_impaired: a standby may be out
-        of the synchronous set for that, which outlasts its cause."""
+        of the synchronous set for that, which outlasts its cause. Under `durability.site: other`, those in the primary's site
+        have to be out of it."""
         status = self.status()
+        home = next((node["site"] for node in status["nodes"] if node["name"] == status["primary"]), None)
+
+        def has_its_part(standby):
+            if self.commits_in_other_site and standby["site"] == home:
+                return not standby["sync"]
+            return standby["sync"] or not status["rule"]["acks"] or (spares_impaired and standby["impaired"])
+
         return (status["phase"] == "steady" and status["failover_ready"]["ready"] and status["rule"]["in_force"] == 1 and
-                all(node["role"] == "primary" or (node["streaming"] and (node["sync"] or not status["rule"]["acks"] or
-                                                                         (spares_impaired and node["impaired"])))
-                    for node in status["nodes"]))
+                all(node["role"] == "primary" or (node["streaming"] and has_its_part(node)) for node in status["nodes"]))
 
     def leader(self):
         """The controller that the others follow, as soon as there is one."""
@@ -298,6 +305,8 @@ class Controllers:
         """Its entry in a specification."""
         entry = {"name": server.name, "host": server.name if self.lab.names else server.address,
                  "host_ops": {"data_dir": str(server.data), "bin_dir": str(postgres.programs())}}
+        if server.host.site:
+            entry["site"] = server.host.site.name
         if server.name in self.agents:
             entry["host_ops"].update(node_agents.HOST_OPS)
         if loopback.IS_USED:
@@ -315,6 +324,7 @@ class Controllers:
 
     def apply(self, *servers, **settings):
         """Hand the servers over, and wait until their cluster could fail over."""
+        self.commits_in_other_site = settings.get("durability", {}).get("site") == "other"
         path = self.operator.directory / "main.yaml"
         path.write_text(yaml.safe_dump(self.specification(*servers, **settings), sort_keys=False))
         # Refused: a server that was just started may not stream yet, and a recovery may still be open.
