@@ -34,6 +34,8 @@ PASSWORD = "correct-horse"
 DSN = re.search(r"^```\n(.*)$", PAGE, re.MULTILINE)[1] + f" password={PASSWORD}"
 TOKEN = re.compile(r"^    (\S+:7434/\d+/[0-9a-f]{32})$", re.MULTILINE)
 NEWEST = "18"
+QUICK_START = {"db1": "", "db2": "", "db3": ""}
+OPTIONAL_UNITS = {"pgbouncer": "/etc/pgbouncer/pgregent/databases.ini", "pgregentd": "/etc/pgregent/pgregent.yaml"}
 # Rows of an ordinary width: the table needs a new page about twice a second, so a client notices a full disk.
 LEDGER = "CREATE TABLE ledger (id bigint PRIMARY KEY, filler text DEFAULT repeat('x', 300))"
 
@@ -57,13 +59,28 @@ def commands():
             for line in block.splitlines()]
 
 
-def follow(machines):
-    """Types only what the commands ask for. @machines: by name. Returns the last output."""
+def commands_for(hosts):
+    """As commands(), for other @hosts: by name, the options of `init` or `join`. The first does what db1 does, and each
+    other what db2 does."""
+    first, *others = hosts
+    steps = [(name, command) for host, command in commands() for name in {"db1": [first], "db2": others}.get(host, ())]
+
+    def adapt(name, command):
+        if command.startswith("apt ") and "--witness" in hosts[name]:
+            return command.replace(" postgresql pgbouncer", "")
+        return f"{command} {hosts[name]}".strip() if command in ("pgregent init", "pgregent join") else command
+
+    return [(name, adapt(name, command)) for name, command in steps]
+
+
+def follow(machines, steps=None):
+    """Types only what the commands ask for. @machines: by name. @steps: instead of commands(). Returns the last output."""
     token = output = None
-    installs = [(host, command) for host, command in commands() if command.startswith("apt ")]
+    steps = steps or commands()
+    installs = [(host, command) for host, command in steps if command.startswith("apt ")]
     with concurrent.futures.ThreadPoolExecutor() as pool:  # The hosts do not know of each other yet.
         list(pool.map(lambda step: machines[step[0]].run(step[1], "y\n"), installs))
-    for host, command in (step for step in commands() if step not in installs):
+    for host, command in (step for step in steps if step not in installs):
         typed = (f"{PASSWORD}\n" * 2 if "--pwprompt" in command else f"{token}\ny\n" if " join" in command else "y\n")
         output = machines[host].run(command, typed)
         token = TOKEN.search(output)[1] if " init" in command else token
@@ -86,29 +103,53 @@ def ask(host, dsn, query):
 class Installation:
     """Healthy when it is made, with db1 as the primary. @release: one of packages.RELEASES instead of the code under
     test; Machine.upgrade_pgregent() leads on from there. @version: of PostgreSQL, instead of choose_version().
-    @options are those of Machine."""
+    @hosts: as for commands_for(); those in a site of @lab also get `--site`. @options are those of Machine.
 
-    def __init__(self, lab, release=None, version=None, **options):
+    `machines` have a server, and `witnesses` have none."""
+
+    def __init__(self, lab, release=None, version=None, hosts=None, **options):
         self.lab, self.version = lab, version or choose_version()
         package = packages.released(release) if release else packages.built()
-        self.machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}", self.version, package, **options)
-                         for number in (1, 2, 3)]
+        hosts = dict(hosts or QUICK_START)
+        self.machines, self.witnesses = [], []
+        for number, name in enumerate(hosts, 1):
+            is_witness = "--witness" in hosts[name]
+            machine = Machine(lab, name, f"10.0.0.{10 + number}", self.version, package, has_database=not is_witness,
+                              **options)
+            (self.witnesses if is_witness else self.machines).append(machine)
+            if machine.host.site:
+                hosts[name] += f" --site {machine.host.site.name}"
         self.application = lab.host("client", "10.0.3.1")
         self._writers = []
-        self.last_output = follow({machine.name: machine for machine in self.machines})
+        self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses},
+                                  commands_for(hosts))
+        self.dsn, self._left_out = DSN, {}  # By a machine's name, the units that `join` has not set up there.
+        if hosts != QUICK_START:
+            self._left_out = {machine.name: [unit for unit, path in OPTIONAL_UNITS.items()
+                                             if not machine.path(path).exists()] for machine in self.machines}
+            self.dsn += f" host={','.join(machine.address for machine in self.poolers)}"
         self.wait_healthy(can_fail_over=True)
-        ask(self.application, DSN, LEDGER)
+        ask(self.application, self.dsn, LEDGER)
+
+    @property
+    def poolers(self):
+        """The machines whose PgBouncer leads to the primary."""
+        return [machine for machine in self.machines if "pgbouncer" in self._units(machine)]
+
+    def _units(self, machine):
+        return [unit for unit in (machine.unit, "pgbouncer", "pgregentd", "pgregent-agent")
+                if unit not in self._left_out.get(machine.name, ())]
 
     def others(self, machine):
         return [other for other in self.machines if other is not machine]
 
-    def client(self, pooler=None, first=None, reads=False):
+    def client(self, pooler=None, first=None, reads=False, host=None):
         """A Client with the documented connection string, which has had its first acknowledgement. It can be pinned to
         the @pooler of one machine, or have the machine @first at the head of its list. With @reads it uses the read
-        pool."""
-        hosts = [pooler] if pooler else [first, *self.others(first)] if first else []
-        dsn = DSN + (f" host={','.join(machine.address for machine in hosts)}" if hosts else "")
-        client = Client(self.application, dsn + " dbname=app_ro" * reads, reads=reads)
+        pool. It runs on @host, or else in no site."""
+        hosts = [pooler] if pooler else [first, *(each for each in self.poolers if each is not first)] if first else []
+        dsn = self.dsn + (f" host={','.join(machine.address for machine in hosts)}" if hosts else "")
+        client = Client(host or self.application, dsn + " dbname=app_ro" * reads, reads=reads)
         if not reads:
             self._writers.append(client)
         client.wait_write()
@@ -122,10 +163,11 @@ class Installation:
             if can_fail_over and not status["failover_ready"]["ready"]:
                 raise NotYet(f"cannot fail over: {status['failover_ready']['reason']}")
             for machine in self.machines:
-                units = [machine.unit, "pgbouncer", "pgregentd", "pgregent-agent"]
+                units = self._units(machine)
                 states = machine.run(f"systemctl is-active {' '.join(units)}", expect=None).split()
                 if set(states) != {"active"}:
                     raise NotYet(f"{machine.name}: {dict(zip(units, states))}")
+            for machine in self.poolers:
                 server = ask(self.application, f"{DSN} host={machine.address}", "SELECT host(inet_server_addr())")
                 if server != primary.address:
                     raise NotYet(f"the pooler of {machine.name} leads to {server}, not to {primary.name}")
@@ -152,7 +194,7 @@ class Installation:
                      f"{standby.name} has caught up", every=0.2)
 
     def verdict(self):
-        """Stops the clients, and compares what they were promised with what all three servers hold."""
+        """Stops the clients, and compares what they were promised with what all servers hold."""
         ledger = [operation for client in self._writers for operation in client.stop()]
         self.wait_caught_up()
         return check(ledger, *self.machines)
@@ -195,6 +237,17 @@ class Installation:
         self._boot(machine)
 
     @contextlib.contextmanager
+    def without_site(self, site):
+        """All its machines lose their power at once. Its other hosts are only isolated."""
+        lost = [machine for machine in self.machines + self.witnesses if machine.host.site is site]
+        with site.isolated():
+            for machine in lost:
+                machine.power_off()
+            yield
+        for machine in lost:
+            self._boot(machine)
+
+    @contextlib.contextmanager
     def rebooting(self, machine):
         """It has shut down cleanly, and is silent until the end."""
         machine.shut_down()
@@ -207,8 +260,8 @@ class Installation:
 
     @contextlib.contextmanager
     def cut_off(self, machine):
-        """From the other two. Clients still reach it."""
-        others = [other.host for other in self.others(machine)]
+        """From the other machines. Clients still reach it."""
+        others = [other.host for other in self.machines + self.witnesses if other is not machine]
         self.lab.cut(machine.host, others)
         yield
         self.lab.heal(machine.host, others)

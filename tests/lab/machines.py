@@ -67,13 +67,19 @@ echo '127.0.0.1 localhost {name}' >/etc/hosts
 mkdir -p /etc/systemd/system/{{sockets,multi-user}}.target.wants /etc/systemd/system.conf.d
 ln -s /lib/systemd/system/{{dbus,systemd-journald,systemd-journald-dev-log}}.socket \
     /etc/systemd/system/sockets.target.wants
-ln -s /lib/systemd/system/{{postgresql,pgbouncer}}.service /etc/systemd/system/multi-user.target.wants
 ln -sf /lib/systemd/system/multi-user.target /etc/systemd/system/default.target
 printf '[Unit]\\nDefaultDependencies=no\\nRequires=shutdown.target\\nAfter=shutdown.target\\n' \
     >/etc/systemd/system/lab-down.target
 # LeakSanitizer needs ptrace, which the units forbid.
 printf '[Manager]\\nDefaultEnvironment=ASAN_OPTIONS=detect_leaks=0\\n' >/etc/systemd/system.conf.d/lab.conf
+"""
+WITH_DATABASE = """
+ln -s /lib/systemd/system/{{postgresql,pgbouncer}}.service /etc/systemd/system/multi-user.target.wants
 pg_createcluster {version} main --port 5432 -- --no-sync
+"""
+WITHOUT_DATABASE = """
+rm -rf /usr/lib/postgresql/*/bin/{{postgres,initdb,pg_ctl}} /usr/sbin/pgbouncer /etc/pgbouncer
+rm -f /lib/systemd/system/{{postgresql,postgresql@,pgbouncer}}.service
 """
 
 # dpkg learns that a mounted release is installed, so that it takes the package for an upgrade.
@@ -103,15 +109,18 @@ def release_mounts(place, version):
 
 class Machine:
     """@version of PostgreSQL: by default the lab's. @package: another one than that of the code under test.
-    @next_version: a later PostgreSQL whose programs it has too. @shared: directories of this machine, by its paths."""
+    @next_version: a later PostgreSQL whose programs it has too. @shared: directories of this machine, by its paths.
+    Without @has_database it lacks the PostgreSQL server and PgBouncer, as a witness does."""
 
-    def __init__(self, lab, name, address, version=None, package=None, *, next_version=None, shared=None):
+    def __init__(self, lab, name, address, version=None, package=None, *, next_version=None, shared=None,
+                 has_database=True):
         self.host = lab.host(name, address)
-        self.name, self.address = name, address
+        self.name, self.address = name, self.host.address
         version = version or postgres.version()
         self.use(version)
         self._place = self.host.directory / "machine"
-        self._mounts = [release_mounts(self._place, each) for each in (version, next_version) if each]
+        self._mounts = [release_mounts(self._place, each) for each in (version, next_version)
+                        if each and has_database]
         self._mounts += [f"mkdir -p .{path}; mount --bind {source} .{path}" for path, source in (shared or {}).items()]
         self._init = None
         self._boots = 0
@@ -120,8 +129,9 @@ class Machine:
         for directory in ("upper", "upper/root", "work", "root"):
             (self._place / directory).mkdir()
         shutil.copy(package or packages.built(), self._place / "upper/root")
+        first_boot = FIRST_BOOT + (WITH_DATABASE if has_database else WITHOUT_DATABASE)
         (self._place / "upper/first-boot").write_text(
-            FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name, version=version))
+            first_boot.format(identity=uuid.uuid4().hex, name=name, version=version))
         self.power_on()
 
     def use(self, version):
