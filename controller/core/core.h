@@ -113,6 +113,7 @@ struct request {
     struct spec spec;
     bool pending_only;
     bool cancels;
+    bool is_unattended; /* For a switchover or failover, as in a recovery. Format 3. */
     struct restart restart;
     struct scheduled_switchover schedule; /* For a switchover: the one that is due; at_ms 0: none. */
 };

@@ -129,6 +129,7 @@ struct recovery {
     /* A switchover that rolls back on purpose once the primary is halted. Cleared if it fails before that. */
     bool restarts;
     bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
+    bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
 };
 
 struct hook_result {

@@ -643,6 +643,7 @@ static void describe_move(struct core *core, const struct request *request, stru
         recovery->wanted = core_switchover_candidate(core, 0);
     }
     recovery->accept_loss = !planned && request->flag;
+    recovery->is_unattended = request->is_unattended;
     recovery->deadline_ms = request->duration_ms;
     (void)snprintf(recovery->skip_hooks, TEXT_SIZE, "%s", planned ? request->skip_hooks : "");
     view_testify(core, recovery);

@@ -219,6 +219,7 @@ static const struct field recovery_fields[] = {
     FIELD_TEXT(struct recovery, skip_hooks, .since = 2),
     FIELD_BOOL(struct recovery, restarts, .since = 2),
     FIELD_BOOL(struct recovery, is_asynchronous, .since = 2),
+    FIELD_BOOL(struct recovery, is_unattended, .since = 3),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
@@ -392,6 +393,7 @@ static const struct field request_fields[] = {
     FIELD_STRUCT(struct request, spec, spec_schema),
     FIELD_BOOL(struct request, pending_only, .since = 2),
     FIELD_BOOL(struct request, cancels, .since = 2),
+    FIELD_BOOL(struct request, is_unattended, .since = 3),
     FIELD_STRUCT(struct request, restart, restart_schema, .since = 2),
     FIELD_STRUCT(struct request, schedule, schedule_schema, .since = 2),
     FIELD_END,

@@ -63,6 +63,7 @@ static void ask_for_move(struct watch *watch, const struct core *core, struct re
     *watch->move = (struct move){.watch = watch, .node = core->record.primary};
     (void)snprintf(request->cluster, sizeof request->cluster, "%s", core->cluster);
     request->committed_epoch = core->record.committed_epoch;
+    request->is_unattended = core->format >= 3;
     watch->host->request(watch->host->data, request, on_reply, watch->move);
 }
 
