@@ -142,7 +142,13 @@ static uint32_t count_ready_slots(const struct core *core, uint32_t node)
     return seen != NULL && core->record.settings.slots_mode != SLOTS_OFF ? seen->observation.synced_slots : 0;
 }
 
-uint32_t choice_find_likely(const struct core *core, nodeset excluded)
+/* Under `durability.site: other`, how many standbys a primary can use depends on its site. */
+static bool is_well_placed(const struct core *core, uint32_t node, nodeset followers)
+{
+    return core->record.settings.commit_site == COMMIT_SITE_ANY || view_has_enough(core, node, followers);
+}
+
+static uint32_t find_likely(const struct core *core, nodeset excluded, nodeset followers)
 {
     nodeset standbys = view_standbys(core) & ~excluded, streaming = view_streaming(core);
     uint32_t likely = NO_NODE;
@@ -150,6 +156,7 @@ uint32_t choice_find_likely(const struct core *core, nodeset excluded)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         bool streams = (streaming & NODE_BIT(i)) != 0;
         uint64_t its = (uint64_t)(streams ? count_ready_slots(core, i) : 0) << 40 | rank(core, i, streams);
+        its |= (uint64_t)(streams && is_well_placed(core, i, followers)) << 63;
         if ((standbys & NODE_BIT(i)) != 0 && view_may_lead(core, i) && (likely == NO_NODE || its > highest)) {
             likely = i;
             highest = its;
@@ -158,17 +165,23 @@ uint32_t choice_find_likely(const struct core *core, nodeset excluded)
     return likely;
 }
 
+uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodeset followers)
+{
+    const nodeset unfit = fitness_unfit(core), avoided[] = {unfit | cooldown_nodes(core), unfit, 0};
+    uint32_t found = NO_NODE;
+    for (size_t i = 0; found == NO_NODE && i < sizeof avoided / sizeof avoided[0]; i++) {
+        found = find_likely(core, excluded | avoided[i], followers);
+    }
+    return found;
+}
+
 uint32_t core_switchover_candidate(const struct core *core, nodeset excluded)
 {
     if (!core->record.adopted) {
         return NO_NODE;
     }
-    const nodeset unfit = fitness_unfit(core), avoided[] = {unfit | cooldown_nodes(core), unfit, 0};
-    uint32_t found = NO_NODE;
-    for (size_t i = 0; found == NO_NODE && i < sizeof avoided / sizeof avoided[0]; i++) {
-        found = choice_find_likely(core, excluded | core->stopping | avoided[i]);
-    }
-    return found;
+    const nodeset followers = (view_standbys(core) | NODE_BIT(core->record.primary)) & ~core->stopping;
+    return choice_find_successor(core, excluded | core->stopping, followers);
 }
 
 /* Failover slots count only on a standby that could be promoted as it is, so no failover waits for their sake. */

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "controller/core/core.h"
 #include "controller/core/reason.h"
+#include "controller/core/sites.h"
 
 /* When a row is looked at, by the state of the recovery. */
 enum {
@@ -131,6 +132,9 @@ const char *view_name(const struct core *core, uint32_t node);
 bool view_may_acknowledge(const struct core *core, uint32_t node);
 bool view_may_lead(const struct core *core, uint32_t node);
 
+/* Could @primary commit as the policy wants it, if it had @standbys? */
+bool view_has_enough(const struct core *core, uint32_t primary, nodeset standbys);
+
 /* --- fitness.c */
 
 void fitness_note(struct core *core, nodeset nodes, const struct fitness *fitness);
@@ -255,8 +259,8 @@ uint32_t choice_find_best(const struct core *core, nodeset ready);
 /* Who is to be promoted, if need be after it has fetched what @best has more; NO_NODE: nobody may be. */
 uint32_t choice_find_candidate(const struct core *core, nodeset ready, uint32_t best);
 
-/* Whom a switchover would make the primary now, apart from @excluded; NO_NODE: nobody could be. */
-uint32_t choice_find_likely(const struct core *core, nodeset excluded);
+/* Who would become the primary now, apart from @excluded, if @followers were left to follow it; NO_NODE: nobody could. */
+uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodeset followers);
 
 /* --- cooldown.c */
 

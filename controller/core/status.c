@@ -106,7 +106,8 @@ bool core_failover_ready(const struct core *core, char *ret_why, size_t size)
     return is_ready;
 }
 
-bool core_failover_readiness(const struct core *core, nodeset unusable, struct kept_problem *ret_why)
+/* Is there one primary, and does the record name it? */
+static bool is_settled(const struct core *core, struct kept_problem *ret_why)
 {
     const struct problem reason = core_reason(core);
     if (!core->record.adopted) {
@@ -132,6 +133,13 @@ bool core_failover_readiness(const struct core *core, nodeset unusable, struct k
                                     .message = PHRASE("%s was made the primary outside pgregent", name),
                                     .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
     }
+    return true;
+}
+
+/* Would a failover without @unusable succeed? If so, @ret_standbys are those that it could rely on. */
+static bool would_fail_over(const struct core *core, nodeset unusable, nodeset *ret_standbys,
+                            struct kept_problem *ret_why)
+{
     nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary) & ~unusable;
     nodeset unheard = 0, damaged = 0, put_back = 0, quarantined = 0;
     if (failover_is_barred(core, standbys, ret_why)) {
@@ -173,9 +181,69 @@ bool core_failover_readiness(const struct core *core, nodeset unusable, struct k
                                  .hint = useless[i].hint));
         }
     }
+    *ret_standbys = standbys;
+    return true;
+}
+
+bool core_failover_readiness(const struct core *core, nodeset unusable, struct kept_problem *ret_why)
+{
+    nodeset standbys;
+    if (!is_settled(core, ret_why) || !would_fail_over(core, unusable, &standbys, ret_why)) {
+        return false;
+    }
     (void)reason_keep(ret_why, PROBLEM(.message = "yes, unless the primary fails together with "));
     append_vital(core, standbys, ret_why->message, sizeof ret_why->message);
     return true;
+}
+
+/* How @primary would commit with no other standbys than @standbys. */
+static enum commits_after foresee_commits(const struct core *core, uint32_t primary, nodeset standbys,
+                                          struct kept_problem *ret_why)
+{
+    const struct settings *settings = &core->record.settings;
+    if (view_has_enough(core, primary, standbys)) {
+        (void)reason_keep(ret_why, PROBLEM(.message = ""));
+        return COMMITS_AS_SPECIFIED;
+    }
+    const char *name = view_name(core, primary);
+    const char *where = settings->commit_site == COMMIT_SITE_OTHER ? " in another site" : "";
+    if (settings->on_shortage == ON_SHORTAGE_BLOCK) {
+        (void)reason_keep(ret_why,
+                          PROBLEM(.code = "commits_waiting", .subject = name,
+                                  .message = PHRASE("commits on %s would wait for a standby%s", name, where),
+                                  .hint = "Add a standby, or set durability.on_shortage to degrade."));
+        return COMMITS_STOP;
+    }
+    (void)reason_keep(
+        ret_why,
+        PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = name,
+                .message = PHRASE("commits on %s would go on with too few standbys%s", name, where)));
+    return COMMITS_DEGRADED;
+}
+
+void core_foresee_loss(const struct core *core, nodeset lost, struct loss_outlook *ret_outlook)
+{
+    const uint32_t primary = core->record.primary;
+    ret_outlook->primary = NO_NODE;
+    ret_outlook->commits = COMMITS_STOP;
+    if (!is_settled(core, &ret_outlook->why)) {
+        return;
+    }
+    nodeset standbys = view_standbys(core) & ~lost;
+    if ((lost & NODE_BIT(primary)) == 0) {
+        ret_outlook->primary = primary;
+    } else if (would_fail_over(core, lost, &standbys, &ret_outlook->why)) {
+        ret_outlook->primary = choice_find_successor(core, ~standbys, standbys);
+    } else {
+        return;
+    }
+    /* A pause keeps the synchronous set as it is. */
+    const struct rule *rule = record_newest_rule(&core->record);
+    if (core->record.paused && rule_is_blocked(rule, ~standbys)) {
+        (void)pause_describe(core, &ret_outlook->why);
+        return;
+    }
+    ret_outlook->commits = foresee_commits(core, ret_outlook->primary, standbys, &ret_outlook->why);
 }
 
 /* How far @node is known to hold the settled primary's log; 0: what it shows compares with nothing (R10). */

@@ -31,4 +31,22 @@ bool core_lacks_data(const struct core *core, uint32_t node);
 /* The standby whose freeze a failover would have to wait for longest; NO_NODE: it needs only quick ones. */
 uint32_t core_slowest_needed(const struct core *core);
 
+/* What commits would do after a loss. */
+enum commits_after {
+    COMMITS_STOP,     /* There would be no primary, or it would wait for standbys (`on_shortage: block`). */
+    COMMITS_DEGRADED, /* They would go on with local standbys, or with fewer than `acks`. */
+    COMMITS_AS_SPECIFIED,
+};
+
+struct loss_outlook {
+    /* The primary itself if it is not lost, or else the standby that is likely to replace it. NO_NODE: there would be
+     * no automatic failover. */
+    uint32_t primary;
+    enum commits_after commits;
+    struct kept_problem why; /* Unless commits go on as specified. */
+};
+
+/* What would happen if the nodes in @lost failed together now? Assumes that a majority of the controllers is left. */
+void core_foresee_loss(const struct core *core, nodeset lost, struct loss_outlook *ret_outlook);
+
 #endif

@@ -292,6 +292,15 @@ bool view_may_acknowledge(const struct core *core, uint32_t node)
            node != record_restarting(&core->record);
 }
 
+bool view_has_enough(const struct core *core, uint32_t primary, nodeset standbys)
+{
+    unsigned count = 0;
+    for (nodeset left = standbys & record_sync_pool(&core->record, primary); left != 0; left &= left - 1) {
+        count += view_may_acknowledge(core, (uint32_t)__builtin_ctz(left));
+    }
+    return count >= core->record.settings.acks;
+}
+
 bool view_may_lead(const struct core *core, uint32_t node)
 {
     const struct node *it = &core->record.nodes[node];
