@@ -29,14 +29,14 @@ POLL = 0.1  # Seconds between two questions to the controllers: each is a proces
 
 class Cluster:
     """`servers` never change their places, whoever is the primary. @interval: seconds from write to write. Agents
-    stop, start and repair the servers; with @ssh_node, that hook does. With @production, there are three servers of that
+    stop, start and repair the servers; with @ssh_node, that hook does. With @production, the servers are of that
     profile, and everybody verifies their certificates. If @lab has sites, a controller in one without a server is a witness.
     """
 
     def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, production=False, **settings):
         self.is_sound = False
         self.lab = lab or Lab()
-        site = ProductionServers(self.lab, SMALL_DISKS) if production else None
+        site = ProductionServers(self.lab, SMALL_DISKS, count) if production else None
         self.servers = site.servers if site else postgres.cluster(self.lab, count)
         self.server_ca = site.ca if site else None
         self.frontends = self.make_frontends()

@@ -58,16 +58,16 @@ class ProductionServers:
     """Only PostgreSQL and its archive. pg1 is the primary, and each commit waits for one standby.
     @settings: more lines for postgresql.conf."""
 
-    def __init__(self, lab, settings=""):
+    def __init__(self, lab, settings="", count=3):
         self.archive = lab.directory / "archive"
         self.archive.mkdir()
         postgres.give(self.archive)
         self.ca = lab.directory / "postgres-ca.crt"
         make_certificate(self.ca.with_suffix(".key"), self.ca, "PostgreSQL CA")
-        hosts = [lab.host(f"pg{number}", f"10.0.1.{number}") for number in (1, 2, 3)]
+        hosts = [lab.host(f"pg{number}", f"10.0.1.{number}") for number in range(1, count + 1)]
         primary = self._make_primary(hosts[0], settings)
         self.servers = [primary, *(self._make_standby(host, primary) for host in hosts[1:])]
-        primary.configure(synchronous_standby_names="ANY 1 (pg2, pg3)")
+        primary.configure(synchronous_standby_names=f"ANY 1 ({', '.join(host.name for host in hosts[1:])})")
 
     def _make_primary(self, host, settings):
         server = postgres.Postgres(host, postgres.template().data)
