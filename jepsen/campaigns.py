@@ -11,6 +11,7 @@ from jepsen import ROOT, installed, report
 from jepsen.cdc import CdcWorld
 from jepsen.faults import FAULTS
 from jepsen.run import Plan, run
+from jepsen.sites import SiteWorld
 from lab import outages, postgres
 
 LEDGER = ROOT / "jepsen/ledger.jsonl"
@@ -34,10 +35,14 @@ CAMPAIGNS = {
                        is_chained=True),
     "cdc": Plan(kinds=["O1", "F1", "P1", "N9", "P4", "N6", "O1", "N5"], each_s=8, patience_s=90, failovers=3,
                 world=CdcWorld, since=17),
+    # S1 and S2 move the primary to the other site, so each hits both.
+    "sites": Plan(kinds=["S1", "S3", "S1", "S4", "S2", "S2", "S5", "S6", "S8", "S7"], each_s=5, failovers=5, world=SiteWorld),
     "installed": Plan(kinds=list(outages.EVENTS), runner=installed.run),
-    # The same harness has to find the loss in a cluster that waits for nobody, and on servers that do not sync.
+    # The same harness has to find the loss in a cluster that waits for nobody, on servers that do not sync, and where the
+    # standby beside the primary is enough for a commit.
     "positive": Plan(15, kinds=["F1"], cluster={"durability": {"acks": 0}}, is_control=True),
     "unsynced": Plan(15, kinds=["D1d"], patience_s=10, cluster={"fsync": "off"}, is_control=True),
+    "one-site": Plan(kinds=["S1"], cluster={"commit_site": "any"}, world=SiteWorld, is_control=True),
 }
 
 

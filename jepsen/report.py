@@ -101,8 +101,9 @@ def routed(directory, result):
     """Which server answered who came through PgBouncer."""
     if not (directory / "append.edn").exists():
         return []
-    names = {f"10.0.1.{name[2:]}": name for name in result["roles"]}
-    return [(operation.begin_s, names[operation.facts["node"]]) for operation in history.load(directory / "append.edn").operations
+    names = {name[2:]: name for name in result["roles"]}  # By the end of the address.
+    return [(operation.begin_s, names[operation.facts["node"].rpartition(".")[2]])
+            for operation in history.load(directory / "append.edn").operations
             if operation.type == "ok" and "node" in operation.facts]
 
 

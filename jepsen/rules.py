@@ -7,6 +7,7 @@ LEAST = 2000  # Below so many acknowledged transactions nothing is proven,
 MOST_OPEN = 0.2  # nor where more than this share got no answer.
 HEALING_S = 30
 FAILOVER_S = 3  # Without an acknowledged write, when a primary dies that nothing else has happened to.
+SITE_OUTAGE_S = 15  # The same, whatever happens to a site. The client spends a second on each silent server.
 AFTERMATH_S = 30  # Servers and hosts that come back may cause a failover, too.
 WANTED, WAITED = 4, 0.4  # With more processes for each core, or longer waits for disks, nothing can be on time.
 
@@ -30,6 +31,10 @@ def find_late(result):
         begin, end = max(silences, key=lambda silence: silence[1] - silence[0], default=(0, 0))
         if end - begin > FAILOVER_S:
             yield judge_time(result, f"no write for {end - begin:.1f} s, not {FAILOVER_S}, after {kill['proof']}", begin, end)
+    for fault in filter(lambda fault: fault["fault"].startswith("S") and "proof" in fault, result["faults"]):
+        for begin, end in result["silences"]:
+            if end - begin > SITE_OUTAGE_S and begin < fault["took"] and end > fault["begin"]:
+                yield judge_time(result, f"no write for {end - begin:.1f} s, not {SITE_OUTAGE_S}: {fault['words']}", begin, end)
     for recovery in result["recoveries"]:
         if recovery["kind"] == "failover" and not is_explained(recovery, result["faults"]):
             yield judge_time(result, f"failover {recovery['id']} was needless: {recovery['cause']}",

@@ -275,6 +275,7 @@ def stop(nemesis, result):
 
 def judge_all(world, contents, result):
     verdicts = judge.judge(world.directory, contents, {server.address: result["roles"][server.name] for server in world.servers})
+    verdicts |= world.own_verdicts()
     result["verdicts"] = {name: {"word": verdict.word, **dataclasses.asdict(verdict)} for name, verdict in verdicts.items()}
     result["operations"] = count(world.directory)
     result["staleness"] = measures.staleness(judge.load_lists(world.directory).operations)

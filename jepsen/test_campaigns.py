@@ -57,6 +57,22 @@ def test_positive_control_reports_loss(tmp_path, campaign):
 
 
 @pytest.mark.on_request
+def test_each_site_is_lost_cut_off_and_returns(tmp_path):
+    if "disks" in capabilities.missing():
+        pytest.skip(capabilities.describe())
+    assert proven(run_campaign("sites", tmp_path)) == campaigns.CAMPAIGNS["sites"].kinds
+
+
+@pytest.mark.on_request
+def test_commits_in_one_site_are_reported(tmp_path):
+    if "disks" in capabilities.missing():
+        pytest.skip(capabilities.describe())
+    _, result = campaigns.perform("one-site", seed=1, directory=tmp_path / "run")
+    assert "no-failover" in result["verdicts"]["sites"]["anomalies"], result["reasons"]
+    assert "lost" in result["verdicts"]["ledger"]["anomalies"], result["reasons"]
+
+
+@pytest.mark.on_request
 def test_leaders_meet_failpoints_one_after_the_other():
     """In a process of its own, for it needs another build."""
     points = {f"failover/{point}" for point in ("promote:crash", "promote.done:crash", "follow:stop", "prove:stop")}

@@ -74,6 +74,10 @@ class World(Cluster):
         for observer in (*self.watches.values(), self.begins, self.pressure):
             observer.close()
 
+    def own_verdicts(self):
+        """By name: on what only this kind of world promises."""
+        return {}
+
     def find(self, role, after=None):
         """A server that is "primary" or "standby" now, the newest where there are several; None where there is none. Or only one
         that has succeeded the primary @after."""
