@@ -9,7 +9,7 @@ import psycopg2
 import pytest
 
 from lab import postgres
-from lab.cluster import POLL, Cluster
+from lab.cluster import POLL, SETTINGS, Cluster
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
@@ -76,6 +76,23 @@ def test_r13_degrading_is_a_decision_and_taken_back(cluster):
         standby.start()
     cluster.judge()
     assert cluster.primary is primary
+
+
+@pytest.mark.loopback
+def test_r13_lost_site_of_the_primary_takes_no_commit_along(cluster):
+    """The standby beside the primary is not synchronous, so the one in the other site is enough for a failover."""
+    old, (near, far) = cluster.primary, cluster.standbys
+    nodes = [{**cluster.group.node(server), "site": "west" if server is far else "east"} for server in cluster.servers]
+    cluster.group.apply(*cluster.servers, **{**SETTINGS, "nodes": nodes, "durability": {"site": "other"}})
+    cluster.wait_whole()
+    assert cluster.group.status()["rule"]["names"] == [far.name]
+    cluster.wait_write(old)
+    near.crash()
+    old.crash()
+    cluster.wait_write(far)
+    near.start()
+    cluster.group.apply(*cluster.servers, **SETTINGS)
+    cluster.judge()
 
 
 def add_hook(cluster, name, command, *events):
