@@ -354,6 +354,95 @@ static void test_hooks_of_an_earlier_epoch_are_ended(void **state)
     (void)unlink(hook.command);
 }
 
+/* A pooler that answers nobody until all frontends have called, and then hangs up. */
+static struct {
+    uv_tcp_t listener, callers[FRONTENDS_MAX];
+    unsigned n_callers;
+    struct executor *executor;
+    const struct core *core; /* Not NULL: a newer epoch begins first. */
+} pooler;
+
+static void run_switch(const struct core *core, uint32_t epoch, const char *skipped)
+{
+    struct command command = {.id = epoch,
+                              .kind = COMMAND_HOOKS,
+                              .hook = HOOK_SWITCH,
+                              .node = NO_NODE,
+                              .epoch = epoch,
+                              .deadline_ms = 60000};
+    (void)snprintf(command.skip_hooks, sizeof command.skip_hooks, "%s", skipped);
+    executor_run(pooler.executor, core, &command);
+}
+
+static void on_caller(uv_stream_t *listener, int status)
+{
+    uv_tcp_t *caller = &pooler.callers[pooler.n_callers++];
+    assert_int_equal(status, 0);
+    assert_int_equal(uv_tcp_init(listener->loop, caller), 0);
+    assert_int_equal(uv_accept(listener, (uv_stream_t *)caller), 0);
+    if (pooler.n_callers < FRONTENDS_MAX) {
+        return;
+    }
+    if (pooler.core != NULL) {
+        run_switch(pooler.core, 2, "a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p");
+    }
+    uv_close((uv_handle_t *)listener, NULL);
+    for (unsigned i = 0; i < FRONTENDS_MAX; i++) {
+        uv_close((uv_handle_t *)&pooler.callers[i], NULL);
+    }
+}
+
+static void check_silent_frontends(bool is_superseded)
+{
+    static struct core core;
+    struct sockaddr_in address;
+    int length = sizeof address;
+    bool is_closed;
+    uv_loop_t loop;
+    pooler.executor = open_executor(&loop, &is_closed, NULL, 0);
+    pooler.n_callers = 0;
+    pooler.core = is_superseded ? &core : NULL;
+    assert_int_equal(uv_ip4_addr("127.0.0.1", 0, &address), 0);
+    assert_int_equal(uv_tcp_init(&loop, &pooler.listener), 0);
+    assert_int_equal(uv_tcp_bind(&pooler.listener, (struct sockaddr *)&address, 0), 0);
+    assert_int_equal(uv_listen((uv_stream_t *)&pooler.listener, FRONTENDS_MAX, on_caller), 0);
+    assert_int_equal(uv_tcp_getsockname(&pooler.listener, (struct sockaddr *)&address, &length), 0);
+    core_init(&core, "main");
+    core.leads = true;
+    core.record.settings.n_frontends = FRONTENDS_MAX;
+    for (unsigned i = 0; i < FRONTENDS_MAX; i++) {
+        struct frontend_spec *frontend = &core.record.settings.frontends[i];
+        frontend->name[0] = (char)('a' + i);
+        (void)snprintf(frontend->dsn, sizeof frontend->dsn, "host=127.0.0.1 port=%u user=app sslmode=disable",
+                       ntohs(address.sin_port));
+    }
+    run_switch(&core, 1, "");
+    assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+    close_executor(pooler.executor, &loop, &is_closed);
+}
+
+static void test_a_silent_frontend_does_not_delay_the_check_of_the_others(void **state)
+{
+    (void)state;
+    check_silent_frontends(false);
+    assert_int_equal(codes[1], ERR_REJECTED);
+    assert_int_equal(ledger.n_hooks, FRONTENDS_MAX);
+    for (unsigned i = 0; i < FRONTENDS_MAX; i++) {
+        assert_string_equal(ledger.hooks[i].name, PHRASE("frontend:%c", 'a' + i));
+        assert_false(ledger.hooks[i].done || ledger.hooks[i].final);
+        assert_string_equal(ledger.hooks[i].output, ledger.hooks[FRONTENDS_MAX - 1].output);
+    }
+}
+
+static void test_a_newer_epoch_ends_the_checks_of_the_frontends(void **state)
+{
+    (void)state;
+    check_silent_frontends(true);
+    assert_int_equal(codes[1], ERR_CANCELED);
+    assert_int_equal(codes[2], ERR_OK);
+    assert_int_equal(ledger.n_hooks, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -371,6 +460,8 @@ int main(void)
         cmocka_unit_test(test_a_trial_that_was_cut_off_reads_as_the_old_value),
         cmocka_unit_test(test_hooks_with_long_names_are_told_apart),
         cmocka_unit_test(test_hooks_of_an_earlier_epoch_are_ended),
+        cmocka_unit_test(test_a_silent_frontend_does_not_delay_the_check_of_the_others),
+        cmocka_unit_test(test_a_newer_epoch_ends_the_checks_of_the_frontends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

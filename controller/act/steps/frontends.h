@@ -4,6 +4,9 @@
 
 #include "controller/act/action/action.h"
 
+/* At most once in an action. */
 void run_frontends(struct action *action, int step);
+void frontends_cancel(struct action *action);
+void frontends_free(struct action *action);
 
 #endif

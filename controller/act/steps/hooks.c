@@ -420,6 +420,7 @@ void hooks_cancel(struct action *action)
             hook_run_cancel(&job->run);
         }
     }
+    frontends_cancel(action);
 }
 
 void hooks_free(struct action *action)
@@ -429,6 +430,7 @@ void hooks_free(struct action *action)
         action->jobs = job->next;
         free(job);
     }
+    frontends_free(action);
 }
 
 /* --- COMMAND_HOOKS */
@@ -462,7 +464,6 @@ void run_hooks(struct action *action, int step)
             return;
         }
         if ((event == HOOK_SWITCH || event == HOOK_RESUME) && action->is_leading) {
-            action->count = 0;
             action_call(action, run_frontends, CHECKED);
         } else {
             action_return(action);

@@ -44,6 +44,8 @@ struct notes {
     bool syncs_slots;               /* sync_replication_slots is on, so primary_conninfo needs a dbname. */
     char slot[SLOT_NAME_SIZE];      /* See run_admit(). */
     char slot_list[SLOT_LIST_SIZE]; /* See run_hold_consumers(). */
+
+    struct frontend_check *frontend_checks; /* Owned. See run_frontends(). */
 };
 
 #endif
