@@ -7,7 +7,7 @@
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
 
-enum { LINE_SIZE = 1024 };
+enum { LINE_SIZE = 1024, CLAUSES_MAX = 4 };
 
 static const struct {
     const char *phrase, *code;
@@ -60,17 +60,23 @@ static struct tally count_frontends(const struct settings *settings, const struc
     return tally;
 }
 
-/* "poolers db1, db2 ..." would need a second set of verbs, so each one gets its own clause. */
+/* "poolers db1, db2 ..." would need a second set of verbs, so each one gets its own clause. The rest of
+ * a long list is counted: each has a problem of its own. */
 static void describe_frontends(const struct settings *settings, const struct path_verdict *verdicts,
                                unsigned set, char *ret_text)
 {
+    unsigned n = 0;
     *ret_text = '\0';
     for (unsigned i = 0; i < settings->n_frontends; i++) {
         size_t used = strlen(ret_text);
-        if ((set >> i & 1) != 0) {
+        if ((set >> i & 1) != 0 && ++n <= CLAUSES_MAX) {
             (void)snprintf(ret_text + used, LINE_SIZE - used, "%s %s %s", used == 0 ? "pooler" : ";",
                            settings->frontends[i].name, path_describe(verdicts[i].outcome.state));
         }
+    }
+    if (n > CLAUSES_MAX) {
+        size_t used = strlen(ret_text);
+        (void)snprintf(ret_text + used, LINE_SIZE - used, "; and %u more", n - CLAUSES_MAX);
     }
 }
 

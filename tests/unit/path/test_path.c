@@ -211,6 +211,27 @@ static void test_a_pooler_that_its_agent_has_closed_is_not_reported_twice(void *
     report_release(&report);
 }
 
+static void test_the_reason_stays_short_with_the_most_frontends(void **state)
+{
+    (void)state;
+    struct reconciler_report report;
+    struct path_verdict verdicts[FRONTENDS_MAX] = {IS(WORKING)};
+    core = (struct core){.leads = true, .record.settings.n_frontends = FRONTENDS_MAX};
+    for (unsigned i = 1; i < FRONTENDS_MAX; i++) {
+        core.record.settings.frontends[i].name[0] = (char)('a' + i);
+        verdicts[i] = (struct path_verdict)IS(REFUSING);
+    }
+    report_init(&report);
+    path_report(&core, verdicts, false, &report);
+    const json_t *path = json_object_get(report.members, "path");
+    assert_string_equal(json_string_value(json_object_get(path, "reason")),
+                        "pooler b refuses clients; c refuses clients; d refuses clients; e refuses clients;"
+                        " and 11 more");
+    assert_int_equal(json_array_size(json_object_get(path, "frontends")), FRONTENDS_MAX);
+    assert_int_equal(json_array_size(report.problems), FRONTENDS_MAX - 1);
+    report_release(&report);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -224,6 +245,7 @@ int main(void)
         cmocka_unit_test(test_a_new_leader_or_primary_claims_nothing_against_its_first_results),
         cmocka_unit_test(test_a_controller_without_a_leader_only_doubts),
         cmocka_unit_test(test_a_pooler_that_its_agent_has_closed_is_not_reported_twice),
+        cmocka_unit_test(test_the_reason_stays_short_with_the_most_frontends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
