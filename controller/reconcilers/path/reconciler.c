@@ -16,6 +16,7 @@ enum {
     EVERY_MS = 5000,       /* PgBouncer logs two lines for each login. */
     PER_FRONTEND_MS = 200, /* A group with more than 25 frontends tests each less often. */
     CONFIRM_EVERY_MS = 1000,
+    PER_TICK_MAX = 4,
     PATIENCE_MS = 2000,
     /* While the primary is in doubt or hooks are being retried, a failure is likely to end by itself. */
     LONG_PATIENCE_MS = 5000,
@@ -119,17 +120,18 @@ static bool is_due(const struct paths *paths, const struct door *door, uint64_t 
     return door->attempt == NULL && (door->began_ms == 0 || now - door->began_ms >= every_ms);
 }
 
-/* For one cluster in each tick: a TLS login takes milliseconds of the loop, which also sends Raft's heartbeats. */
+/* A few of one cluster in each tick: a TLS login takes milliseconds of the loop, which also sends Raft's heartbeats. */
 static void start_attempts(struct watch *watch, const struct record *record)
 {
     struct paths *paths = watch->paths;
     uint64_t now = uv_now(watch->loop);
+    unsigned n_started = 0;
     if (paths->started_ms == now) {
         return;
     }
     for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
         struct path_outcome failure;
-        if (!is_due(paths, door, now)) {
+        if (!is_due(paths, door, now) || ++n_started > PER_TICK_MAX) {
             continue;
         }
         door->began_ms = paths->started_ms = now;
