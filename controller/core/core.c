@@ -197,7 +197,7 @@ static void note_role(struct core *core, const struct event *event)
     core->role_since_ms = core->now_ms;
     task_reset_all(core);
     core->step_since_ms = core->epoch_since_ms = core->rules_since_ms = core->pause_since_ms = core->now_ms;
-    core->shortage_since_ms = 0;
+    core->shortage_since_ms = core->site_shortage_since_ms = 0;
     core->stopping = core->replaying = 0;
     const struct record *record = &core->record;
     bool is_recent =
@@ -270,6 +270,7 @@ static void note_entry(struct core *core, const struct entry *entry)
     }
     if (record->epoch != epoch) {
         core->epoch_since_ms = core->now_ms;
+        core->site_shortage_since_ms = 0; /* The next primary may be in another site. */
         forget_findings(core, entry->kind == ENTRY_BEGIN);
     }
     if (record->n_rules != n_rules || record_newest_rule(record) == NULL ||

@@ -312,6 +312,7 @@ struct core {
     uint64_t rules_since_ms;              /* Likewise the newest rule in force. */
     uint64_t shortage_since_ms;           /* Too few standbys for the policy; 0: enough. */
     bool shortage_is_final;               /* The missing standbys were dead when the primary was promoted. */
+    uint64_t site_shortage_since_ms;      /* Too few in other sites, where local ones may stand in; 0: no. */
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;           /* Who streamed from the acting primary when it last answered, */

@@ -291,8 +291,8 @@ bool hint_without_candidate(const struct core *core, struct kept_problem *ret_wh
 
 /* --- notices.c */
 
-/* @entry took effect: add what people should hear of. @acks: how many standbys commits waited for before. */
-void notices_add(struct record *record, const struct entry *entry, uint32_t acks);
+/* @entry took effect: add what people should hear of. @before: the newest rule until then. */
+void notices_add(struct record *record, const struct entry *entry, const struct rule *before);
 
 /* --- shortfall.c */
 

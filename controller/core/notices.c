@@ -23,9 +23,14 @@ static void describe_rule(const struct record *record, const struct entry *entry
             wanted > 0
                 ? " because no synchronous standby streams; automatic failover is off until one returns"
                 : "");
+    } else if (record_is_fallback(record, &entry->rule)) {
+        (void)snprintf(ret_text, TEXT_SIZE,
+                       "commits on %s now wait for %u standby%s and rely on its own site, because too few "
+                       "standbys in other sites are streaming",
+                       primary, acks, acks == 1 ? "" : "s");
     } else {
-        (void)snprintf(ret_text, TEXT_SIZE, "commits on %s now wait for %u standby%s%s", primary, acks,
-                       acks == 1 ? "" : "s",
+        (void)snprintf(ret_text, TEXT_SIZE, "commits on %s now wait for %u standby%s%s%s", primary, acks,
+                       acks == 1 ? "" : "s", settings_elsewhere(&record->settings),
                        acks < wanted ? ", fewer than durability.acks, because no more are streaming" : "");
     }
 }
@@ -57,8 +62,9 @@ static void describe_schedule(const struct entry *entry, char *ret_text)
     }
 }
 
-/* False: nothing that people should hear of. @acks: how many standbys commits waited for before. */
-static bool describe(const struct record *record, const struct entry *entry, uint32_t acks, char *ret_text)
+/* False: nothing that people should hear of. @before: the newest rule until then. */
+static bool describe(const struct record *record, const struct entry *entry, const struct rule *before,
+                     char *ret_text)
 {
     const struct recovery *recovery = &record->recovery;
     const char *node = name_of(record, entry->node),
@@ -75,7 +81,10 @@ static bool describe(const struct record *record, const struct entry *entry, uin
                        "%s moved to timeline %u outside pgregent, and its standbys have followed",
                        name_of(record, record->primary), record->timeline);
         return true;
-    case ENTRY_RULE: describe_rule(record, entry, ret_text); return entry->rule.acks != acks;
+    case ENTRY_RULE:
+        describe_rule(record, entry, ret_text);
+        return entry->rule.acks != before->acks ||
+               record_is_fallback(record, &entry->rule) != record_is_fallback(record, before);
     case ENTRY_BEGIN:
         (void)snprintf(ret_text, TEXT_SIZE, "%s started: %.200s", kind, recovery->cause);
         return true;
@@ -126,10 +135,10 @@ static bool describe(const struct record *record, const struct entry *entry, uin
     return false;
 }
 
-void notices_add(struct record *record, const struct entry *entry, uint32_t acks)
+void notices_add(struct record *record, const struct entry *entry, const struct rule *before)
 {
     struct notice notice = {.version = record->version, .time_ms = entry->time_ms};
-    if (!describe(record, entry, acks, notice.text)) {
+    if (!describe(record, entry, before, notice.text)) {
         return;
     }
     if (record->n_notices == NOTICES_MAX) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "controller/core/apply.h"
+#include "controller/core/sites.h"
 
 /* What each entry does to the record. Nothing here decides: an entry that does not fit the record's state was
  * made by a leader that did not know this state, and is passed over. */
@@ -61,11 +62,10 @@ static bool apply(struct record *record, const struct entry *entry)
     return false;
 }
 
-/* What is acknowledged meanwhile may be on the primary alone (R13). */
+/* What is acknowledged meanwhile may be on the primary alone, or only in its site (R13). */
 static void note_shortage(struct record *record, const struct entry *entry)
 {
-    const struct rule *newest = record_newest_rule(record);
-    bool is_short = newest != NULL && newest->acks < record->settings.acks;
+    bool is_short = record_is_degraded(record, record_newest_rule(record));
     record->short_since_ms = !is_short                     ? 0
                              : record->short_since_ms != 0 ? record->short_since_ms
                                                            : entry->time_ms;
@@ -74,12 +74,12 @@ static void note_shortage(struct record *record, const struct entry *entry)
 bool record_apply(struct record *record, const struct entry *entry)
 {
     const struct rule *newest = record_newest_rule(record);
-    uint32_t acks = newest == NULL ? entry->rule.acks : newest->acks;
+    const struct rule before = newest == NULL ? entry->rule : *newest;
     if ((entry->version != record->version && !MUTANT("r1-decided-on-the-past")) || !apply(record, entry)) {
         return false;
     }
     record->version++;
-    notices_add(record, entry, acks);
+    notices_add(record, entry, &before);
     note_shortage(record, entry);
     return true;
 }

@@ -178,7 +178,7 @@ struct record {
     bool
         needs_force; /* A forced choice has removed a timeline, and no forced promotion has followed (R14). */
     struct recovery recovery; /* The one in progress, or the last. */
-    /* Wall clock: since then commits wait for fewer standbys than specified. 0: no. */
+    /* Wall clock: since then commits wait for fewer standbys than specified, or for local ones. 0: no. */
     int64_t short_since_ms;
     bool paused;
     char pause_reason[TEXT_SIZE];

@@ -25,6 +25,7 @@ static bool choose(struct core *core, struct commands *out, uint32_t candidate,
             node->frozen_epoch == core->record.recovery.epoch && node->promoted_epoch == 0 && !has_moved;
         names |= i != candidate && can_follow && view_may_acknowledge(core, i) ? NODE_BIT(i) : 0;
     }
+    names &= MUTANT("r13-candidate-lists-local") ? names : record_sync_pool(&core->record, candidate);
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_CHOSEN, &entry);
     entry->node = candidate;

@@ -42,6 +42,13 @@ static bool explain_degraded(struct core *core, const char *absent)
             .hint = PHRASE("Restore a standby; \"pgregent status %s\" shows why each is missing.",
                            core->cluster));
     }
+    if (acks >= record->settings.acks && record_is_fallback(record, record_newest_rule(record))) {
+        return wait_because(
+            core, .code = "replication_degraded", .subject = primary,
+            .message = PHRASE("commits on %s rely on a standby in its own site: %s", primary, absent),
+            .hint = PHRASE("Restore a standby in another site; \"pgregent status %s\" shows why each is missing.",
+                           core->cluster));
+    }
     return wait_because(core, .code = "replication_degraded", .subject = primary,
                         .message = PHRASE("commits on %s wait for %u of %u standbys: %s", primary, acks,
                                           record->settings.acks, absent),
@@ -49,22 +56,38 @@ static bool explain_degraded(struct core *core, const char *absent)
                                        core->cluster));
 }
 
+static const char *advise_on_shortage(const struct core *core)
+{
+    const struct settings *settings = &core->record.settings;
+    if (settings->on_shortage == ON_SHORTAGE_DEGRADE) {
+        return core->shortage_since_ms == 0
+                   ? "Restore a standby, or commits go on with local ones after durability.degrade_after."
+                   : "Restore a standby, or commits go on with fewer after durability.degrade_after.";
+    }
+    return settings->commit_site == COMMIT_SITE_OTHER
+               ? "Restore a standby, or set durability.on_shortage to degrade and run \"pgregent apply\"."
+               : "Restore a standby, or lower durability.acks and run \"pgregent apply\".";
+}
+
 bool shortfall_explain_shortage(struct core *core, nodeset eligible)
 {
     const struct settings *settings = &core->record.settings;
+    const struct rule *rule = record_newest_rule(&core->record);
+    /* Once the rule is degraded, any standby would help. */
+    const bool is_degraded = record_is_degraded(&core->record, rule);
+    const nodeset useful = is_degraded ? ~(nodeset)0 : record_sync_pool(&core->record, rule->primary);
     char absent[TEXT_SIZE / 2];
-    (void)describe_absent(core, find_absent(core), absent, sizeof absent);
-    if (record_newest_rule(&core->record)->acks <= nodeset_count(eligible)) {
+    (void)describe_absent(core, find_absent(core) & useful, absent, sizeof absent);
+    if (rule->acks <= nodeset_count(eligible)) {
         return explain_degraded(core, absent);
     }
     const char *primary = view_name(core, record_acting_primary(&core->record));
     return wait_because(
         core, .code = "commits_waiting", .subject = primary,
-        .message = PHRASE("commits on %s are waiting for %u synchronous standby%s: %s", primary,
-                          settings->acks, settings->acks == 1 ? "" : "s", absent),
-        .hint = settings->on_shortage == ON_SHORTAGE_DEGRADE
-                    ? "Restore a standby, or commits go on with fewer after durability.degrade_after."
-                    : "Restore a standby, or lower durability.acks and run \"pgregent apply\".");
+        .message = PHRASE("commits on %s are waiting for %u synchronous standby%s%s: %s", primary,
+                          settings->acks, settings->acks == 1 ? "" : "s",
+                          is_degraded ? "" : settings_elsewhere(settings), absent),
+        .hint = advise_on_shortage(core));
 }
 
 /* What a controller that calls @node down or hung says about it. */
@@ -119,7 +142,8 @@ bool shortfall_explain(struct core *core, struct commands *out)
         return false;
     }
     nodeset absent = find_absent(core);
-    if (record_newest_rule(record)->acks < record->settings.acks && core->shortage_since_ms != 0) {
+    if (record_is_degraded(record, record_newest_rule(record)) &&
+        (core->shortage_since_ms != 0 || core->site_shortage_since_ms != 0)) {
         char text[TEXT_SIZE / 2];
         return explain_degraded(core, describe_absent(core, absent, text, sizeof text));
     }

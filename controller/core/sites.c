@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/mutant.h"
+
 nodeset record_sync_pool(const struct record *record, uint32_t primary)
 {
     if (primary >= NODES_MAX) {
@@ -27,6 +29,9 @@ bool record_is_fallback(const struct record *record, const struct rule *rule)
 
 bool record_is_degraded(const struct record *record, const struct rule *rule)
 {
-    return rule != NULL && (rule->acks < record->settings.acks ||
-                            (record->settings.acks > 0 && record_is_fallback(record, rule)));
+    if (rule == NULL || record->settings.acks == 0) {
+        return false;
+    }
+    return rule->acks < record->settings.acks ||
+           (record_is_fallback(record, rule) && !MUTANT("r13-fallback-untold"));
 }

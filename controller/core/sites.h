@@ -14,4 +14,10 @@ bool record_is_fallback(const struct record *record, const struct rule *rule);
 /* Does @rule ask for less than the policy: fewer standbys, or local ones? False for NULL. */
 bool record_is_degraded(const struct record *record, const struct rule *rule);
 
+/* What goes after "standby" in a message about the ones that the policy wants. */
+static inline const char *settings_elsewhere(const struct settings *settings)
+{
+    return settings->commit_site == COMMIT_SITE_OTHER ? " in another site" : "";
+}
+
 #endif

@@ -206,7 +206,7 @@ static enum commits_after foresee_commits(const struct core *core, uint32_t prim
         return COMMITS_AS_SPECIFIED;
     }
     const char *name = view_name(core, primary);
-    const char *where = settings->commit_site == COMMIT_SITE_OTHER ? " in another site" : "";
+    const char *where = settings_elsewhere(settings);
     if (settings->on_shortage == ON_SHORTAGE_BLOCK) {
         (void)reason_keep(ret_why,
                           PROBLEM(.code = "commits_waiting", .subject = name,

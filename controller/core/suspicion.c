@@ -283,6 +283,14 @@ static nodeset find_lonely(const struct core *core, nodeset standbys, unsigned *
     return lonely;
 }
 
+/* There may be enough of @standbys, and all in one site. */
+static bool would_commit_among(const struct core *core, nodeset standbys)
+{
+    const struct settings *settings = &core->record.settings;
+    return settings->commit_site == COMMIT_SITE_ANY || settings->on_shortage == ON_SHORTAGE_DEGRADE ||
+           view_has_enough(core, choice_find_successor(core, ~standbys, standbys), standbys);
+}
+
 /* The primary answers, but none of its standbys hears from it, so that no commit is acknowledged; elsewhere
  * there would be enough of them. Costs no commit, so it comes before degrading. */
 static bool replace_lonely_primary(struct core *core, struct commands *out)
@@ -297,7 +305,7 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
             lonely = find_lonely(core, standbys, &n_able);
     is_stuck = is_stuck && rule_is_blocked(rule, lonely) && lonely == standbys &&
                n_able > record->settings.acks && view_is_up(core, record->primary);
-    if (!is_stuck) {
+    if (!is_stuck || !would_commit_among(core, lonely)) {
         forget_veto(core, CAUSE_LONELY);
         return false;
     }

@@ -79,6 +79,12 @@ static bool notice_drift(struct core *core, struct commands *out)
     return true;
 }
 
+/* Where the acting primary should have its synchronous standbys. */
+static nodeset find_pool(const struct core *core)
+{
+    return record_sync_pool(&core->record, record_acting_primary(&core->record));
+}
+
 static nodeset able_standbys(const struct core *core)
 {
     nodeset able = 0;
@@ -91,12 +97,14 @@ static nodeset able_standbys(const struct core *core)
 void rule_compose_last(const struct core *core, struct rule *ret_rule)
 {
     const struct record *record = &core->record;
-    nodeset names = able_standbys(core);
+    const nodeset pool = MUTANT("r13-release-lists-local") ? ~(nodeset)0 : find_pool(core);
+    nodeset names = able_standbys(core) & pool;
     uint32_t acks = record->settings.acks;
     if (nodeset_count(names) < acks && record->settings.on_shortage == ON_SHORTAGE_DEGRADE) {
-        acks = nodeset_count(names);
+        names = able_standbys(core);
+        acks = nodeset_count(names) < acks ? nodeset_count(names) : acks;
     } else if (nodeset_count(names) < acks) { /* Who is drained has kept its place. */
-        names |= rule_members(record_newest_rule(record));
+        names |= rule_members(record_newest_rule(record)) & pool;
     }
     rule_compose(core, record->primary, record->committed_epoch, names, acks, ret_rule);
 }
@@ -127,9 +135,9 @@ static nodeset drop_stopping(const struct core *core, nodeset eligible)
     return eligible;
 }
 
-/* Who should be waited for now. A standby has to stream to get into the list, and leaves it after a grace. So does one that the
- * controllers cannot reach, if commits can do without it: it would bar a failover. */
-static nodeset eligible_standbys(const struct core *core)
+/* Who of @pool should be waited for now. A standby has to stream to get into the list, and leaves it after a grace. So does one
+ * that the controllers cannot reach, if commits can do without it: it would bar a failover. */
+static nodeset eligible_standbys(const struct core *core, nodeset pool)
 {
     nodeset here = 0, reached = 0, listed = rule_members(record_newest_rule(&core->record));
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -139,15 +147,41 @@ static nodeset eligible_standbys(const struct core *core)
             reached |= is_out_of_reach(core, i) ? 0 : NODE_BIT(i);
         }
     }
-    nodeset able = able_standbys(core);
+    nodeset able = able_standbys(core) & pool;
     bool is_reach_enough = nodeset_count(reached & able) >= core->record.settings.acks;
     return fitness_drop_impaired(core, drop_stopping(core, (is_reach_enough ? reached : here) & able));
+}
+
+/* Does the policy let standbys in the primary's site make up for what the @remote ones lack? */
+static bool may_need_local(const struct core *core, nodeset remote)
+{
+    const struct settings *settings = &core->record.settings;
+    return settings->commit_site == COMMIT_SITE_OTHER && nodeset_count(remote) < settings->acks &&
+           (settings->on_shortage == ON_SHORTAGE_DEGRADE || MUTANT("r13-block-falls-back"));
+}
+
+/* @remote with the local standbys that would stand in. Beside a remote standby there are no more of them than `acks` takes,
+ * so that each commit still waits for that one. */
+static nodeset add_local_standbys(const struct core *core, nodeset remote)
+{
+    const struct record *record = &core->record;
+    const nodeset listed = rule_members(record_newest_rule(record));
+    nodeset names = remote, local = eligible_standbys(core, ~(nodeset)0) & ~find_pool(core);
+    while (local != 0 && (remote == 0 || nodeset_count(names) < record->settings.acks)) {
+        const nodeset next = NODE_BIT(find_first(record, (local & listed) != 0 ? local & listed : local));
+        names |= next;
+        local &= ~next;
+    }
+    return names;
 }
 
 bool synchronous_is_dropping(const struct core *core, uint32_t node)
 {
     const struct record *record = &core->record;
-    nodeset eligible = eligible_standbys(core), listed = 0;
+    nodeset eligible = eligible_standbys(core, find_pool(core)), listed = 0;
+    if (may_need_local(core, eligible) && record_is_fallback(record, record_newest_rule(record))) {
+        eligible = add_local_standbys(core, eligible);
+    }
     for (unsigned i = 0; i < record->n_rules; i++) {
         listed |= rule_members(&record->rules[i]);
     }
@@ -166,15 +200,15 @@ static uint32_t find_ahead(const struct core *core)
     return NO_NODE;
 }
 
-/* Has a failover left the new primary short of standbys that are known to be dead, or unable to follow it within
+/* Has a failover left the new primary short of standbys in @pool that are known to be dead, or unable to follow it within
  * degrade_after, and of no others? Clients have had no writes since the failure, and the wait would not end the shortage.
  * In a planned move the old primary is about to return,
  * unless its host stops it. */
-static bool lacks_only_dead_standbys(const struct core *core)
+static bool lacks_only_dead_standbys(const struct core *core, nodeset pool)
 {
     const struct recovery *recovery = &core->record.recovery;
     if (recovery->step != STEP_PROMOTED ||
-        (recovery_is_planned(core) && (core->stopping & NODE_BIT(recovery->old_primary)) == 0)) {
+        (recovery_is_planned(core) && (pool & ~core->stopping & NODE_BIT(recovery->old_primary)) != 0)) {
         return false;
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -184,7 +218,8 @@ static bool lacks_only_dead_standbys(const struct core *core)
                         !node->drained && !node->fenced && verdict != VERDICT_DOWN && verdict != VERDICT_HUNG &&
                         fitness_freeze_ms(core, i) <= core->record.settings.degrade_after_ms &&
                         record_find_hold(&core->record, i) == NULL;
-        if (may_join && !(view_is_streaming(core, i) && node->duty == DUTY_NONE)) {
+        if (may_join && (pool & NODE_BIT(i)) != 0 &&
+            !(view_is_streaming(core, i) && node->duty == DUTY_NONE)) {
             return false;
         }
     }
@@ -196,10 +231,55 @@ static bool lacks_only_dead_standbys(const struct core *core)
 static bool shortage_has_lasted(struct core *core, const struct seen *primary)
 {
     uint64_t asked_ms = view_asked_ms(primary);
-    core->shortage_is_final |=
-        asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS && lacks_only_dead_standbys(core);
+    core->shortage_is_final |= asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS &&
+                               lacks_only_dead_standbys(core, ~(nodeset)0);
     return core->shortage_is_final ||
            asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
+}
+
+/* Had the last primary, in the same site, fallen back already? A forced promotion rewrites its rules (R14). */
+static bool inherits_fallback(const struct core *core)
+{
+    const struct record *record = &core->record;
+    bool inherits = false;
+    for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
+        inherits |= (find_pool(core) & NODE_BIT(rule->primary)) == 0 && record_is_fallback(record, rule);
+    }
+    return inherits && record->recovery.step == STEP_PROMOTED && !record->recovery.accept_loss;
+}
+
+/* Is it time for local standbys? Likewise by a later answer, since they bar the failover that the loss of the site needs. */
+static bool site_shortage_has_lasted(const struct core *core, const struct seen *primary)
+{
+    const struct record *record = &core->record;
+    const struct rule *newest = record_newest_rule(record);
+    const uint64_t asked_ms = view_asked_ms(primary), since_ms = core->site_shortage_since_ms;
+    return record_is_fallback(record, newest) || asked_ms >= since_ms + record->settings.degrade_after_ms ||
+           /* They are a gain then. But after an adoption, the remote standbys are only a moment behind them. */
+           (newest->acks < record->settings.acks && asked_ms >= since_ms + GONE_GRACE_MS) ||
+           (asked_ms >= since_ms + DEAD_STANDBYS_GRACE_MS &&
+            (inherits_fallback(core) || lacks_only_dead_standbys(core, find_pool(core))));
+}
+
+static uint64_t note_since(const struct core *core, bool holds, uint64_t since_ms)
+{
+    return !holds ? 0 : since_ms != 0 ? since_ms : core->now_ms;
+}
+
+/* The standbys that the next rule may name. The two steps of degrading, to local standbys and to fewer, have a clock each. */
+static nodeset note_shortages(struct core *core, const struct seen *primary)
+{
+    const nodeset wanted = eligible_standbys(core, find_pool(core));
+    const bool needs_local = may_need_local(core, wanted);
+    const nodeset all = needs_local ? add_local_standbys(core, wanted) : wanted;
+    core->site_shortage_since_ms = note_since(core, needs_local, core->site_shortage_since_ms);
+    core->shortage_is_final = core->shortage_is_final && core->shortage_since_ms != 0;
+    core->shortage_since_ms =
+        note_since(core, nodeset_count(all) < core->record.settings.acks, core->shortage_since_ms);
+    const bool falls_back = needs_local && find_ahead(core) == NO_NODE &&
+                            (site_shortage_has_lasted(core, primary) ||
+                             (core->shortage_since_ms != 0 && shortage_has_lasted(core, primary)));
+    return falls_back ? all : wanted;
 }
 
 /* Only INSTALL stamps a primary. If the empty rule of the adoption is already the wanted one, it is recorded again for that (R15). */
@@ -221,39 +301,37 @@ static bool change_rule(struct core *core, struct commands *out)
         primary->observation.in_recovery) {
         /* Nobody can tell who streams, and a rule that waits
          * for fewer would bar the way to the next primary. */
-        core->shortage_since_ms = 0;
+        core->shortage_since_ms = core->site_shortage_since_ms = 0;
         return false;
     }
     if (!view_is_heard(core, record_acting_primary(record))) {
-        core->shortage_since_ms = 0;
+        core->shortage_since_ms = core->site_shortage_since_ms = 0;
         const char *name = view_name(core, record_acting_primary(record));
         return wait_because(
             core, .code = "login_refused", .subject = name,
             .message = PHRASE("%s refuses the controllers' connections, so its standbys are unknown", name),
             .hint = PHRASE("Run \"pgregent check %s\".", core->cluster));
     }
-    nodeset eligible = eligible_standbys(core);
+    nodeset eligible = note_shortages(core, primary);
     uint32_t acks = record->settings.acks;
-    bool is_short = nodeset_count(eligible) < acks;
-    core->shortage_is_final = core->shortage_is_final && core->shortage_since_ms != 0;
-    core->shortage_since_ms = !is_short                      ? 0
-                              : core->shortage_since_ms != 0 ? core->shortage_since_ms
-                                                             : core->now_ms;
-    if (is_short) {
+    if (nodeset_count(eligible) < acks) {
         uint32_t ahead = find_ahead(core);
         bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && ahead == NO_NODE &&
-                       shortage_has_lasted(core, primary);
+                       core->shortage_since_ms != 0 && shortage_has_lasted(core, primary);
         /* A primary that waits for nobody, against the policy: as adopted, or after a change by hand. */
         bool restore = record->settings.on_shortage == ON_SHORTAGE_BLOCK && newest->acks == 0 &&
                        core->now_ms - core->shortage_since_ms >= GONE_GRACE_MS;
         /* Or one that still waits for somebody: the mark of a drift is not to be installed. */
         restore |= record->n_rules > 1 && newest->acks == 0 && primary->observation.sync_names[0] != '\0';
+        /* Or for a local standby, since the specification has changed. */
+        restore |= record->settings.on_shortage == ON_SHORTAGE_BLOCK && record_is_fallback(record, newest) &&
+                   !MUTANT("r13-local-list-kept");
         degrade |= eligible == 0 && MUTANT("r13-list-cleared");
         nodeset listed = rule_members(newest), broken = listed & broken_nodes(core);
         if (degrade) {
             acks = nodeset_count(eligible);
         } else if (restore) {
-            eligible = able_standbys(core);
+            eligible = able_standbys(core) & (MUTANT("r13-restore-lists-local") ? ~(nodeset)0 : find_pool(core));
         } else if (broken != 0) { /* It can only be mended when no rule names it. */
             eligible |= listed & ~broken;
         } else if (ahead != NO_NODE) {
