@@ -135,6 +135,18 @@ static uint64_t rank(const struct core *core, uint32_t node, bool is_best)
            (uint64_t)(strcmp(spec->site, old->site) == 0) << 32 | spec->priority;
 }
 
+nodeset choice_local_nodes(const struct record *record)
+{
+    return record->settings.commit_site == COMMIT_SITE_OTHER ? ~record_sync_pool(record, record->primary) : 0;
+}
+
+bool choice_is_close_behind(const struct record *record, uint32_t node, uint32_t best)
+{
+    const struct position held = record->nodes[node].frozen, there = record->nodes[best].frozen;
+    return (choice_local_nodes(record) & NODE_BIT(node)) != 0 && record_compare(record, held, there) == -1 &&
+           there.lsn - held.lsn <= record->settings.max_lag_bytes;
+}
+
 /* The logical failover slots that would survive its promotion. */
 static uint32_t count_ready_slots(const struct core *core, uint32_t node)
 {
@@ -184,13 +196,21 @@ uint32_t core_switchover_candidate(const struct core *core, nodeset excluded)
     return choice_find_successor(core, excluded | core->stopping, followers);
 }
 
-/* Failover slots count only on a standby that could be promoted as it is, so no failover waits for their sake. */
-static uint32_t count_safe_slots(const struct core *core, uint32_t node)
+/* Failover slots count only on a standby that could be promoted as it is, or that is to fetch the rest anyway. So no
+ * failover waits for their sake. */
+static uint32_t count_safe_slots(const struct core *core, uint32_t node, uint32_t best)
 {
     uint32_t count = count_ready_slots(core, node);
-    return count > 0 && (choice_holds_acknowledged(&core->record, node, NULL) || MUTANT("r5-slots-first"))
+    return count > 0 && (choice_holds_acknowledged(&core->record, node, NULL) ||
+                         choice_is_close_behind(&core->record, node, best) || MUTANT("r5-slots-first"))
                ? count
                : 0;
+}
+
+static bool counts_as_best(const struct record *record, uint32_t node, uint32_t best)
+{
+    return record_compare(record, record->nodes[node].frozen, record->nodes[best].frozen) == 0 ||
+           choice_is_close_behind(record, node, best);
 }
 
 /* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
@@ -223,13 +243,17 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     if (a_failed != b_failed) {
         return b_failed;
     }
-    uint32_t a_slots = count_safe_slots(core, node), b_slots = count_safe_slots(core, to);
+    const nodeset followers =
+        (view_standbys(core) | (recovery_is_planned(core) ? NODE_BIT(record->primary) : 0)) & ~core->stopping;
+    if (is_well_placed(core, node, followers) != is_well_placed(core, to, followers)) {
+        return is_well_placed(core, node, followers);
+    }
+    uint32_t a_slots = count_safe_slots(core, node, best), b_slots = count_safe_slots(core, to, best);
     if (a_slots != b_slots) {
         return a_slots > b_slots;
     }
-    const struct position there = record->nodes[best].frozen;
-    return rank(core, node, record_compare(record, a->frozen, there) == 0) >
-           rank(core, to, record_compare(record, b->frozen, there) == 0);
+    return rank(core, node, counts_as_best(record, node, best)) >
+           rank(core, to, counts_as_best(record, to, best));
 }
 
 uint32_t choice_find_best(const struct core *core, nodeset ready)

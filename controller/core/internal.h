@@ -253,6 +253,12 @@ bool choice_is_old_copy(const struct record *record, uint32_t node, const struct
 /* It was chosen before in this recovery, and turned out to be one that a promotion would end. */
 bool choice_is_unfit(const struct core *core, uint32_t node);
 
+/* The nodes in the settled primary's site, if commits do not wait for them for that reason. */
+nodeset choice_local_nodes(const struct record *record);
+
+/* Is @node one of those, and frozen no more than failover.max_lag behind @best? That is then not held against it. */
+bool choice_is_close_behind(const struct record *record, uint32_t node, uint32_t best);
+
 /* Who holds everything that was acknowledged, and the most of those; NO_NODE: nobody does. */
 uint32_t choice_find_best(const struct core *core, nodeset ready);
 

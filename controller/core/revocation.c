@@ -10,7 +10,7 @@ enum {
      * the best position is known and nobody has to be rewound. A freeze takes 20 – 120 ms. */
     FREEZE_GRACE_MS = 250,
     /* An operator who accepts a loss waits so long for a standby that answers and cannot be frozen. So does any
-     * recovery for the only fit candidate. */
+     * recovery for the only fit candidate, or the only one in the primary's site. */
     FREEZE_TRIED_MS = 3000,
 };
 
@@ -93,6 +93,17 @@ static nodeset find_unfrozen(const struct core *core)
 static bool has_fit_candidate(const struct core *core, nodeset nodes)
 {
     return (nodes & core_candidates(core) & ~fitness_unfit(core)) != 0;
+}
+
+/* No rule needs a standby in the primary's site, and a leader in another site takes longer to freeze it. */
+static bool awaits_local(const struct core *core, nodeset missing, nodeset frozen)
+{
+    const nodeset local = choice_local_nodes(&core->record);
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        missing &= core->tasks[COMMAND_FREEZE][i].failures > 0 ? ~NODE_BIT(i) : missing;
+    }
+    return core->record.recovery.wanted == NO_NODE && has_fit_candidate(core, missing & local) &&
+           !has_fit_candidate(core, frozen & local);
 }
 
 /* Is one of @missing worth a longer wait? Whom an operator asked for is, unless it cannot be frozen; and with `acks: 0`,
@@ -237,7 +248,8 @@ static bool revoke(struct core *core, struct commands *out)
                               recovery->restarts ? "starting the primary" : "rolling back to the old primary",
                               view_name(core, recovery->old_primary)));
     }
-    bool awaits_fit = !has_fit_candidate(core, frozen) && has_fit_candidate(core, missing);
+    bool awaits_fit = (!has_fit_candidate(core, frozen) && has_fit_candidate(core, missing)) ||
+                      awaits_local(core, missing, frozen);
     if (missing != 0 &&
         (waited_ms < (awaits_fit ? FREEZE_TRIED_MS : FREEZE_GRACE_MS) || is_awaited(core, missing, frozen))) {
         return wait_for_freeze(core, missing);

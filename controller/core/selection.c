@@ -7,6 +7,8 @@
 enum {
     /* How long a failover tries to do without the old primary, when that one is back and could go on (R6). */
     WAY_BACK_AFTER_MS = 3000,
+    /* How long clients wait for a fetch that only keeps the primary in its site. */
+    LOCAL_FETCH_MS = 5000,
 };
 
 /* @serving: what @candidate shows, if it is out of recovery. */
@@ -115,11 +117,15 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
     struct command *command;
     const struct task *task =
         task_run(core, out, COMMAND_FORWARD, candidate, core->record.recovery.epoch, &command);
+    bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
     if (command != NULL) {
         command->upstream = best;
         command->position = core->record.nodes[best].frozen;
+        if (may_choose_best && (fitness_unfit(core) & NODE_BIT(best)) == 0 &&
+            choice_is_close_behind(&core->record, candidate, best)) {
+            command->deadline_ms = LOCAL_FETCH_MS;
+        }
     }
-    bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
     const struct settings *settings = &core->record.settings;
     uint64_t lag_bytes = core->record.nodes[best].frozen.lsn - core->record.nodes[candidate].frozen.lsn;
     bool will_do = !core->record.recovery.accept_loss &&
