@@ -2,12 +2,20 @@
 #ifndef DIAGNOSIS_QUORUM_H
 #define DIAGNOSIS_QUORUM_H
 
+#include "cluster/spec.h"
 #include "raftlog/raftlog.h"
+
+/* Where a controller is. It is also known while that one is down. */
+struct placement {
+    char site[NAME_SIZE]; /* "": not known. */
+    bool is_witness;      /* Its host has no node, agent or pooler. */
+};
 
 /* All of them, this one included unless it has left. */
 struct members {
     unsigned n;
     struct raftlog_member list[RAFTLOG_MEMBERS_MAX];
+    struct placement placements[RAFTLOG_MEMBERS_MAX]; /* Indexed like list[]. */
 };
 
 /* NULL: there is none. */

@@ -15,6 +15,7 @@
 
 struct executor;
 struct finding;
+struct placement;
 
 /* @code: enum error_code. @answer says why not; with ERR_OK its message is the answer. Borrowed for the call. */
 typedef void (*reconciler_reply_cb)(void *ctx, int code, struct problem answer);
@@ -53,6 +54,8 @@ struct reconciler_host {
     bool (*has_leader)(void *data);
     /* The members of the group, this one included. Fills at most @max. */
     unsigned (*list_controllers)(void *data, struct raftlog_member *ret_members, unsigned max);
+    /* The site of one of them, and whether it is a witness (diagnosis/quorum.h). */
+    void (*placement)(void *data, const struct raftlog_member *member, struct placement *ret_placement);
     /* Outside the log: from the leader to all followers, or from a follower to the leader. It may get lost. Takes over
      * the reference to @message, an object whose member names the reconciler. */
     void (*tell_controllers)(void *data, const char *cluster, json_t *message);

@@ -15,6 +15,7 @@
 #include "controller/core/core.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/diagnosis/check/readiness.h"
+#include "controller/diagnosis/quorum.h"
 #include "controller/reconcilers/report.h"
 #include "controller/reconcilers/settings/proposal.h"
 #include "controller/service/api/feed.h"
@@ -58,6 +59,8 @@ struct api_source {
     void (*raft)(void *data, struct raftlog_status *ret_status);
     unsigned (*members)(void *data, struct raftlog_member *ret_members,
                         unsigned max); /* All, this one included. */
+    /* May be NULL. */
+    void (*placement)(void *data, const struct raftlog_member *member, struct placement *ret_placement);
     /* Is a hook of this name, as the ledger has it, configured for @event of @cluster? */
     bool (*has_hook)(void *data, const char *cluster, const char *name, enum hook_event event);
     /* Could the cluster fail over now? NULL: only the core is asked. */

@@ -24,7 +24,8 @@ static json_t *show_format(uint32_t format)
     return format == 0 ? json_null() : json_integer(format);
 }
 
-static json_t *show_controller(const struct raftlog_status *raft, const struct raftlog_member *member)
+static json_t *show_controller(const struct raftlog_status *raft, const struct raftlog_member *member,
+                               const struct placement *placement)
 {
     static const struct raftlog_release unknown;
     const struct raftlog_peer_status *peer = NULL;
@@ -35,21 +36,22 @@ static json_t *show_controller(const struct raftlog_status *raft, const struct r
     const struct raftlog_release *release = is_self        ? &raft->release
                                             : peer != NULL ? &peer->release
                                                            : &unknown;
-    return json_pack("{s:I, s:s, s:s, s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:o}", "id", (json_int_t)member->id,
+    return json_pack("{s:I, s:s, s:s, s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:b}", "id", (json_int_t)member->id,
                      "name", member->name, "peer", member->peer, "api", member->api, "leader",
                      member->id == raft->leader_id, "voter", is_self || (peer != NULL && peer->voter),
                      "connected", is_self || (peer != NULL && peer->connected), "up",
                      is_self || (peer != NULL && peer_is_up(raft, peer)), "behind", show_behind(raft, peer),
-                     "version", SHOW_TEXT(release->version), "format", show_format(release->format));
+                     "version", SHOW_TEXT(release->version), "format", show_format(release->format),
+                     "site", SHOW_TEXT(placement->site), "witness", placement->is_witness);
 }
 
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft)
 {
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
+    struct members members;
+    read_members(source, &members);
     json_t *list = json_array();
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        (void)json_array_append_new(list, show_controller(raft, &members[i]));
+    for (unsigned i = 0; i < members.n; i++) {
+        (void)json_array_append_new(list, show_controller(raft, &members.list[i], &members.placements[i]));
     }
     return list;
 }

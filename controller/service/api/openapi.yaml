@@ -1534,7 +1534,7 @@ components:
 
     Controller:
       type: object
-      required: [id, name, peer, api, leader, voter, connected, up, behind, version, format]
+      required: [id, name, peer, api, leader, voter, connected, up, behind, version, format, site, witness]
       properties:
         id: {type: integer}
         name: {type: string}
@@ -1547,3 +1547,5 @@ components:
         behind: {type: integer, nullable: true, description: Raft entries that it lacks. Only the leader knows.}
         version: {$ref: "#/components/schemas/Text"}
         format: {type: integer, nullable: true, description: The highest format that it reads.}
+        site: {$ref: "#/components/schemas/Text"}
+        witness: {type: boolean, description: "Its host has no node, agent or pooler."}

@@ -24,6 +24,12 @@ void read_members(const struct api_source *source, struct members *ret_members)
 {
     unsigned n = source->members(source->data, ret_members->list, RAFTLOG_MEMBERS_MAX);
     ret_members->n = n < RAFTLOG_MEMBERS_MAX ? n : RAFTLOG_MEMBERS_MAX;
+    for (unsigned i = 0; i < ret_members->n; i++) {
+        ret_members->placements[i] = (struct placement){0};
+        if (source->placement != NULL) {
+            source->placement(source->data, &ret_members->list[i], &ret_members->placements[i]);
+        }
+    }
 }
 
 const char *hook_state(const struct api_source *source, const struct record *record,

@@ -239,6 +239,8 @@ const struct key config_keys[] = {
      .offset = offsetof(struct config, name),
      .type = {.kind = VALUE_NAME, .size = NAME_SIZE},
      .check = check_name},
+    KEY("site", struct config, site, NAME, ""),
+    KEY("witness", struct config, is_witness, BOOL, "false"),
     KEY("data_dir", struct config, data_dir, PATH, NULL),
     {.name = "peer", .shape = KEY_MAP, .keys = listen_peer_keys, .check = check_peer},
     {.name = "api", .shape = KEY_MAP, .keys = listen_api_keys},

@@ -26,6 +26,8 @@ struct agents_config {
 
 struct config {
     char name[NAME_SIZE];
+    char site[NAME_SIZE]; /* Empty: that of the node with this name. */
+    bool is_witness;
     char data_dir[PATH_SIZE_MAX]; /* Paths are absolute here. */
     char peer_listen[80];         /* "host:port" */
     char api_listen[80];

@@ -52,6 +52,12 @@ static unsigned list_members(void *data, struct raftlog_member *ret_members, uns
     return parts->membership->is_stopping ? 0 : raftlog_members(parts->membership->raftlog, ret_members, max);
 }
 
+static void get_placement(void *data, const struct raftlog_member *member, struct placement *ret_placement)
+{
+    const struct api_parts *parts = data;
+    placements_find(parts->placements, member, ret_placement);
+}
+
 static uint32_t id_of(const struct api_parts *parts, const char *name)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
@@ -307,6 +313,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .cluster = find_cluster,
                                .raft = get_raft,
                                .members = list_members,
+                               .placement = get_placement,
                                .has_hook = has_hook,
                                .readiness = get_readiness,
                                .report = report,
@@ -419,6 +426,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .find_problem = find_problem,
                                     .agent_settings = get_agent_settings,
                                     .list_controllers = list_members,
+                                    .placement = get_placement,
                                     .tell_controllers = tell_controllers,
                                     .has_leader = has_leader};
 }

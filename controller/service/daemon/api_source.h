@@ -5,6 +5,7 @@
 #include "controller/service/api/api.h"
 #include "controller/service/daemon/monitor.h"
 #include "controller/service/daemon/peers.h"
+#include "controller/service/daemon/placements.h"
 #include "controller/service/daemon/preflight.h"
 #include "controller/service/daemon/reconcilers.h"
 #include "controller/service/daemon/requests.h"
@@ -16,6 +17,7 @@ struct api_parts {
     struct requests *requests;
     struct executor *executor;
     struct peers *peers;
+    const struct placements *placements;
     struct preflights *preflights;
     struct monitor *monitor;
     struct reconcilers *reconcilers;

@@ -292,6 +292,8 @@ static void on_other_message(void *data, uint32_t from_id, const char *kind, con
         preflight_take(&daemon->preflights, from_id, kind, json);
     } else if (strcmp(kind, RECONCILER_MESSAGE) == 0) {
         reconciler_host_hear(&daemon->api_parts, from_id, json);
+    } else if (strcmp(kind, PLACEMENT_MESSAGE) == 0) {
+        placements_take(&daemon->placements, from_id, json, clock_now_ms());
     }
 }
 
@@ -355,6 +357,7 @@ static void on_tick(uv_timer_t *timer)
         reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
     peers_tell_clock(daemon->peers);
+    placements_tick(&daemon->placements, clock_now_ms());
     advance_upgrade(daemon);
     watch_quorum(daemon);
     transfer(daemon);
@@ -436,6 +439,8 @@ int daemon_open_parts(struct daemon *daemon)
         return ERR_NOMEM;
     }
     daemon->peers = peers;
+    daemon->placements =
+        (struct placements){.membership = membership, .config = config, .clusters = clusters, .peers = peers};
     daemon->preflights = (struct preflights){.loop = daemon->loop,
                                              .membership = membership,
                                              .clusters = clusters,
@@ -458,6 +463,7 @@ int daemon_open_parts(struct daemon *daemon)
                                            .requests = &daemon->requests,
                                            .executor = executor,
                                            .peers = peers,
+                                           .placements = &daemon->placements,
                                            .preflights = &daemon->preflights,
                                            .monitor = daemon->monitor};
     const struct reconciler_host host = reconciler_host_of(&daemon->api_parts, daemon->loop);

@@ -40,6 +40,7 @@ struct daemon {
     struct everywhere *everywhere;
     struct monitor *monitor;
     struct reconcilers *reconcilers;
+    struct placements placements;
     struct preflights preflights;
     struct api_parts api_parts;
     uv_timer_t tick;
