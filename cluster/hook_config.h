@@ -27,6 +27,7 @@ struct hook_config {
     bool is_agent;               /* No command: the nodes' agents are called instead (docs/agent.md). */
     uint32_t events;             /* 1 << enum hook_event */
     enum run_on run_on;
+    bool is_elsewhere; /* RUN_ON_EVERY on a witness, which has no pooler and only asks the others. */
     bool required; /* `fence`: the recovery waits for it. */
     bool
         guarded; /* Its pooler closes by itself when it leads to the wrong server, so nothing waits for it. */
@@ -45,6 +46,12 @@ static inline bool hook_is_shipped(const struct hook_config *hook, const char *f
 {
     const char *slash = strrchr(hook->command, '/');
     return slash != NULL && strcmp(slash + 1, file) == 0;
+}
+
+/* Does this controller run it? */
+static inline bool hook_runs_here(const struct hook_config *hook, bool leads)
+{
+    return hook->run_on == RUN_ON_EVERY ? !hook->is_elsewhere : leads;
 }
 
 /* Is it configured for this event of this cluster? */

@@ -80,7 +80,7 @@ static bool applies(const struct action *action, const struct hook_config *hook,
     }
     bool serves = hook_serves(hook, action->record.settings.cluster, event) ||
                   (event == HOOK_CHECK && hook == find_host_checker(action));
-    return serves && (action->is_leading || hook->run_on == RUN_ON_EVERY) && !is_skipped(action, hook, event);
+    return serves && hook_runs_here(hook, action->is_leading) && !is_skipped(action, hook, event);
 }
 
 bool hooks_configured(const struct action *action, enum hook_event event)

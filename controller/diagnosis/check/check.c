@@ -339,8 +339,7 @@ bool executor_recheck_hooks(struct executor *executor, const struct core *core, 
     for (unsigned i = 0; i < executor->options.n_hooks; i++) {
         const struct hook_config *hook = &executor->options.hooks[i];
         has_any |= hook_serves(hook, core->cluster, HOOK_CHECK) &&
-                   hook_serves(hook, core->cluster, HOOK_SWITCH) &&
-                   (core->leads || hook->run_on == RUN_ON_EVERY);
+                   hook_serves(hook, core->cluster, HOOK_SWITCH) && hook_runs_here(hook, core->leads);
     }
     if (!has_any) {
         return false;

@@ -57,7 +57,7 @@ bool hold_applies(const struct hook_config *hook, const struct core *core)
                             hook_serves(hook, core->cluster, HOOK_PAUSE) &&
                             hook_serves(hook, core->cluster, HOOK_SWITCH);
     return (hook_serves(hook, core->cluster, HOOK_HOLD) || is_implied) &&
-           (core->leads || hook->run_on == RUN_ON_EVERY);
+           hook_runs_here(hook, core->leads);
 }
 
 /* A majority finds the primary's port closed. Then the hook need not spend the clients' time on asking again. */

@@ -69,6 +69,9 @@ struct api_source {
     void (*report)(void *data, const struct core *core, struct reconciler_report *report);
     /* What one of them has stored (reconciler.h). May be NULL. */
     const json_t *(*memo)(void *data, const char *cluster, const char *name);
+    /* Likewise, only at the leader. */
+    void (*save_memo)(void *data, const char *cluster, const char *name, json_t *value, api_reply_cb done,
+                      void *ctx);
     /* Let them look again, for the findings of that report. May be NULL. */
     void (*recheck)(void *data, const struct core *core, void (*done)(void *ctx), void *ctx);
     /* Compare the nodes' configurations now; only at the leader. @drift is borrowed, and NULL if that is not possible.

@@ -95,12 +95,16 @@ static bool take_event(struct exchange *exchange, enum hook_event *ret_event)
 static bool is_known_hook(const struct api_source *source, const struct core *core, const char *name)
 {
     const struct record *record = &core->record;
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    struct members members;
     char own[TEXT_SIZE + NAME_SIZE]; /* As a hook with run_on: every is called. */
     size_t length = strlen(name);
     bool is_known = false;
-    unsigned n_members = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    (void)snprintf(own, sizeof own, "%s@%s", name, n_members == 0 ? "" : members[0].name);
+    unsigned first = 0;
+    read_members(source, &members);
+    while (first < members.n && members.placements[first].is_witness) {
+        first++;
+    }
+    (void)snprintf(own, sizeof own, "%s@%s", name, first == members.n ? "" : members.list[first].name);
     for (int event = HOOK_NONE + 1; event < HOOK_EVENT_NR; event++) {
         is_known |= source->has_hook(source->data, core->cluster, name, (enum hook_event)event) ||
                     source->has_hook(source->data, core->cluster, own, (enum hook_event)event);

@@ -6,7 +6,7 @@
 
 json_t *hook_names(const struct api_source *source, const char *cluster, enum hook_event event)
 {
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    struct members members;
     json_t *names = json_array();
     for (unsigned i = 0; source->config != NULL && i < source->config->n_hooks; i++) {
         const struct hook_config *hook = &source->config->hooks[i];
@@ -17,9 +17,11 @@ json_t *hook_names(const struct api_source *source, const char *cluster, enum ho
             (void)json_array_append_new(names, json_string(hook->name));
             continue;
         }
-        unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-        for (unsigned m = 0; m < n && m < RAFTLOG_MEMBERS_MAX; m++) {
-            (void)json_array_append_new(names, json_sprintf("%s@%s", hook->name, members[m].name));
+        read_members(source, &members);
+        for (unsigned m = 0; m < members.n; m++) {
+            if (!members.placements[m].is_witness) {
+                (void)json_array_append_new(names, json_sprintf("%s@%s", hook->name, members.list[m].name));
+            }
         }
     }
     return names;

@@ -267,6 +267,10 @@ int config_load(const char *path, struct config *ret_config, struct error *err)
     if (rv == ERR_OK && ret_config->agents.enabled) {
         add_agent_hooks(ret_config);
     }
+    for (unsigned i = 0; i < ret_config->n_hooks; i++) {
+        ret_config->hooks[i].is_elsewhere =
+            ret_config->is_witness && ret_config->hooks[i].run_on == RUN_ON_EVERY;
+    }
     for (unsigned i = 0; i < ret_config->n_controllers; i++) {
         ret_config->controllers[i].id = i + 1;
     }

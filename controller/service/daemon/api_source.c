@@ -70,6 +70,15 @@ static uint32_t id_of(const struct api_parts *parts, const char *name)
     return 0;
 }
 
+/* Is @name a controller that runs the hooks with `run_on: every`? */
+static bool has_own_hooks(const struct api_parts *parts, const char *name)
+{
+    struct members members;
+    members.n = raftlog_members(parts->membership->raftlog, members.list, RAFTLOG_MEMBERS_MAX);
+    const struct raftlog_member *member = members_find(&members, name);
+    return member != NULL && !placements_is_witness(parts->placements, member);
+}
+
 static bool has_hook(void *data, const char *cluster, const char *name, enum hook_event event)
 {
     const struct api_parts *parts = data;
@@ -78,7 +87,7 @@ static bool has_hook(void *data, const char *cluster, const char *name, enum hoo
     if (event == HOOK_VETO && reconcilers_include(name)) {
         return true; /* It can bar a switchover, and is skipped in the same way. */
     }
-    if (name[length] == '@' && (parts->membership->is_stopping || id_of(parts, name + length + 1) == 0)) {
+    if (name[length] == '@' && (parts->membership->is_stopping || !has_own_hooks(parts, name + length + 1))) {
         return false;
     }
     for (unsigned i = 0; i < config->n_hooks; i++) {

@@ -456,6 +456,7 @@ int daemon_open_parts(struct daemon *daemon)
                                                                      .config = config,
                                                                      .clusters = clusters,
                                                                      .peers = peers,
+                                                                     .placements = &daemon->placements,
                                                                      .executor = executor});
     daemon->api_parts = (struct api_parts){.membership = membership,
                                            .config = config,

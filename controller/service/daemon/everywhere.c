@@ -212,6 +212,9 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
     struct raftlog_status status;
     raftlog_status(options->membership->raftlog, &status);
     for (unsigned i = 0; i < status.n_peers; i++) {
+        if (placements_is_witness(options->placements, &status.peers[i].member)) {
+            continue;
+        }
         int sent = peers_send(options->peers, status.peers[i].member.id,
                               json_pack("{s:s, s:s, s:I, s:o}", "kind", "hooks", "cluster", core->cluster,
                                         "version", (json_int_t)core->record.version, "command",

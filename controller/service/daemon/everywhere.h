@@ -1,5 +1,5 @@
 /* Hooks with `run_on: every`: each controller runs them for a frontend of its own. The leader asks the others
- * to do so and ends the command when all have answered. */
+ * to do so and ends the command when all have answered. A witness has no frontend, and is not asked. */
 #ifndef DAEMON_EVERYWHERE_H
 #define DAEMON_EVERYWHERE_H
 
@@ -10,6 +10,7 @@
 #include "controller/act/executor/executor.h"
 #include "controller/service/daemon/clusters.h"
 #include "controller/service/daemon/peers.h"
+#include "controller/service/daemon/placements.h"
 
 struct everywhere;
 
@@ -19,6 +20,7 @@ struct everywhere_options {
     const struct config *config;
     struct clusters *clusters;
     struct peers *peers;
+    const struct placements *placements;
     struct executor *executor;
 };
 
