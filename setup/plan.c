@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "setup/setup.h"
 
@@ -22,7 +23,8 @@
 
 void setup_init(struct setup *setup)
 {
-    *setup = (struct setup){.done = keep_json(json_object()),
+    *setup = (struct setup){.host.site = "",
+                            .done = keep_json(json_object()),
                             .plan = keep_json(json_array()),
                             .warnings = keep_json(json_array()),
                             .problems = keep_json(json_array())};
@@ -54,6 +56,10 @@ int setup_load(struct setup *setup, struct error *err)
     int failed = json_unpack(json_object_get(state, "host"), LAYOUT, MEMBERS(&setup->host.));
     (void)keep_json(setup->host.settings);
     setup->host.keeps_local_pools = json_is_true(json_object_get(state, "keeps_local_pools"));
+    setup->host.is_witness = json_is_true(json_object_get(state, "is_witness"));
+    setup->host.site = json_text_at(state, "site");
+    setup->host.needs_admission = json_is_true(json_object_get(state, "needs_admission"));
+    setup->host.commits_elsewhere = json_is_true(json_object_get(state, "commits_elsewhere"));
     setup->host.former = json_object_get(state, "former");
     setup->host.imported = json_object_get(state, "imported");
     if (failed != 0 || !json_is_object(setup->done) ||
@@ -72,10 +78,13 @@ int setup_load(struct setup *setup, struct error *err)
 
 int setup_save(const struct setup *setup, struct error *err)
 {
-    json_t *state = keep_json(json_pack(
-        "{s:o, s:b, s:O*, s:O*, s:O, s:O}", "host", json_pack(LAYOUT, MEMBERS(setup->host.)),
-        "keeps_local_pools", setup->host.keeps_local_pools, "former", setup->host.former, "imported",
-        setup->host.imported, "done", setup->done, "bundle", bundle_encode(&setup->bundle)));
+    json_t *state = keep_json(
+        json_pack("{s:o, s:b, s:s, s:b, s:b, s:b, s:O*, s:O*, s:O, s:O}", "host",
+                  json_pack(LAYOUT, MEMBERS(setup->host.)), "is_witness", setup->host.is_witness, "site",
+                  setup->host.site, "needs_admission", setup->host.needs_admission, "commits_elsewhere",
+                  setup->host.commits_elsewhere, "keeps_local_pools", setup->host.keeps_local_pools, "former",
+                  setup->host.former, "imported", setup->host.imported, "done", setup->done, "bundle",
+                  bundle_encode(&setup->bundle)));
     if (state == NULL) {
         return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
     }

@@ -55,6 +55,10 @@ enum pooler_kind {
 /* The decisions. Text is never NULL. */
 struct host {
     int is_founder, is_controller;
+    int is_witness;      /* It has only a controller, so nothing here describes a server. */
+    const char *site;    /* "": none. */
+    int needs_admission; /* It is outside the network of `init`, so it cannot log in before the step "admit". */
+    int commits_elsewhere; /* The first specification has `durability.site: other`. */
     const char *owner; /* Of the data directory. */
     const char *data_dir, *config_file, *hba_file, *ident_file, *bin_dir;
     const char *service; /* The systemd unit; "": pg_ctl. */

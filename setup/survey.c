@@ -52,6 +52,9 @@ static int begin(struct setup *setup, int version, struct error *err)
 {
     setup->host = (struct host){.is_founder = setup->host.is_founder,
                                 .is_controller = setup->host.is_controller,
+                                .site = setup->host.site,
+                                .needs_admission = setup->host.needs_admission,
+                                .commits_elsewhere = setup->host.commits_elsewhere,
                                 .aside = "",
                                 .restart = "",
                                 .settings = keep_json(json_object())};
