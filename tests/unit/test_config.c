@@ -446,6 +446,25 @@ static void test_specification_that_could_never_fail_over_is_refused(void **stat
     }
 }
 
+static void test_commits_in_another_site_need_sites_and_standbys(void **state)
+{
+    (void)state;
+#define SITES "cluster: c\ndurability: {site: other}\nnodes:\n- {name: a, host: a, site: east}\n"
+    struct spec spec;
+    struct error err = {0};
+    const char *without_site = SITES "- {name: b, host: b, promote: never}\n";
+    assert_int_equal(spec_parse(without_site, strlen(without_site), "c.yaml", &spec, &err), ERR_INVALID);
+    assert_string_equal(err.message, "c.yaml: durability.site is other, so b needs a site");
+
+    parse(SITES "- {name: b, host: b, site: west}\n- {name: c, host: c, promote: never, sync: false}\n", &spec);
+    assert_int_equal(spec_check(&spec, &err), ERR_OK);
+
+    parse(SITES "- {name: b, host: b, site: east}\n- {name: c, host: c, site: west, sync: false}\n", &spec);
+    assert_int_equal(spec_check(&spec, &err), ERR_REFUSED);
+    assert_non_null(strstr(err.message, "a would have 0 synchronous standbys outside east"));
+#undef SITES
+}
+
 static int make_directory(void **state)
 {
     (void)state;
@@ -478,6 +497,7 @@ int main(void)
         cmocka_unit_test(test_specification_has_defaults),
         cmocka_unit_test(test_specification_reads_what_it_writes),
         cmocka_unit_test(test_displayed_defaults_are_those_that_apply),
+        cmocka_unit_test(test_commits_in_another_site_need_sites_and_standbys),
         cmocka_unit_test(test_specification_shows_differences),
         cmocka_unit_test(test_specification_writes_and_compares_keys_without_a_default),
         cmocka_unit_test(test_specification_names_line_key_and_what_was_expected),

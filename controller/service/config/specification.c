@@ -352,6 +352,25 @@ int spec_parse(const char *text, size_t length, const char *name, struct spec *r
     return rv;
 }
 
+/* Would each primary have its standbys, with all nodes running? */
+static int check_other_sites(const struct spec *spec, struct error *err)
+{
+    const struct settings *s = &spec->settings;
+    for (const struct node_spec *node = spec->nodes; node < spec->nodes + spec->n_nodes; node++) {
+        unsigned remote = 0;
+        for (const struct node_spec *other = spec->nodes; other < spec->nodes + spec->n_nodes; other++) {
+            remote += other->sync && strcmp(other->site, node->site) != 0;
+        }
+        if (node->promote != PROMOTE_NEVER && remote < s->acks) {
+            return error_set(err, ERR_REFUSED,
+                             "%s could not commit in another site: acks is %u, but %s would have %u synchronous "
+                             "standbys outside %s; add a node there or set durability.site to any",
+                             s->cluster, s->acks, node->name, remote, node->site);
+        }
+    }
+    return ERR_OK;
+}
+
 int spec_check(const struct spec *spec, struct error *err)
 {
     unsigned candidates = 0, synchronous = 0;
@@ -381,7 +400,7 @@ int spec_check(const struct spec *spec, struct error *err)
             "standbys would be left until the old primary is back; add a node or set \"on_shortage: degrade\"",
             s->cluster, s->acks, synchronous - 2);
     }
-    return ERR_OK;
+    return s->commit_site == COMMIT_SITE_OTHER ? check_other_sites(spec, err) : ERR_OK;
 }
 
 char *spec_write(const struct spec *spec)
