@@ -102,13 +102,13 @@ groups:
 
       - alert: PgregentDegraded
         expr: >-
-          max by (job, cluster) (pgregent_wanted_acks - pgregent_acks
+          max by (job, cluster) ((pgregent_degraded or pgregent_wanted_acks - pgregent_acks)
           and on (job, instance) pgregent_leader == 1) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Commits on {{ $labels.cluster }} wait for fewer standbys than specified
-          description: Bring a standby back. Until then, losing the primary may lose commits.
+          summary: Commits on {{ $labels.cluster }} are less protected than specified
+          description: Bring a standby back. Until then, losing the primary or its site may lose commits.
 
       - alert: PgregentPaused
         expr: max by (job, cluster) (pgregent_paused and on (job, instance) pgregent_leader == 1) == 1

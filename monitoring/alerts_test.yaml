@@ -212,8 +212,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: pgregent, cluster: main}
             exp_annotations:
-              summary: Commits on main wait for fewer standbys than specified
-              description: Bring a standby back. Until then, losing the primary may lose commits.
+              summary: Commits on main are less protected than specified
+              description: Bring a standby back. Until then, losing the primary or its site may lose commits.
+
+  - name: PgregentDegraded, with local standbys
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x13
+      - series: pgregent_wanted_acks{job="pgregent",instance="c1",cluster="main"}
+        values: 1x13
+      - series: pgregent_acks{job="pgregent",instance="c1",cluster="main"}
+        values: 1x13
+      - series: pgregent_degraded{job="pgregent",instance="c1",cluster="main"}
+        values: 0x9 1x3
+    alert_rule_test:
+      - {eval_time: 10m30s, alertname: PgregentDegraded}
+      - eval_time: 11m
+        alertname: PgregentDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main}
+            exp_annotations:
+              summary: Commits on main are less protected than specified
+              description: Bring a standby back. Until then, losing the primary or its site may lose commits.
 
   - name: PgregentPaused
     interval: 1m

@@ -5,6 +5,7 @@
 
 #include "base/memory.h"
 #include "base/problem_json.h"
+#include "controller/core/sites.h"
 #include "controller/diagnosis/internal.h"
 
 /* What the subjects of a cause and its consequence must have in common. */
@@ -118,6 +119,14 @@ static bool is_among(const char *const *codes, const struct item *item)
     return codes[find_code(codes, item->problem.code)] != NULL;
 }
 
+/* Would commits wait for this standby if it worked? For one in the primary's site they may only once they are degraded. */
+static bool is_missed(const struct record *record, uint32_t node)
+{
+    return record->nodes[node].spec.sync &&
+           (record->settings.commit_site == COMMIT_SITE_ANY || record->short_since_ms != 0 ||
+            (record_sync_pool(record, record_acting_primary(record)) & NODE_BIT(node)) != 0);
+}
+
 static bool are_linked(const struct record *record, enum link link, const struct item *cause,
                        const struct item *consequence)
 {
@@ -127,7 +136,7 @@ static bool are_linked(const struct record *record, enum link link, const struct
     case LINK_NODE: return cause->node != NO_NODE && cause->node == consequence->node;
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
     case LINK_SYNCHRONOUS:
-        return cause->node != NO_NODE && cause->node != primary && record->nodes[cause->node].spec.sync;
+        return cause->node != NO_NODE && cause->node != primary && is_missed(record, cause->node);
     case LINK_AWAY_FROM_PRIMARY:
         return primary < NODES_MAX && strcmp(cause->host, record->nodes[primary].spec.host) != 0;
     }

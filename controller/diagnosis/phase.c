@@ -1,16 +1,17 @@
 #include "controller/diagnosis/phase.h"
 
+#include "controller/core/sites.h"
+
 const char *phase_of(const struct core *core, bool is_ready)
 {
     const struct record *record = &core->record;
-    const struct rule *rule = record_newest_rule(record);
     if (record_is_recovering(record)) {
         return recovery_kind_names[record->recovery.kind];
     }
     if (record->paused) {
         return "paused";
     }
-    if (rule != NULL && rule->acks < record->settings.acks) {
+    if (record_is_degraded(record, record_newest_rule(record))) {
         return "degraded";
     }
     return is_ready ? "steady" : "not-ready";

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "controller/core/sites.h"
 #include "controller/diagnosis/internal.h"
 
 enum { BLOCKED_AFTER_MS = 5000 }; /* A step of a failover normally takes well under a second. */
@@ -92,15 +93,17 @@ void report_failover(struct report *report)
 
 /* --- Commits */
 
-static void report_shortage(struct report *report, const char *primary)
+static void report_shortage(struct report *report, const char *primary, const struct rule *rule)
 {
     const struct record *record = report->record;
+    const char *where = record_is_degraded(record, rule) ? "" : settings_elsewhere(&record->settings);
     char detail[PHRASE_SIZE], after[UNITS_TEXT_SIZE];
     if (record->settings.on_shortage == ON_SHORTAGE_BLOCK) {
         (void)snprintf(detail, sizeof detail,
                        "With on_shortage: block, commits wait until a standby is back.");
     } else if (record->paused || report->input->raft->leader_id == 0) {
-        (void)snprintf(detail, sizeof detail, "pgregent cannot switch to asynchronous commits %s.",
+        (void)snprintf(detail, sizeof detail, "pgregent cannot switch to %s %s.",
+                       where[0] == '\0' ? "asynchronous commits" : "local standbys",
                        record->paused ? "while the cluster is paused" : "without a leader");
     } else {
         (void)snprintf(detail, sizeof detail,
@@ -110,9 +113,12 @@ static void report_shortage(struct report *report, const char *primary)
     problem_list_add(
         report->problems, REPORT_ERROR, primary,
         PROBLEM(.code = REASON_COMMITS_WAITING, .subject = primary,
-                .message = PHRASE("%s has too few synchronous standbys to commit", primary), .detail = detail,
+                .message = PHRASE("%s has too few synchronous standbys%s to commit", primary, where),
+                .detail = detail,
                 .hint = report->input->raft->leader_id == 0
                             ? "Bring a standby back. If none can return, see docs/without-pgregent.md."
+                        : where[0] != '\0'
+                            ? "Bring one back, or set durability.site to any and run \"pgregent apply\"."
                             : "Bring a standby back, or lower durability.acks and run \"pgregent apply\"."));
 }
 
@@ -130,6 +136,19 @@ static void report_degraded(struct report *report, const char *primary, const st
                                      ? " If the primary is lost now, acknowledged commits are lost with it."
                                      : ""),
                 .hint = "Bring a standby back. pgregent makes it synchronous when it has caught up."));
+    list_as_warning(report);
+}
+
+static void report_fallback(struct report *report, const char *primary)
+{
+    char since[CLOCK_TEXT_SIZE];
+    problem_list_add(
+        report->problems, REPORT_WARNING, primary,
+        PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = primary,
+                .message = PHRASE("degraded: commits on %s rely on a standby in its own site", primary),
+                .detail = PHRASE("This began at %s. If that site is lost, acknowledged commits may be lost with it.",
+                                 report_time(report->record->short_since_ms, since)),
+                .hint = "Bring back a standby in another site. pgregent makes it synchronous when it has caught up."));
     list_as_warning(report);
 }
 
@@ -164,10 +183,12 @@ void report_commits(struct report *report)
         return;
     }
     if (report->input->writes->is_short_of_standbys) {
-        report_shortage(report, primary);
+        report_shortage(report, primary, rule);
     }
-    if (record->short_since_ms != 0) {
+    if (record->short_since_ms != 0 && rule->acks < record->settings.acks) {
         report_degraded(report, primary, rule);
+    } else if (record->short_since_ms != 0) {
+        report_fallback(report, primary);
     }
     report_changed_list(report, primary, rule);
     if (record->n_unrevoked > 0) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "controller/core/sites.h"
 #include "controller/service/api/feed_internal.h"
 #include "controller/service/api/internal.h"
 
@@ -111,6 +112,8 @@ static void write_clusters(FILE *out, const struct api_source *source, const str
         "pgregent_wanted_acks",
         "How many standbys each commit should wait for. The cluster is degraded if this exceeds pgregent_acks.",
         record->settings.acks)
+    METRIC("pgregent_degraded", "1: commits wait for fewer standbys than specified, or for local ones.",
+           record_is_degraded(record, record_newest_rule(record)))
     METRIC("pgregent_failed_hooks", "Hooks of the current epoch that have not succeeded.",
            count_failed_hooks(source, record))
 #undef METRIC

@@ -720,7 +720,7 @@ components:
     Phase:
       type: string
       enum: [steady, failover, switchover, paused, degraded, not-ready]
-      description: A cluster is degraded if commits wait for fewer standbys than specified.
+      description: A cluster is degraded if commits wait for fewer standbys than specified, or for local ones.
     Kind: {type: string, enum: [failover, switchover]}
     Step:
       type: string

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/units.h"
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/core/status.h"
 
 enum {
@@ -225,7 +226,8 @@ static void tell_rule(struct story *story, const struct core *core, const struct
 {
     const struct record *record = &core->record;
     const uint32_t acks = entry->rule.acks, wanted = record->settings.acks;
-    if (acks >= story->acks) {
+    const bool is_fallback = record_is_fallback(record, &entry->rule);
+    if (acks >= story->acks && (!is_fallback || story->was_fallback)) {
         return;
     }
     nodeset missing = 0;
@@ -237,7 +239,7 @@ static void tell_rule(struct story *story, const struct core *core, const struct
     char names[NAMES_SIZE], why[NAMES_SIZE + TEXT_SIZE];
     if (entry->text[0] != '\0') {
         (void)snprintf(why, sizeof why, "%s", entry->text);
-    } else if (acks >= wanted) {
+    } else if (acks >= wanted && !is_fallback) {
         (void)snprintf(why, sizeof why, "durability.acks was set to %u", wanted);
     } else {
         (void)snprintf(why, sizeof why,
@@ -245,7 +247,7 @@ static void tell_rule(struct story *story, const struct core *core, const struct
                        missing == 0 ? "none" : names_of(core, missing, names));
     }
     const char *primary = name_of(core, entry->rule.primary);
-    story->is_degraded = acks < wanted;
+    story->is_degraded = record_is_degraded(record, &entry->rule);
     if (acks == 0) {
         warn(core, "replication.degraded", entry->rule.primary,
              PROBLEM(.code = "replication_asynchronous", .subject = primary,
@@ -257,6 +259,10 @@ static void tell_rule(struct story *story, const struct core *core, const struct
              PROBLEM(.code = "replication_degraded", .subject = primary,
                      .message = TEXT("commits on %s now wait for only %u of the %u required standbys: %s",
                                      primary, acks, wanted, why)));
+    } else if (is_fallback) {
+        warn(core, "replication.degraded", entry->rule.primary,
+             PROBLEM(.code = "replication_degraded", .subject = primary,
+                     .message = TEXT("commits on %s now rely on a standby in its own site: %s", primary, why)));
     }
 }
 
@@ -264,7 +270,7 @@ static void tell_proven(struct story *story, const struct core *core)
 {
     const struct rule *rule = record_newest_rule(&core->record);
     char names[NAMES_SIZE];
-    bool is_restored = story->is_degraded && rule->acks >= core->record.settings.acks;
+    bool is_restored = story->is_degraded && !record_is_degraded(&core->record, rule);
     story->is_degraded &= !is_restored;
     if (rule->acks > 0) {
         tell(core, LOG_LEVEL_INFO, is_restored ? "replication.restored" : "replication.changed",
@@ -393,6 +399,7 @@ static void remember(struct story *story, const struct record *record)
     story->version = record->version;
     story->step = record->recovery.step;
     story->acks = newest_acks(record);
+    story->was_fallback = story->acks > 0 && record_is_fallback(record, record_newest_rule(record));
     if (record->recovery.step == STEP_COMMITTED) {
         return; /* The old primary's rules are gone, and the outcome is not logged yet. */
     }
@@ -554,7 +561,7 @@ void story_begin(struct story *story, const struct core *core)
 {
     const struct record *record = &core->record;
     (void)memset(story, 0, sizeof *story);
-    story->is_degraded = record->adopted && newest_acks(record) < record->settings.acks;
+    story->is_degraded = record_is_degraded(record, record_newest_rule(record));
     remember(story, record);
 }
 

@@ -24,8 +24,9 @@ struct story {
     uint64_t version;
     enum step step;
     uint32_t acks;
+    bool was_fallback;     /* The newest rule named a local standby against the policy. */
     bool was_asynchronous; /* The last settled primary may have acknowledged commits on its own. */
-    bool is_degraded;      /* A warning said that commits wait for too few standbys. */
+    bool is_degraded;      /* A warning said that commits wait for too few standbys, or for local ones. */
 
     enum hook_event repairs[NODES_MAX];  /* The rewind or clone that was logged as started. */
     enum hook_event attempts[NODES_MAX]; /* The one that was attempted last. */
