@@ -4,6 +4,7 @@
 
 #include "cluster/reasons.h"
 #include "controller/core/hold.h"
+#include "controller/core/sites.h"
 
 enum { RETRY_PROVES_MS = 10000 };
 
@@ -102,12 +103,13 @@ bool node_is_silent(const struct core *core, uint32_t slot)
 
 unsigned nodes_count_able(const struct core *core)
 {
+    const nodeset pool = record_sync_pool(&core->record, record_acting_primary(&core->record));
     unsigned n = 0;
     for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
         const struct node *node = &core->record.nodes[slot];
         struct node_status status;
         if (*node->spec.name != '\0' && node->spec.sync && !node->drained && !node->fenced &&
-            !node->leaving) {
+            !node->leaving && (pool & NODE_BIT(slot)) != 0) {
             core_node_status(core, slot, &status);
             n += status.streaming;
         }

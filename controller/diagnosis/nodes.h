@@ -22,7 +22,7 @@ const struct opinion *node_complaint(const struct core *core, uint32_t slot);
 /* Is it down without even a refusal from its host? That is so without power or network. */
 bool node_is_silent(const struct core *core, uint32_t slot);
 
-/* How many standbys are in service, stream, and may be synchronous. */
+/* How many standbys are in service, stream, and may be synchronous without a fallback to the primary's site. */
 unsigned nodes_count_able(const struct core *core);
 
 /* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "controller/act/steps/settings.h"
+#include "controller/core/sites.h"
 #include "controller/diagnosis/check/inspection.h"
 
 #define X(name, text) text,
@@ -232,14 +233,14 @@ static void count_synchronous_standbys(struct action *action)
         synchronous |= spec->name[0] != '\0' && spec->sync && i != record->primary ? NODE_BIT(i) : 0;
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        unsigned left = nodeset_count(synchronous & ~NODE_BIT(i));
+        unsigned left = nodeset_count(synchronous & record_sync_pool(record, i));
         if (is_candidate(action, i) && left < record->settings.acks) {
             finding_set_fix(
                 finding_add(
                     action, FINDING(FINDING_WARNING, 0, .code = REASON_NO_SPARE_STANDBY), NO_NODE,
-                    "a failover to %s would leave too few synchronous standbys (%u of %u), so commits would"
+                    "a failover to %s would leave too few synchronous standbys%s (%u of %u), so commits would"
                     " %s until the old primary rejoins",
-                    name_of(action, i), left, record->settings.acks,
+                    name_of(action, i), settings_elsewhere(&record->settings), left, record->settings.acks,
                     record->settings.on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
                 "Add a standby, or review durability.acks and durability.on_shortage.");
             return;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "raftlog/raftlog.h"
@@ -242,6 +243,17 @@ static void judge_synchronous_list(const struct core *core, struct readiness *re
     }
 }
 
+/* The most of @standbys that any of @candidates has in other sites. A failover prefers one that has enough. */
+static unsigned count_remote(const struct record *record, nodeset candidates, nodeset standbys)
+{
+    unsigned most = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const unsigned count = nodeset_count(standbys & record_sync_pool(record, i));
+        most = (candidates & NODE_BIT(i)) != 0 && count > most ? count : most;
+    }
+    return most;
+}
+
 static void count_standbys_left(const struct core *core, struct readiness *readiness)
 {
     const struct settings *settings = &core->record.settings;
@@ -254,14 +266,17 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
         synchronous |= status.streaming && node->spec.sync && may_follow ? NODE_BIT(i) : 0;
     }
     unsigned left = nodeset_count(synchronous) - ((synchronous & candidates) != 0);
+    if (settings->commit_site == COMMIT_SITE_OTHER) {
+        left = count_remote(&core->record, candidates, synchronous);
+    }
     if (readiness->is_ready && left < settings->acks) {
         warn(
             readiness, core->cluster, "",
             PROBLEM(.code = REASON_NO_SPARE_STANDBY,
                     .message = PHRASE(
-                        "a failover now would leave too few synchronous standbys (%u of %u), so commits would %s"
+                        "a failover now would leave too few synchronous standbys%s (%u of %u), so commits would %s"
                         " until another standby streams",
-                        left, settings->acks,
+                        settings_elsewhere(settings), left, settings->acks,
                         settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
                     .hint = "Start or add a standby."));
     }

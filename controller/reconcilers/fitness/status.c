@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/core/status.h"
 
 enum { LINE_SIZE = 2 * TEXT_SIZE };
@@ -56,13 +57,15 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
     const bool is_impaired = fitness->is_impaired || core_lacks_data(core, slot);
     struct node_status status;
     core_node_status(core, slot, &status);
+    const bool is_awaited =
+        !status.synchronous && (record_sync_pool(&core->record, core->record.primary) & NODE_BIT(slot)) != 0;
     report_node_member(report, spec->name, "impaired", json_boolean(is_impaired));
     report_gauge(report, "pgregent_node_impaired", "1 if the standby lacks data or would hold up a failover.",
                  json_pack("{s:s}", "node", spec->name), is_impaired);
     if (status.verdict == VERDICT_UP && status.latest != NULL &&
         status.latest->observation.missing_data[0] != '\0') {
         report_missing_data(core, slot, &status.latest->observation, report);
-    } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || !status.synchronous)) {
+    } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || is_awaited)) {
         report_impaired(fitness, spec->name, status.synchronous, report);
     }
 }

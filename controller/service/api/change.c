@@ -9,6 +9,7 @@
 #include "base/units.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/service/api/internal.h"
 #include "controller/service/config/specification.h"
 
@@ -25,12 +26,14 @@ static json_t *warn_of_shortage(const struct exchange *exchange, const struct co
     }
     return problem_encode(
         PROBLEM(.code = REASON_NO_SPARE_STANDBY, .subject = exchange->item,
-                .message = PHRASE("without %s, %u of the %u required synchronous standbys are left",
-                                  exchange->item, n_able, settings->acks),
+                .message = PHRASE("without %s, %u of the %u required synchronous standbys%s are left",
+                                  exchange->item, n_able, settings->acks, settings_elsewhere(settings)),
                 .detail =
-                    settings->on_shortage == ON_SHORTAGE_DEGRADE
-                        ? "After durability.degrade_after, commits wait for fewer standbys, or for none."
-                        : "It stays synchronous until another standby can take its place.",
+                    settings->on_shortage == ON_SHORTAGE_BLOCK
+                        ? "It stays synchronous until another standby can take its place."
+                    : settings->commit_site == COMMIT_SITE_OTHER
+                        ? "After durability.degrade_after, commits wait for local standbys, or for none."
+                        : "After durability.degrade_after, commits wait for fewer standbys, or for none.",
                 .hint = PHRASE("To undo this, run \"pgregent node drain %s %s --undo\".", core->cluster,
                                exchange->item)));
 }
