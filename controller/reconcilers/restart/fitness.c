@@ -1,6 +1,7 @@
 #include "controller/reconcilers/restart/fitness.h"
 
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/phase.h"
 
@@ -85,6 +86,14 @@ static bool may_acknowledge(const struct core *core, uint32_t node)
            (status.synchronous || !is_impaired);
 }
 
+/* Where the synchronous set can get a standby without a wait for degrade_after. */
+static nodeset find_stand_ins(const struct record *record)
+{
+    const bool may_be_local = record->settings.on_shortage == ON_SHORTAGE_DEGRADE &&
+                              record_is_degraded(record, record_newest_rule(record));
+    return may_be_local ? ~(nodeset)0 : record_sync_pool(record, record->primary);
+}
+
 bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
@@ -105,6 +114,7 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_pr
     }
     const nodeset nodes = fitness_in_service(core) & ~ignored;
     const struct rule *rule = record_newest_rule(record);
+    const nodeset pool = record_sync_pool(record, record->primary);
     bool is_changing = record->n_rules != 1;
     unsigned n_able = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -114,9 +124,9 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_pr
         if (!fitness_of_node(core, i, ret_why)) {
             return false;
         }
-        n_able += may_acknowledge(core, i);
+        n_able += may_acknowledge(core, i) && (find_stand_ins(record) & NODE_BIT(i)) != 0;
         is_changing |= may_acknowledge(core, i) && rule->method == METHOD_ANY && rule->acks > 0 &&
-                       !status_of(core, i).synchronous;
+                       (pool & NODE_BIT(i)) != 0 && !status_of(core, i).synchronous;
     }
     if (is_changing || (rule->acks < record->settings.acks && rule->acks < n_able)) {
         return object(ret_why, PROBLEM(.code = "synchronous_set_changing",
@@ -129,7 +139,7 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_pr
 
 bool fitness_commits_need(const struct core *core, uint32_t node)
 {
-    const nodeset others = fitness_in_service(core) & ~NODE_BIT(node);
+    const nodeset others = fitness_in_service(core) & find_stand_ins(&core->record) & ~NODE_BIT(node);
     unsigned n_able = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         n_able += (others & NODE_BIT(i)) != 0 && may_acknowledge(core, i);
