@@ -949,6 +949,10 @@ components:
         names: {$ref: "#/components/schemas/Names"}
         list: {type: string, description: As synchronous_standby_names.}
         in_force: {type: integer, description: Above 1 while the set changes.}
+        site:
+          type: string
+          enum: [any, other]
+          description: "`other` while the set follows `durability.site: other`, and has not fallen back."
 
     Writes:
       type: object

@@ -7,6 +7,7 @@
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/core/hold.h"
+#include "controller/core/sites.h"
 #include "controller/service/api/internal.h"
 
 /* --- GET /v1/clusters/{cluster} */
@@ -58,9 +59,11 @@ static json_t *show_rule(const struct record *record)
         (void)json_array_append_new(names, json_string(record->nodes[rule->names[i]].spec.name));
     }
     char list[LIST_SIZE];
-    return json_pack("{s:I, s:s, s:i, s:o, s:s, s:i}", "number", (json_int_t)rule->number, "method",
+    const bool is_local = rule->acks == 0 || record_is_fallback(record, rule);
+    return json_pack("{s:I, s:s, s:i, s:o, s:s, s:i, s:s}", "number", (json_int_t)rule->number, "method",
                      method_names[rule->method], "acks", (int)rule->acks, "names", names, "list",
-                     rule_format(record, rule, list, sizeof list), "in_force", (int)record->n_rules);
+                     rule_format(record, rule, list, sizeof list), "in_force", (int)record->n_rules, "site",
+                     commit_site_names[is_local ? COMMIT_SITE_ANY : record->settings.commit_site]);
 }
 
 static bool is_last_run(const struct record *record, unsigned i)
