@@ -148,6 +148,17 @@ static bool blocks_on_shortage(struct cli *cli, const char *cluster)
            strstr(text_of(answer, "specification"), "on_shortage: block") != NULL;
 }
 
+static bool commits_in_another_site(const json_t *cluster)
+{
+    return strcmp(text_of(json_object_get(cluster, "rule"), "site"), "other") == 0;
+}
+
+static bool is_passed_over_for_its_site(const json_t *cluster, const json_t *node)
+{
+    const json_t *primary = find_named(cluster, "nodes", text_of(cluster, "primary"));
+    return commits_in_another_site(cluster) && strcmp(text_of(node, "site"), text_of(primary, "site")) == 0;
+}
+
 /* Can the cluster's commits do without this standby? */
 static int check_standby(struct cli *cli, struct setup *setup, const json_t *cluster, struct error *err)
 {
@@ -158,7 +169,8 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
         bool is_other = strcmp(text_of(node, "name"), setup->bundle.name) != 0 &&
-                        strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0;
+                        strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0 &&
+                        !is_passed_over_for_its_site(cluster, node);
         n_others += is_other;
         n_able +=
             is_other && is_set(node, "streaming") && !is_set(node, "delayed") && !is_set(node, "drained");
@@ -192,7 +204,9 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
     }
     plan_warn(setup, PROBLEM(.code = "commits_will_stall",
                              .message = text_printf("Commits will wait for %s.",
-                                                    n_able == 0 ? "no standby" : "fewer standbys"),
+                                                    commits_in_another_site(cluster) ? "local standbys, or for none"
+                                                    : n_able == 0                    ? "no standby"
+                                                                                     : "fewer standbys"),
                              .detail = "That takes durability.degrade_after, and so does this command."));
     return ERR_OK;
 }
