@@ -154,13 +154,17 @@ static uint32_t count_ready_slots(const struct core *core, uint32_t node)
     return seen != NULL && core->record.settings.slots_mode != SLOTS_OFF ? seen->observation.synced_slots : 0;
 }
 
-/* Under `durability.site: other`, how many standbys a primary can use depends on its site. */
-static bool is_well_placed(const struct core *core, uint32_t node, nodeset followers)
+/* The nodes that would have too few of @followers in other sites, if commits are to wait for those. */
+static nodeset find_misplaced(const struct core *core, nodeset followers)
 {
-    return core->record.settings.commit_site == COMMIT_SITE_ANY || view_has_enough(core, node, followers);
+    nodeset misplaced = 0;
+    for (uint32_t i = 0; core->record.settings.commit_site == COMMIT_SITE_OTHER && i < core->n_slots; i++) {
+        misplaced |= view_has_enough(core, i, followers) ? 0 : NODE_BIT(i);
+    }
+    return misplaced;
 }
 
-static uint32_t find_likely(const struct core *core, nodeset excluded, nodeset followers)
+static uint32_t find_likely(const struct core *core, nodeset excluded)
 {
     nodeset standbys = view_standbys(core) & ~excluded, streaming = view_streaming(core);
     uint32_t likely = NO_NODE;
@@ -168,7 +172,6 @@ static uint32_t find_likely(const struct core *core, nodeset excluded, nodeset f
     for (uint32_t i = 0; i < core->n_slots; i++) {
         bool streams = (streaming & NODE_BIT(i)) != 0;
         uint64_t its = (uint64_t)(streams ? count_ready_slots(core, i) : 0) << 40 | rank(core, i, streams);
-        its |= (uint64_t)(streams && is_well_placed(core, i, followers)) << 63;
         if ((standbys & NODE_BIT(i)) != 0 && view_may_lead(core, i) && (likely == NO_NODE || its > highest)) {
             likely = i;
             highest = its;
@@ -179,10 +182,12 @@ static uint32_t find_likely(const struct core *core, nodeset excluded, nodeset f
 
 uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodeset followers)
 {
-    const nodeset unfit = fitness_unfit(core), avoided[] = {unfit | cooldown_nodes(core), unfit, 0};
+    const nodeset unfit = fitness_unfit(core), misplaced = find_misplaced(core, followers);
+    const nodeset failed = cooldown_nodes(core);
+    const nodeset avoided[] = {unfit | misplaced | failed, unfit | misplaced, unfit | failed, unfit, misplaced, 0};
     uint32_t found = NO_NODE;
     for (size_t i = 0; found == NO_NODE && i < sizeof avoided / sizeof avoided[0]; i++) {
-        found = find_likely(core, excluded | avoided[i], followers);
+        found = find_likely(core, excluded | avoided[i]);
     }
     return found;
 }
@@ -214,8 +219,8 @@ static bool counts_as_best(const struct record *record, uint32_t node, uint32_t 
 }
 
 /* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
- * kept one from becoming the primary may last. Then those that stay up, are fit, and have not just failed. A switchover
- * whose target begins to stop takes another standby. */
+ * kept one from becoming the primary may last. Then those that stay up, are fit, have standbys in other sites, and have
+ * not just failed. A switchover whose target begins to stop takes another standby. */
 static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, uint32_t best)
 {
     const struct record *record = &core->record;
@@ -239,14 +244,15 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     if (nodeset_count(unfit) == 1) {
         return unfit == NODE_BIT(to);
     }
+    const nodeset followers =
+        (view_standbys(core) | (recovery_is_planned(core) ? NODE_BIT(record->primary) : 0)) & ~core->stopping;
+    const nodeset misplaced = find_misplaced(core, followers) & (NODE_BIT(node) | NODE_BIT(to));
+    if (nodeset_count(misplaced) == 1) {
+        return misplaced == NODE_BIT(to);
+    }
     bool a_failed = cooldown_left_s(core, node) > 0, b_failed = cooldown_left_s(core, to) > 0;
     if (a_failed != b_failed) {
         return b_failed;
-    }
-    const nodeset followers =
-        (view_standbys(core) | (recovery_is_planned(core) ? NODE_BIT(record->primary) : 0)) & ~core->stopping;
-    if (is_well_placed(core, node, followers) != is_well_placed(core, to, followers)) {
-        return is_well_placed(core, node, followers);
     }
     uint32_t a_slots = count_safe_slots(core, node, best), b_slots = count_safe_slots(core, to, best);
     if (a_slots != b_slots) {
