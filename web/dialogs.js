@@ -86,8 +86,11 @@ function describeCandidate(node) {
  */
 function switchover(cluster) {
   const path = `${clusterPath(cluster.cluster)}/switchover`;
+  const home = cluster.nodes.find((node) => node.name === cluster.primary)?.site;
+  /** @param {ClusterNode} node */
+  const isPreferred = (node) => Number(cluster.rule?.site === "other" ? node.site === home : node.sync);
   const standbys = cluster.nodes.filter((node) => node.name !== cluster.primary)
-    .sort((a, b) => Number(b.streaming) - Number(a.streaming) || Number(b.sync) - Number(a.sync));
+    .sort((a, b) => Number(b.streaming) - Number(a.streaming) || isPreferred(b) - isPreferred(a));
   const target = /** @type {HTMLSelectElement} */ (tag("select", { id: "target", required: true },
     standbys.map((node) => tag("option", { value: node.name }, describeCandidate(node)))));
   const dryRun = button("Dry run", { id: "dry-run" });

@@ -16,7 +16,7 @@ interface Cluster {
   phase: string;
   primary: string | null;
   leader: string | null;
-  rule: { method: string; acks: number; names: string[] } | null;
+  rule: { method: string; acks: number; names: string[]; site?: string } | null;
   failover_ready: { ready: boolean; reason: string | null; state?: string; problem?: Reason | null };
   nodes: ClusterNode[];
   recovery: { id: number; kind: string; step: string; restart?: boolean } | null;
