@@ -27,7 +27,7 @@ static void report_missing_data(const struct core *core, uint32_t slot, const st
                              .detail = detail, .hint = hint));
 }
 
-static void report_impaired(const struct fitness *fitness, const char *name, bool is_synchronous,
+static void report_impaired(const struct fitness *fitness, const char *name, const char *consequence,
                             struct reconciler_report *report)
 {
     char message[LINE_SIZE];
@@ -42,9 +42,7 @@ static void report_impaired(const struct fitness *fitness, const char *name, boo
     problem_list_add(
         report->problems, REPORT_WARNING, name,
         PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name, .message = message,
-                .detail = is_synchronous
-                              ? "It is still synchronous, because too few other standbys are sound."
-                              : "It is out of the synchronous set until it recovers.",
+                .detail = consequence,
                 .hint = fitness->cannot_freeze
                             ? "Fix that. Its PostgreSQL log or \"pgregent check\" may say more."
                             : "End what holds up its replay, or let it catch up."));
@@ -66,7 +64,11 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
         status.latest->observation.missing_data[0] != '\0') {
         report_missing_data(core, slot, &status.latest->observation, report);
     } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || is_awaited)) {
-        report_impaired(fitness, spec->name, status.synchronous, report);
+        report_impaired(fitness, spec->name,
+                        status.synchronous ? "It is still synchronous, because too few other standbys are sound."
+                        : is_awaited       ? "It is out of the synchronous set until it recovers."
+                                           : "A failover prefers other standbys until it recovers.",
+                        report);
     }
 }
 
