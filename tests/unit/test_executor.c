@@ -271,6 +271,7 @@ static struct executor *open_executor(uv_loop_t *loop, bool *ret_closed, const s
     assert_int_equal(uv_loop_init(loop), 0);
     const struct executor_options options = {.loop = loop,
                                              .controller = CONTROLLER,
+                                             .passfile = "",
                                              .hooks = hooks,
                                              .n_hooks = n_hooks,
                                              .data = ret_closed,
