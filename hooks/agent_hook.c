@@ -32,6 +32,14 @@ static void put_text(json_t *object, const char *key, const char *text)
     }
 }
 
+static json_t *describe_server(const struct node_spec *node)
+{
+    return json_pack("{s:s, s:s, s:i, s:b, s:s, s:i}", "name", node->name, "host", node->host, "port",
+                     (int)node->port, "has_replication_address",
+                     *node->replication_host != '\0' || node->replication_port != 0, "replication_host",
+                     node_replication_host(node), "replication_port", (int)node_replication_port(node));
+}
+
 static json_t *compose_arguments(const struct hook_context *context, const struct node_spec *node)
 {
     json_t *timelines = json_array();
@@ -44,13 +52,11 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
         json_pack("{s:s, s:i, s:o, s:I, s:b}", "host", node->host, "port", (int)node->port, "timeline_rules",
                   timelines, "switchover_deadline_ms", (json_int_t)context->switchover_deadline_ms,
                   "asynchronous", context->is_asynchronous);
-    const struct node_spec *primary = context->primary;
-    if (primary != NULL) {
-        (void)json_object_set_new(
-            arguments, "primary",
-            json_pack("{s:s, s:s, s:i, s:b}", "name", primary->name, "host", primary->host, "port",
-                      (int)primary->port, "has_replication_address",
-                      *primary->replication_host != '\0' || primary->replication_port != 0));
+    if (context->primary != NULL) {
+        (void)json_object_set_new(arguments, "primary", describe_server(context->primary));
+    }
+    if (context->clone_source != NULL) {
+        (void)json_object_set_new(arguments, "source", describe_server(context->clone_source));
     }
     put_text(arguments, "primary_conninfo", context->primary_conninfo);
     put_text(arguments, "primary_route", context->primary_route);

@@ -171,6 +171,10 @@ MUTANTS = [
            run="python3 -m pytest tests/integration/executor -k r10"),
     Mutant("r11-no-checkpoint", "a server is rewound before its new primary has written a checkpoint",
            run="python3 -m pytest tests/integration/executor -k r11_rejoin"),
+    Mutant("r11-any-standby-copied", "a clone copies a standby whatever its stamp",
+           run="python3 -m pytest tests/integration/hooks/test_node_standby_copy.py -k r11"),
+    Mutant("r11-standby-copy-may-lag", "a standby's copy may lack WAL that the primary had before",
+           run="python3 -m pytest tests/integration/hooks/test_node_standby_copy.py -k r11"),
     Mutant("r11-fence-without-list", "a fenced primary waits for nobody",
            run="python3 -m pytest tests/integration/executor -k r11_fence"),
     Mutant("r11-fence-until-restart", "a primary that was fenced forgets it when it is restarted",
@@ -254,7 +258,7 @@ def write_table(results):
 
 def check_sources():
     """The table and the code have the same mutants, and each has somebody to find it."""
-    sources = [path for room in ("base", "controller", "raftlog", "health", "hooks", "cli", "yaml")
+    sources = [path for room in ("agent", "base", "controller", "raftlog", "health", "hooks", "cli", "yaml")
                for path in (ROOT / room).rglob("*.[ch]") if path.name != "mutant.h"]
     in_code = {name for path in sources for name in re.findall(r'MUTANT\("([^"]+)"\)', path.read_text())}
     differ = in_code ^ {mutant.name for mutant in MUTANTS}

@@ -19,6 +19,7 @@
 #include "agent/worker/places.h"
 #include "agent/worker/server.h"
 #include "agent/worker/source.h"
+#include "agent/worker/standby_copy.h"
 #include "base/json_stream.h"
 
 /* The primary keeps no WAL for a finished copy, so an old one would never catch up. */
@@ -218,7 +219,7 @@ static void remove_failed_copy(struct job *job)
     remove_copy(job);
 }
 
-static void make_copy(struct job *job, struct primary *primary)
+static void make_copy(struct job *job, struct primary *primary, bool uses_standby)
 {
     struct copy copy = {.primary = primary};
     struct inventory own;
@@ -228,11 +229,14 @@ static void make_copy(struct job *job, struct primary *primary)
     job->on_failure = remove_failed_copy;
     for (;;) {
         begin_copy(job);
-        enum copy_outcome outcome = restores ? copy_restore(job, &copy) : copy_base_backup(job, &copy);
+        enum copy_outcome outcome = restores       ? copy_restore(job, &copy)
+                                    : uses_standby ? standby_copy_make(job, &copy)
+                                                   : copy_base_backup(job, &copy);
         if (outcome == COPY_COMPLETE) {
             break;
         }
         if (outcome == COPY_UNUSABLE) {
+            uses_standby &= restores; /* It comes next. */
             restores = false;
             continue;
         }
@@ -398,11 +402,13 @@ void verb_reclone(struct job *job)
         node_verify_programs(job);
         discard_before_stop(job, &primary);
         if (!has_fresh_copy(job)) {
+            /* A copy that was installed and does not start may have its flaw from that standby. */
+            bool uses_standby = standby_copy_is_proposed(job) && journal_read(job) != JOURNAL_INSTALLED;
             backoff_require_due(job);
             if (journal_has_server(job)) {
                 clone_remove_leftovers(job); /* There is no room for three. */
             }
-            make_copy(job, &primary);
+            make_copy(job, &primary, uses_standby);
         }
         if (job_is_abandoned()) {
             offer_copy(job);

@@ -1,4 +1,4 @@
-/* The verb `reclone`: replaces the node's files with a copy of the primary.
+/* The verb `reclone`: replaces the node's files with a copy of the primary, or of a standby (standby_copy.h).
  *
  * The copy needs no controller, and the file `copy` in WORK_DIRECTORY says how far it is. Replacing the old data
  * does: it happens only for a request that is still waiting, under that request's stamp. So a new leader takes

@@ -17,6 +17,7 @@
 
 enum {
     LOOK_EVERY_MS = 1000,
+    SILENCE_MS = 30000,
     RESERVE_BYTES = 32 << 20, /* For the WAL that is streamed meanwhile, and for the old server. */
 };
 
@@ -33,6 +34,11 @@ void copy_watch_for_successor(void)
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_successor, .sa_flags = SA_RESTART}, NULL);
 }
 
+bool copy_is_superseded(void)
+{
+    return is_superseded;
+}
+
 static bool is_time_to_look(struct copy *copy)
 {
     uint64_t now = clock_now_ms();
@@ -44,7 +50,12 @@ static bool is_time_to_look(struct copy *copy)
 static bool should_stop_backup(struct job *job, void *data)
 {
     struct copy *copy = data;
-    return is_superseded || copy->is_short || (is_time_to_look(copy) && node_was_placed_since(job));
+    if (copy->standby != NULL && clock_now_ms() - copy->heard_ms >= SILENCE_MS) {
+        copy->has_stalled = !copy->standby->is_working(copy->standby->data);
+        copy->heard_ms = clock_now_ms();
+    }
+    return is_superseded || copy->is_short || copy->has_stalled ||
+           (is_time_to_look(copy) && node_was_placed_since(job));
 }
 
 /* Stopping early spares the primary a useless copy, and the old server a full disk. */
@@ -158,6 +169,7 @@ static bool on_progress(struct job *job, void *data, const char *line)
     if (!progress_parse(line, &bytes, &total_bytes)) {
         return false;
     }
+    copy->heard_ms = clock_now_ms();
     job_progress(job, "copying", bytes, total_bytes);
     check_space(job, copy, bytes, total_bytes);
     return true;
@@ -176,13 +188,25 @@ static const char *find_cause(const char *output)
                            : last_lines(output, 1);
 }
 
-enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
+/* A failure with the primary ends the job. */
+static enum copy_outcome fail_backup(struct job *job, const struct copy *copy, const char *message)
 {
+    if (copy->standby == NULL) {
+        job_try_later(job, PROBLEM(.code = "clone_failed", .message = message));
+    }
+    (void)text_format(copy->standby->ret_cause, PHRASE_SIZE, "%s", message);
+    return COPY_UNUSABLE;
+}
+
+/* @standby NULL: of the primary. */
+static enum copy_outcome take_backup(struct job *job, struct copy *copy, const struct copy_standby *standby)
+{
+    struct primary *source = standby != NULL ? standby->server : copy->primary;
     struct names arguments = {0};
     struct wal wal;
     char login[CONNINFO_TEXT_SIZE], place[PATH_MAX];
     const char *new = TEXT("%s/new", job->work);
-    const char *password = login_format(&copy->primary->replication, "pgregent_clone", login);
+    const char *password = login_format(&source->replication, "pgregent_clone", login);
     bool is_spread = strcmp(json_text_at(job->arguments, "checkpoint"), "spread") == 0;
     for (const char *const *word =
              ARGUMENTS(TEXT("%s/pg_basebackup", job->bin), "--dbname", login, "--no-password", "--pgdata",
@@ -196,8 +220,10 @@ enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
     if (has_wal_link(job)) {
         names_add(&arguments, TEXT("--waldir=%s", places_choose(job, "pg_wal", "", place)));
     }
-    map_tablespaces(job, copy->primary, &arguments);
+    map_tablespaces(job, source, &arguments);
     begin(job, copy);
+    copy->standby = standby;
+    copy->heard_ms = clock_now_ms();
     job_progress(job, "checkpoint", 0, 0);
     struct program program = {.arguments = (const char *const *)arguments.list,
                               .password = password,
@@ -207,21 +233,29 @@ enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
                               .should_stop = should_stop_backup};
     bool is_explained = conclude(job, copy, program_run(job, &program), &program);
     job->backs_off = copy->has_begun && !copy->is_short;
-    if (!is_explained) {
-        const char *error = find_cause(program.output);
-        job_try_later(
-            job, PROBLEM(.code = "clone_failed",
-                         .message = TEXT("pg_basebackup failed: %.*s", (int)strcspn(error, "\n"), error)));
-    }
     names_release(&arguments);
+    if (!is_explained) {
+        const char *error =
+            copy->has_stalled ? "the standby neither sends data nor replays WAL" : find_cause(program.output);
+        return fail_backup(job, copy, TEXT("pg_basebackup failed: %.*s", (int)strcspn(error, "\n"), error));
+    }
     if (copy->is_short) {
         return COPY_NO_SPACE;
     }
     if (!wal_open(job, new, &wal) || !wal_remove_future_prepared(job, &wal)) {
-        job_try_later(job, PROBLEM(.code = "clone_failed",
-                                   .message = "cannot read the checkpoint record of the base backup"));
+        return fail_backup(job, copy, "cannot read the checkpoint record of the base backup");
     }
     return COPY_COMPLETE;
+}
+
+enum copy_outcome copy_base_backup(struct job *job, struct copy *copy)
+{
+    return take_backup(job, copy, NULL);
+}
+
+enum copy_outcome copy_standby_backup(struct job *job, struct copy *copy, const struct copy_standby *standby)
+{
+    return take_backup(job, copy, standby);
 }
 
 /* --- clone.command */

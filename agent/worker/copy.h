@@ -6,8 +6,16 @@
 
 enum copy_outcome {
     COPY_COMPLETE,
-    COPY_UNUSABLE, /* Only of a restore: pg_basebackup has to do it. */
+    COPY_UNUSABLE, /* Only of a restore or a standby's copy: another way has to do it. */
     COPY_NO_SPACE,
+};
+
+/* A standby to copy instead of the primary. */
+struct copy_standby {
+    struct primary *server;
+    bool (*is_working)(void *data); /* Asked now and then while no data arrives. False ends the copy. */
+    void *data;
+    char *ret_cause; /* Of COPY_UNUSABLE; PHRASE_SIZE bytes. */
 };
 
 struct copy {
@@ -15,17 +23,20 @@ struct copy {
     uint64_t needed_bytes, free_bytes; /* After COPY_NO_SPACE. The first is 0 if it is not known. */
 
     /* Private. */
-    bool is_short, has_begun;
-    uint64_t looked_ms, total_bytes;
+    const struct copy_standby *standby;
+    bool is_short, has_begun, has_stalled;
+    uint64_t looked_ms, heard_ms, total_bytes;
     double compression; /* Allocated bytes per byte of data on the node's file system. */
 };
 
-/* Both fail the job if a later request has superseded it. */
+/* These fail the job if a later request has superseded it. */
 enum copy_outcome copy_base_backup(struct job *job, struct copy *copy);
+enum copy_outcome copy_standby_backup(struct job *job, struct copy *copy, const struct copy_standby *standby);
 enum copy_outcome copy_restore(struct job *job, struct copy *copy);
 
 /* From now on SIGUSR1 tells this worker that a later request waits for its copy to end. */
 void copy_watch_for_successor(void);
+bool copy_is_superseded(void);
 
 /* Replaces %d by @directory and %% by % in an argument of clone.command. */
 char *copy_expand(const char *argument, const char *directory, char ret_text[PATH_MAX]);

@@ -117,7 +117,8 @@ void primary_choose_login(struct job *job, struct primary *ret_primary)
     struct pg_conninfo own;
     char text[CONNINFO_TEXT_SIZE];
     const char *specified = json_text_at(job->arguments, "primary_conninfo");
-    primary->name = json_text_at(json_object_get(job->arguments, "primary"), "name");
+    primary->node = json_object_get(job->arguments, "primary");
+    primary->name = json_text_at(primary->node, "name");
     if (strcmp(primary->name, job->node) == 0) {
         job_refuse(job,
                    PROBLEM(.code = "wrong_role",
@@ -142,6 +143,17 @@ void primary_choose_login(struct job *job, struct primary *ret_primary)
     }
     primary->replication = own;
     (void)memcpy(primary->conninfo, text, sizeof text);
+}
+
+void primary_lend_login(const struct primary *primary, const json_t *node, struct primary *ret_standby)
+{
+    struct pg_conninfo *login = &ret_standby->replication;
+    *ret_standby = (struct primary){
+        .name = json_text_at(node, "name"), .node = node, .replication = primary->replication};
+    pg_conninfo_remove(login, "hostaddr");
+    pg_conninfo_remove(login, "target_session_attrs");
+    set(login, "host", json_text_at(node, "replication_host"));
+    set(login, "port", TEXT("%" PRIu64, json_count_at(node, "replication_port")));
 }
 
 void primary_identify(struct job *job, struct primary *primary)
@@ -177,7 +189,7 @@ void primary_identify(struct job *job, struct primary *primary)
 const struct pg_conninfo *primary_database(struct job *job, struct primary *primary)
 {
     struct pg_conninfo *login = &primary->database;
-    const json_t *node = json_object_get(job->arguments, "primary");
+    const json_t *node = primary->node;
     if (login->n > 0) {
         return login;
     }

@@ -12,6 +12,7 @@ enum { CONNINFO_TEXT_SIZE = 2048 };
 
 struct primary {
     const char *name;
+    const json_t *node;                /* As the request describes it. */
     char conninfo[CONNINFO_TEXT_SIZE]; /* The node's next primary_conninfo. */
     struct pg_conninfo replication;    /* The same, parsed. */
     struct pg_conninfo database;       /* As rewind.user; empty until primary_database() is called. */
@@ -23,6 +24,9 @@ struct primary {
 /* Passwords and certificates never leave the host. The controller sends only the route, and the other options
  * are those that the node has now. Refuses if the node is the primary. */
 void primary_choose_login(struct job *job, struct primary *ret_primary);
+
+/* The same login for the standby that the request describes as @node. primary_ask() works with it. */
+void primary_lend_login(const struct primary *primary, const json_t *node, struct primary *ret_standby);
 
 /* Sets @position. Refuses a primary of another cluster. */
 void primary_identify(struct job *job, struct primary *primary);

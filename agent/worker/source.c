@@ -21,6 +21,7 @@ struct comparison {
     struct job *job;
     struct primary *primary;
     const struct inventory *own, *theirs;
+    char *lack; /* The first thing that @theirs lacks. */
 };
 
 static bool is_number(const char *text)
@@ -80,12 +81,11 @@ static char *compose_search(const struct comparison *comparison, const char *pat
     return sql;
 }
 
-static _Noreturn void keep_data(const struct comparison *comparison, const char *what)
+static void note_lack(const struct comparison *comparison, const char *what)
 {
-    job_try_later(comparison->job, PROBLEM(.code = "primary_lacks_data",
-                                           .message = TEXT("keeps its data, because %s lacks %s",
-                                                           comparison->primary->name, what),
-                                           .hint = "Mount or restore it there, or drop it."));
+    if (*comparison->lack == '\0') {
+        (void)text_format(comparison->lack, PHRASE_SIZE, "%s", what);
+    }
 }
 
 void source_fail_unverified(struct job *job, const struct primary *primary)
@@ -113,7 +113,7 @@ static bool verify_relations(const struct comparison *comparison, const char *pa
     PGresult *found = primary_ask_rows(comparison->job, comparison->primary, database, search);
     bool is_answered = found != NULL;
     if (is_answered && PQntuples(found) > 0) {
-        keep_data(comparison, TEXT("relation \"%s\" of database \"%s\" (%s/%s)", PQgetvalue(found, 0, 0),
+        note_lack(comparison, TEXT("relation \"%s\" of database \"%s\" (%s/%s)", PQgetvalue(found, 0, 0),
                                    database, path, PQgetvalue(found, 0, 1)));
     }
     PQclear(found);
@@ -130,27 +130,28 @@ static bool verify_directory(const struct comparison *comparison, const char *pa
     if (catalog != NULL && PQntuples(catalog) > 0) {
         const char *database = PQgetvalue(catalog, 0, DATABASE_NAME);
         if (is_missing(comparison, dirname(TEXT("%s", path)))) {
-            keep_data(comparison, TEXT("tablespace \"%s\"", PQgetvalue(catalog, 0, TABLESPACE_NAME)));
+            note_lack(comparison, TEXT("tablespace \"%s\"", PQgetvalue(catalog, 0, TABLESPACE_NAME)));
         }
         if (is_gone && *PQgetvalue(catalog, 0, IS_ITS_DEFAULT) == 't') {
-            keep_data(comparison, TEXT("database \"%s\" (%s)", database, path));
+            note_lack(comparison, TEXT("database \"%s\" (%s)", database, path));
         }
         /* A database leaves base/ when it is moved to another tablespace. */
         bool may_skip = !is_gone || directory.tablespace == DEFAULT_TABLESPACE;
         is_verified =
-            verify_relations(comparison, path, database, search) ||
+            *comparison->lack != '\0' || verify_relations(comparison, path, database, search) ||
             (may_skip && (*PQgetvalue(catalog, 0, MAY_CONNECT) != 't' || is_denied(comparison->primary)));
     }
     PQclear(catalog);
     return is_verified;
 }
 
-bool source_verify(struct job *job, struct primary *primary, const struct inventory *own,
-                   const struct inventory *theirs)
+bool source_find_lack(struct job *job, struct primary *primary, const struct inventory *own,
+                      const struct inventory *theirs, char ret_lack[PHRASE_SIZE])
 {
-    const struct comparison comparison = {job, primary, own, theirs};
+    const struct comparison comparison = {job, primary, own, theirs, ret_lack};
     bool is_verified = true;
-    for (size_t i = 0; is_verified && i < own->n; i++) {
+    *ret_lack = '\0';
+    for (size_t i = 0; is_verified && *ret_lack == '\0' && i < own->n; i++) {
         struct database_directory directory;
         const char *path = own->items[i].path;
         if (own->items[i].is_directory && database_directory_parse(path, job->version, &directory)) {
@@ -158,6 +159,20 @@ bool source_verify(struct job *job, struct primary *primary, const struct invent
             is_verified = search == NULL || verify_directory(&comparison, path, directory, search);
             free(search);
         }
+    }
+    return is_verified;
+}
+
+bool source_verify(struct job *job, struct primary *primary, const struct inventory *own,
+                   const struct inventory *theirs)
+{
+    char lack[PHRASE_SIZE];
+    bool is_verified = source_find_lack(job, primary, own, theirs, lack);
+    if (*lack != '\0') {
+        job_try_later(job,
+                      PROBLEM(.code = "primary_lacks_data",
+                              .message = TEXT("keeps its data, because %s lacks %s", primary->name, lack),
+                              .hint = "Mount or restore it there, or drop it."));
     }
     return is_verified;
 }

@@ -14,6 +14,10 @@ bool source_verify(struct job *job, struct primary *primary, const struct invent
 /* Fails the job for that reason. */
 _Noreturn void source_fail_unverified(struct job *job, const struct primary *primary);
 
+/* Like source_verify(), but names what is lacking instead of failing the job; "": nothing is. */
+bool source_find_lack(struct job *job, struct primary *primary, const struct inventory *own,
+                      const struct inventory *theirs, char ret_lack[PHRASE_SIZE]);
+
 struct database_directory {
     unsigned long tablespace, database; /* OIDs */
 };

@@ -35,6 +35,7 @@ static bool lsn_after(const char *text, const char *label, uint64_t *ret_lsn)
 {
     const char *found = strstr(text, label);
     found = found == NULL ? "" : found + strlen(label);
+    found += strspn(found, " ");
     return lsn_parse(TEXT("%.*s", (int)strspn(found, HEX "/"), found), ret_lsn);
 }
 
@@ -46,6 +47,10 @@ bool wal_open(struct job *job, const char *directory, struct wal *ret_wal)
     *ret_wal = (struct wal){.directory = directory,
                             .segment_bytes = number_after(program.output, "Bytes per WAL segment:"),
                             .page_bytes = number_after(program.output, "WAL block size:")};
+    if (lsn_after(program.output, "Minimum recovery ending location:", &ret_wal->consistent_at.lsn)) {
+        ret_wal->consistent_at.timeline =
+            (uint32_t)number_after(program.output, "Min recovery ending loc's timeline:");
+    }
     return has_run && ret_wal->page_bytes >= 1024 && ret_wal->page_bytes <= 65536 &&
            ret_wal->segment_bytes >= 1 << 20 && ret_wal->segment_bytes <= 1 << 30;
 }
@@ -64,20 +69,31 @@ static char *segment_path(const struct wal *wal, struct position at, char ret_pa
     return text_format(ret_path, PATH_MAX, "%s/pg_wal/%s", wal->directory, wal_segment_name(wal, at, name));
 }
 
-static uint32_t find_newest_timeline(const struct wal *wal, const char *suffix)
+static char *find_newest_segment(const struct wal *wal, const char *suffix, char ret_name[SEGMENT_NAME_SIZE])
 {
     struct names names;
-    uint32_t timeline = 0;
+    *ret_name = '\0';
     (void)directory_list(TEXT("%s/pg_wal", wal->directory), &names);
-    for (size_t i = names.n; i > 0 && timeline == 0; i--) {
+    for (size_t i = names.n; i > 0 && *ret_name == '\0'; i--) {
         const char *name = names.list[i - 1];
         if (strlen(name) == SEGMENT_NAME_SIZE - 1 && name[strspn(name, HEX)] == '\0' &&
             ends_with(name, suffix)) {
-            timeline = (uint32_t)strtoul(TEXT("%.8s", name), NULL, 16);
+            (void)memcpy(ret_name, name, SEGMENT_NAME_SIZE);
         }
     }
     names_release(&names);
-    return timeline;
+    return ret_name;
+}
+
+char *wal_newest_segment(const struct wal *wal, char ret_name[SEGMENT_NAME_SIZE])
+{
+    return find_newest_segment(wal, "", ret_name);
+}
+
+static uint32_t find_newest_timeline(const struct wal *wal, const char *suffix)
+{
+    char name[SEGMENT_NAME_SIZE];
+    return (uint32_t)strtoul(TEXT("%.8s", find_newest_segment(wal, suffix, name)), NULL, 16);
 }
 
 uint32_t wal_newest_timeline(const struct wal *wal)
@@ -126,6 +142,23 @@ bool wal_has_record(struct job *job, const struct wal *wal, struct position at)
 {
     struct program program;
     return dump_record(job, wal, at, &program);
+}
+
+/* The minimum recovery point lags behind records that change no page. pg_basebackup has mostly streamed those too. */
+bool wal_reaches(struct job *job, const struct wal *wal, struct position end)
+{
+    const struct position from = wal->consistent_at;
+    char first[PATH_MAX], last[PATH_MAX], from_text[LSN_TEXT_SIZE], end_text[LSN_TEXT_SIZE];
+    if (from.timeline != end.timeline || from.lsn >= end.lsn) {
+        return from.timeline == end.timeline;
+    }
+    struct program program = {
+        .arguments = ARGUMENTS(TEXT("%s/pg_waldump", job->bin), "--quiet", "--start",
+                               lsn_format(from.lsn, from_text, sizeof from_text), "--end",
+                               lsn_format(end.lsn, end_text, sizeof end_text), segment_path(wal, from, first),
+                               segment_path(wal, (struct position){end.timeline, end.lsn - 1}, last)),
+        .has_no_deadline = true};
+    return program_run(job, &program) == 0;
 }
 
 /* The 64-bit transaction ID that was next at the checkpoint in backup_label; 0 if its WAL is missing. */
@@ -204,4 +237,10 @@ uint64_t history_find_end(const char *history, uint32_t timeline)
         line += length;
     }
     return end;
+}
+
+bool history_contains(const char *history, struct position now, struct position position)
+{
+    uint64_t end = position.timeline == now.timeline ? now.lsn : history_find_end(history, position.timeline);
+    return end != 0 && position.lsn <= end;
 }

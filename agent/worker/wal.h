@@ -25,6 +25,7 @@ enum { SEGMENT_NAME_SIZE = 25 };
 struct wal {
     const char *directory; /* A data directory. Borrowed. */
     uint64_t segment_bytes, page_bytes;
+    struct position consistent_at; /* The minimum recovery point, where a base backup of a standby ends. */
 };
 
 /* Asks pg_controldata. False: it cannot read pg_control. */
@@ -32,6 +33,9 @@ bool wal_open(struct job *job, const char *directory, struct wal *ret_wal);
 
 /* The name of the segment that holds @at. */
 char *wal_segment_name(const struct wal *wal, struct position at, char ret_name[SEGMENT_NAME_SIZE]);
+
+/* The last segment of the highest timeline in pg_wal; "" if there is none. */
+char *wal_newest_segment(const struct wal *wal, char ret_name[SEGMENT_NAME_SIZE]);
 
 /* The highest timeline of any segment in pg_wal; of those that hold @lsn. 0: there is none. */
 uint32_t wal_newest_timeline(const struct wal *wal);
@@ -42,6 +46,9 @@ bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t
 
 /* Does a whole record begin at @at? */
 bool wal_has_record(struct job *job, const struct wal *wal, struct position at);
+
+/* Does a base backup of a standby hold the WAL up to @end? Both must be on one history. */
+bool wal_reaches(struct job *job, const struct wal *wal, struct position end);
 
 /* Removes the state files that PostgreSQL 17 and 18 would mishandle in a recovery from backup_label. False: that
  * would need the checkpoint record, which cannot be read. */
@@ -57,5 +64,8 @@ bool backup_label_read(const char *directory, struct backup_label *ret_label);
 
 /* Where @timeline ends according to the text of a history file; 0 if it is not there. */
 uint64_t history_find_end(const char *history, uint32_t timeline);
+
+/* Has a server with that @history, which is at @now, been at @position? */
+bool history_contains(const char *history, struct position now, struct position position);
 
 #endif

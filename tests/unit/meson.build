@@ -45,6 +45,8 @@ test('documentation', executable('test_documentation', 'test_documentation.c', '
   dependencies: [api_dep, cmocka],
   c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
 test('executor', executable('test_executor', 'test_executor.c', dependencies: [executor_dep, cmocka]), suite: 'unit')
+test('clone_source', executable('test_clone_source', 'test_clone_source.c', link_with: core_world,
+  dependencies: [steps_dep, core_dep, cmocka]), suite: 'unit')
 test('raftlog_logfile', executable('test_raftlog_logfile', 'test_raftlog_logfile.c',
   dependencies: [raftlog_dep, cmocka]), suite: 'unit', timeout: 120)
 test('raftlog_store', executable('test_raftlog_store', 'test_raftlog_store.c',

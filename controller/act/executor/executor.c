@@ -10,6 +10,7 @@
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/claim.h"
+#include "controller/act/steps/clone_source.h"
 #include "controller/act/steps/commands.h"
 #include "controller/act/steps/freeze.h"
 #include "controller/act/steps/hooks.h"
@@ -244,6 +245,10 @@ void executor_run(struct executor *executor, const struct core *core, const stru
         action->description = executor->options.describe == NULL
                                   ? NULL
                                   : executor->options.describe(executor->options.data, core);
+    }
+    if (command->kind == COMMAND_REJOIN && command->hook == HOOK_RECLONE) {
+        uint32_t source = clone_source_choose(core, command->node);
+        action->notes->clone_source = source == NO_NODE ? NULL : &action->record.nodes[source].spec;
     }
     supersede(action);
     executor_enter(action);

@@ -30,6 +30,7 @@ struct repair {
     const char *conninfo; /* A complete primary_conninfo for the node. */
     const char *route;    /* The options to put over the node's own primary_conninfo instead. */
     bool is_spread;       /* A base backup has to wait for a spread checkpoint. */
+    const struct node_spec *source; /* A standby that a clone may copy, or NULL. */
 };
 
 /* Run the `rejoin` or `reclone` hooks of the action's command. @repair is borrowed for the call. */

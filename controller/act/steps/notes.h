@@ -45,6 +45,7 @@ struct notes {
     char slot[SLOT_NAME_SIZE];      /* See run_admit(). */
     char slot_list[SLOT_LIST_SIZE]; /* See run_hold_consumers(). */
 
+    const struct node_spec *clone_source;   /* For REJOIN: see clone_source.h. NULL: none. */
     struct frontend_check *frontend_checks; /* Owned. See run_frontends(). */
 };
 

@@ -76,8 +76,9 @@ static void start_repair(struct action *action, bool is_spread, int next)
         require_binding(conninfo);
         require_binding(route);
     }
-    hooks_repair(action, &(struct repair){.conninfo = conninfo, .route = route, .is_spread = is_spread},
-                 next);
+    const struct repair repair = {
+        .conninfo = conninfo, .route = route, .is_spread = is_spread, .source = action->notes->clone_source};
+    hooks_repair(action, &repair, next);
 }
 
 static void set_done(struct result *result, bool done)

@@ -143,6 +143,13 @@ static void test_what_other_programs_print_is_understood(void **state)
     assert_int_equal(label.checkpoint_lsn, 0x102000060);
     assert_int_equal(history_find_end("1\t0/30\tno target\n\n3\t0/50\tno target\n", 3), 0x50);
     assert_int_equal(history_find_end("1\t0/30\tno target\n\n3\t0/50\tno target\n", 2), 0);
+    const char *history = "1\t0/30\tno target\n";
+    const struct position now = {3, 0x80};
+    assert_true(history_contains(history, now, (struct position){1, 0x30}) &&
+                history_contains(history, now, now));
+    assert_false(history_contains(history, now, (struct position){1, 0x38}));
+    assert_false(history_contains(history, now, (struct position){2, 0}));
+    assert_false(history_contains(history, now, (struct position){3, 0x88}));
     assert_string_equal(copy_expand("--to=%d/%%d", "/x", text), "--to=/x/%d");
     assert_string_equal(path_normalize(TEXT("//a/./b/../../..//c/")), "/c");
 }
