@@ -2,6 +2,8 @@
  *
  * The copy is made inside the data directory, which may be a mount point, and then moved up. PG_VERSION moves last,
  * so PostgreSQL refuses to start in a directory that is not complete. */
+#include "setup/clone.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,7 +14,7 @@
 
 #define STAGING "pgregent-join"
 
-static const char *staging_of(const struct setup *setup)
+const char *clone_directory(const struct setup *setup)
 {
     return text_printf("%s/" STAGING, setup->host.data_dir);
 }
@@ -108,9 +110,14 @@ static bool plan_clone(struct setup *setup)
     return setup->host.fate != DATA_KEPT;
 }
 
-static int make_standby(const struct setup *setup, const char *conninfo, struct error *err)
+static const char *primary_conninfo(const struct setup *setup)
 {
-    const char *path = text_printf("%s/postgresql.auto.conf", staging_of(setup)), *old;
+    return replication_conninfo(setup, setup->primary_host, setup->primary_port, SERVER_CA_FILE);
+}
+
+int clone_make_standby(const struct setup *setup, const char *stamp, struct error *err)
+{
+    const char *path = text_printf("%s/postgresql.auto.conf", clone_directory(setup)), *old;
     struct text text;
     int rv = file_get_as(&setup->postgres, path, &old, err);
     if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
@@ -118,24 +125,25 @@ static int make_standby(const struct setup *setup, const char *conninfo, struct 
     }
     text_begin(&text);
     for (char **line = text_split(old, '\n'); *line != NULL; line++) {
-        if (!setting_is_local(text_printf("%.*s", (int)strcspn(*line, " ="), *line))) {
+        const char *name = text_printf("%.*s", (int)strcspn(*line, " ="), *line);
+        if (stamp != NULL && strcmp(name, "pgregent.stamp") == 0) {
+            text_add(&text, "pgregent.stamp = %s\n", quote_setting(stamp));
+        } else if (!setting_is_local(name)) {
             text_add(&text, "%s\n", *line);
         }
     }
     text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n",
-             quote_setting(text_printf("%s" STANDBY_OPTIONS, conninfo)));
+             quote_setting(text_printf("%s" STANDBY_OPTIONS, primary_conninfo(setup))));
     rv = file_put(path, text_end(&text), setup->postgres.uid, setup->postgres.gid, 0600, err);
-    return rv == ERR_OK ? file_put(text_printf("%s/standby.signal", staging_of(setup)), "",
+    return rv == ERR_OK ? file_put(text_printf("%s/standby.signal", clone_directory(setup)), "",
                                    setup->postgres.uid, setup->postgres.gid, 0600, err)
                         : rv;
 }
 
-static int run_clone(struct setup *setup, struct error *err)
+int clone_fetch(const struct setup *setup, const char *conninfo, struct error *err)
 {
-    const char *conninfo =
-        replication_conninfo(setup, setup->primary_host, setup->primary_port, SERVER_CA_FILE);
     int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
-    rv = rv == ERR_OK ? remove_tree(setup, staging_of(setup), err) : rv;
+    rv = rv == ERR_OK ? remove_tree(setup, clone_directory(setup), err) : rv;
     if (rv == ERR_OK && server_has_data(setup)) {
         rv = error_report(err, ERR_REFUSED,
                           PROBLEM(.code = "data_directory_in_use",
@@ -146,12 +154,18 @@ static int run_clone(struct setup *setup, struct error *err)
     if (rv != ERR_OK) {
         return rv;
     }
-    const char *const *arguments =
-        ARGUMENTS(server_program(setup, "pg_basebackup"), "--dbname", conninfo, "--pgdata", staging_of(setup),
-                  "--no-password", "--checkpoint=fast", isatty(STDERR_FILENO) ? "--progress" : NULL);
+    const char *const *arguments = ARGUMENTS(
+        server_program(setup, "pg_basebackup"), "--dbname", conninfo, "--pgdata", clone_directory(setup),
+        "--no-password", "--checkpoint=fast", isatty(STDERR_FILENO) ? "--progress" : NULL);
     rv = program_show(&setup->postgres, arguments, err);
     (void)FAILPOINT("setup.clone.copied");
-    return rv == ERR_OK ? make_standby(setup, conninfo, err) : rv;
+    return rv;
+}
+
+static int run_clone(struct setup *setup, struct error *err)
+{
+    int rv = clone_fetch(setup, primary_conninfo(setup), err);
+    return rv == ERR_OK ? clone_make_standby(setup, NULL, err) : rv;
 }
 
 const struct step clone_step = {"clone", plan_clone, run_clone, false};
@@ -163,7 +177,7 @@ static bool plan_unpack(struct setup *setup)
 
 static int move_up(const struct setup *setup, const char *name, struct error *err)
 {
-    const char *from = text_printf("%s/%s", staging_of(setup), name);
+    const char *from = text_printf("%s/%s", clone_directory(setup), name);
     return !path_exists(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
                ? ERR_OK
                : path_error(err, "rename", from);
@@ -173,10 +187,10 @@ static int run_unpack(struct setup *setup, struct error *err)
 {
     int rv = ERR_OK;
     act_as(&setup->postgres);
-    for (char **name = list_directory(staging_of(setup)); rv == ERR_OK && name != NULL && *name != NULL;
+    for (char **name = list_directory(clone_directory(setup)); rv == ERR_OK && name != NULL && *name != NULL;
          name++) {
         if (strcmp(*name, "lost+found") == 0) {
-            (void)rmdir(text_printf("%s/%s", staging_of(setup), *name));
+            (void)rmdir(text_printf("%s/%s", clone_directory(setup), *name));
         } else if (strcmp(*name, "PG_VERSION") != 0) {
             rv = move_up(setup, *name, err);
             (void)FAILPOINT("setup.unpack.moving");
@@ -184,8 +198,8 @@ static int run_unpack(struct setup *setup, struct error *err)
     }
     rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
     rv = rv == ERR_OK ? move_up(setup, "PG_VERSION", err) : rv;
-    if (rv == ERR_OK && rmdir(staging_of(setup)) != 0 && errno != ENOENT) {
-        rv = path_error(err, "remove", staging_of(setup));
+    if (rv == ERR_OK && rmdir(clone_directory(setup)) != 0 && errno != ENOENT) {
+        rv = path_error(err, "remove", clone_directory(setup));
     }
     rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
     act_as(&root_account);

@@ -15,7 +15,7 @@
 enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
 
 static const struct step *const steps[] = {
-    &major_upgrade_step, &start_step,     &credentials_step, &aside_step, &clone_step,      &unpack_step,
+    &major_upgrade_step, &start_step,     &credentials_step, &aside_step, &copy_step,       &unpack_step,
     &settings_step,      &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,
     &refit_step,         &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step,
     &agent_step,         &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,
@@ -236,8 +236,7 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
     return ERR_OK;
 }
 
-/* @ret_cluster is NULL if the first host has left the adoption to the first standby. */
-static int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
+int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
 {
     int rv = api_read(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
     setup->primary_host = setup->bundle.origin_address;

@@ -16,6 +16,8 @@ int run_node_remove(struct cli *cli);
 /* --- host.c */
 
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err);
+/* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */
+int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err);
 
 /* --- plan.c */
 
@@ -87,6 +89,10 @@ extern const struct step member_step, node_step, endpoints_step, routes_step;
 void survey_peers(struct setup *setup);
 /* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
 json_t *await_readiness(struct cli *cli, const struct setup *setup);
+
+/* --- clone_standby.c */
+
+extern const struct step copy_step;
 
 /* --- import.c */
 
