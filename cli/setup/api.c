@@ -6,9 +6,10 @@
 #include "base/failpoint.h"
 #include "cli/setup/internal.h"
 #include "cluster/reasons.h"
+#include "cluster/spec.h"
 #include "setup/spec_edit.h"
 
-enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, DOUBT_MS = 5000, FRONTENDS_MOST = 4 };
+enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, DOUBT_MS = 5000 };
 
 int setup_complain(const struct error *err)
 {
@@ -124,8 +125,32 @@ const char *endpoints_of(const json_t *group)
     return list;
 }
 
+/* A host whose PgBouncer cannot be listed still joins: its hook does not need the frontend. */
+static bool has_room_for_frontend(struct cli *cli, const char *spec)
+{
+    const unsigned count = spec_count(spec, "frontends");
+    json_t *group;
+    return count < FRONTENDS_MAX_FORMAT_2 ||
+           (count < FRONTENDS_MAX && api_ask(cli, "/v1/controllers", NULL, &group, NULL) == ERR_OK &&
+            number_of(group, "format") > 2);
+}
+
+static void warn_of_frontend(const char *spec, const char *name)
+{
+    const char *message =
+        PHRASE("the PgBouncer of %s is not added to the frontends, so it is not tested", name);
+    say_problem(
+        stderr, "warning",
+        spec_count(spec, "frontends") < FRONTENDS_MAX
+            ? PROBLEM(.code = "upgrade_incomplete", .message = message,
+                      .detail = PHRASE("More than %d frontends need format 3.", FRONTENDS_MAX_FORMAT_2),
+                      .hint = "Upgrade all controllers, then add it to the specification.")
+            : PROBLEM(.code = "limit_reached", .message = message,
+                      .detail = PHRASE("A cluster has at most %d.", FRONTENDS_MAX)));
+}
+
 /* NULL: it is already so. */
-static const char *edit(const char *spec, const struct spec_change *change)
+static const char *edit(struct cli *cli, const char *spec, const struct spec_change *change)
 {
     bool has_node = spec_has(spec, "nodes", change->node);
     if (has_node == (change->members != NULL)) {
@@ -137,7 +162,7 @@ static const char *edit(const char *spec, const struct spec_change *change)
     }
     spec = spec_add(spec, "nodes", change->node, change->members);
     return change->frontend == NULL || spec_has(spec, "frontends", change->node) ||
-                   spec_count(spec, "frontends") >= FRONTENDS_MOST
+                   !has_room_for_frontend(cli, spec)
                ? spec
                : spec_add(spec, "frontends", change->node, change->frontend);
 }
@@ -154,7 +179,7 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
     if (rv == ERR_NOT_FOUND && change->first != NULL) {
         revision = "none";
         *ret_spec =
-            spec_has(change->first, "nodes", change->node) ? change->first : edit(change->first, change);
+            spec_has(change->first, "nodes", change->node) ? change->first : edit(cli, change->first, change);
     } else if (rv != ERR_OK) {
         return rv;
     } else if (*revision == '\0') {
@@ -165,7 +190,7 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
                         "the controllers run an older release, which cannot detect a concurrent change",
                     .hint = "Upgrade them, or edit the specification and run \"pgregent apply\"."));
     } else {
-        *ret_spec = edit(spec_without_settings(text_of(current, "specification")), change);
+        *ret_spec = edit(cli, spec_without_settings(text_of(current, "specification")), change);
     }
     if (*ret_spec == NULL) {
         return ERR_OK;
@@ -202,6 +227,10 @@ int api_change_spec(struct cli *cli, const struct spec_change *change, json_t **
     do {
         rv = try_change(cli, change, &spec, ret_answer, err);
     } while (rv != ERR_OK && pause_within(start_ms, find_patience(change, err, *ret_answer)));
+    if (rv == ERR_OK && spec != NULL && change->frontend != NULL &&
+        !spec_has(spec, "frontends", change->node)) {
+        warn_of_frontend(spec, change->node);
+    }
     if (rv == ERR_REFUSED &&
         (strcmp(err->reason_code, REASON_CHECK_FAILED) == 0 || lacks_reason_code(*ret_answer)) &&
         api_ask(cli, "/v1/check", spec, &checked, NULL) == ERR_OK &&
