@@ -259,7 +259,7 @@ static const struct node_verb {
     {"rejoin", false, GOAL_STREAMING,
      "will follow the primary. If it has diverged, it is stopped and rewound, and loses what the primary does not have.",
      "will rejoin as a standby; pgregent does that in the background", "is streaming from the primary"},
-    {"reclone", false, GOAL_STREAMING, "will be stopped, and its data replaced by a copy of the primary's.",
+    {"reclone", false, GOAL_STREAMING, "will be stopped, and its data replaced by a new base backup.",
      "will be re-cloned; pgregent does that in the background",
      "is re-cloned and streaming from the primary"},
     {"fence", false, GOAL_FENCED, "will disconnect its clients and refuse new ones until you unfence it.",

@@ -267,7 +267,7 @@ const struct command operation_commands[] = {
      .summary = "repair a standby, or take it out of service",
      .more =
          "rejoin   make it follow the primary, with pg_rewind if it has diverged\n"
-         "reclone  replace its data with a new base backup of the primary\n"
+         "reclone  replace its data with a new base backup\n"
          "fence    keep clients off it\n"
          "unfence  let clients connect again\n"
          "drain    exclude it from the synchronous set and from promotion\n"

@@ -547,7 +547,7 @@ paths:
   /v1/clusters/{cluster}/nodes/{node}/reclone:
     post:
       operationId: reclone
-      summary: Replace a node's data with a copy of the primary's.
+      summary: Replace a node's data with a new base backup.
       x-certificate-role: operator
       parameters: [*cluster, *node]
       responses: *reply
