@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "controller/core/format1/format1.h"
+#include "controller/core/record.h"
 #include "controller/core/schema.h"
 #include "controller/service/daemon/formats.h"
 #include "tests/unit/daemon/golden.h"
