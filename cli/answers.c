@@ -105,7 +105,7 @@ void show_progress(FILE *out, const json_t *node)
     const char *operation = text_of(progress, "operation");
     operation = strcmp(operation, "rewind") == 0 && !is_rewinding(node) ? "rejoin" : operation;
     say_in(out, COLOR_NONE, "%s: %s: %s", text_of(node, "name"), operation,
-           strcmp(phase, "checkpoint") == 0 ? "waiting for a checkpoint on the primary" : phase);
+           strcmp(phase, "checkpoint") == 0 ? "waiting for a checkpoint on its source" : phase);
     if (bytes > 0) {
         say_size(out, ", ", bytes);
     }
