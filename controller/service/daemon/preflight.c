@@ -8,12 +8,14 @@
 #include "cluster/reasons.h"
 #include "controller/core/schema.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/quorum.h"
 
 /* First this controller looks, then all others at the same time. Mostly they see the same, and say nothing
  * new. */
 
 enum {
     OTHERS_DEADLINE_MS = 15000, /* A silent server takes 5 s; hooks have a say, too. */
+    LOOK_EVERY_MS = 500,
     OTHERS_FINDINGS_MAX = 200,
 };
 
@@ -28,7 +30,8 @@ struct preflight {
     struct finding *findings; /* Owned. */
     executor_check_cb cb;
     void *data;
-    uv_timer_t deadline; /* Runs while others are asked. */
+    uint64_t deadline_ms; /* uv_now() */
+    uv_timer_t timer;     /* Runs while others are asked. */
 };
 
 /* Not the stamp's: a server that was restored from a backup has an old one. */
@@ -55,7 +58,7 @@ static void finish(struct preflight *it)
     it->cb(it->data, it->findings, it->n_findings);
     free(it->findings);
     json_decref(it->spec);
-    uv_close((uv_handle_t *)&it->deadline, on_closed);
+    uv_close((uv_handle_t *)&it->timer, on_closed);
 }
 
 /* What another controller found, unless it is known. */
@@ -107,9 +110,28 @@ static void add_missing_data(struct preflight *it)
     }
 }
 
-static void on_deadline(uv_timer_t *timer)
+/* The connection to a host that has lost its power stays open for a while. */
+static bool may_get_answer(const struct preflight *it)
+{
+    struct raftlog_status status;
+    raftlog_status(it->preflights->membership->raftlog, &status);
+    for (unsigned i = 0; i < it->n_asked; i++) {
+        for (const struct raftlog_peer_status *peer = status.peers; peer < status.peers + status.n_peers;
+             peer++) {
+            if (peer->member.id == it->asked[i].id && peer_is_up(&status, peer)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void on_timer(uv_timer_t *timer)
 {
     struct preflight *it = timer->data;
+    if (uv_now(timer->loop) < it->deadline_ms && may_get_answer(it)) {
+        return;
+    }
     for (unsigned i = 0; i < it->n_asked; i++) {
         add_silent(it, it->asked[i].name);
     }
@@ -143,7 +165,8 @@ static void on_own(void *data, const struct finding *findings, unsigned n_findin
     if (it->n_asked == 0) {
         finish(it);
     } else {
-        (void)uv_timer_start(&it->deadline, on_deadline, OTHERS_DEADLINE_MS, 0);
+        it->deadline_ms = uv_now(it->preflights->loop) + OTHERS_DEADLINE_MS;
+        (void)uv_timer_start(&it->timer, on_timer, LOOK_EVERY_MS, LOOK_EVERY_MS);
     }
 }
 
@@ -182,8 +205,8 @@ void preflight_start(struct preflights *preflights, const struct spec *spec, exe
                              .cb = cb,
                              .data = data};
     preflights->running = it;
-    (void)uv_timer_init(preflights->loop, &it->deadline);
-    it->deadline.data = it;
+    (void)uv_timer_init(preflights->loop, &it->timer);
+    it->timer.data = it;
     executor_check_in_epoch(preflights->executor, spec, epoch_of(preflights, spec), true, on_own, it);
 }
 
@@ -191,7 +214,7 @@ void preflight_stop(struct preflights *preflights)
 {
     for (struct preflight *it = preflights->running, *next; it != NULL; it = next) {
         next = it->next;
-        if (uv_is_active((uv_handle_t *)&it->deadline)) { /* Else its own check ends soon. */
+        if (uv_is_active((uv_handle_t *)&it->timer)) { /* Else its own check ends soon. */
             finish(it);
         }
     }
