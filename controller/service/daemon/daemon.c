@@ -13,6 +13,7 @@
 
 enum {
     QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
+    LEADERSHIP_EVERY_MS = 250,
 };
 
 /* --- From the core: commands. */
@@ -177,13 +178,11 @@ static void on_yielded(struct raftlog_change *yield, int err)
     yield->data = NULL;
 }
 
-static void yield_to(struct daemon *daemon, uint32_t id)
+static void yield_to(struct daemon *daemon, uint32_t id, const char *why)
 {
     struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
-    log_info(
-        "raft.transfer",
-        "to=%u msg=\"handing leadership to controller %s: the old release leads until the upgrade is complete\"",
-        id, member_name(daemon, id, members));
+    log_info("raft.transfer", "to=%u msg=\"handing leadership to controller %s: %s\"", id,
+             member_name(daemon, id, members), why);
     daemon->yield.data = daemon;
     if (raftlog_transfer(daemon->membership.raftlog, &daemon->yield, id, on_yielded) != ERR_OK) {
         daemon->yield.data = NULL;
@@ -214,7 +213,7 @@ static void advance_upgrade(struct daemon *daemon)
     if (step.format != 0) {
         raise_format(daemon, &status, step.format);
     } else if (step.heir_id != 0) {
-        yield_to(daemon, step.heir_id);
+        yield_to(daemon, step.heir_id, "the old release leads until the upgrade is complete");
     }
 }
 
@@ -337,6 +336,33 @@ static void transfer(struct daemon *daemon)
     }
 }
 
+static void place_leadership(struct daemon *daemon)
+{
+    struct raftlog_status status;
+    struct members members;
+    uint64_t now_ms = clock_now_ms();
+    if (!daemon->membership.is_leader || daemon->yield.data != NULL || now_ms < daemon->leadership_due_ms) {
+        return;
+    }
+    daemon->leadership_due_ms = now_ms + LEADERSHIP_EVERY_MS;
+    raftlog_status(daemon->membership.raftlog, &status);
+    members.n = raftlog_members(daemon->membership.raftlog, members.list, RAFTLOG_MEMBERS_MAX);
+    for (unsigned i = 0; i < members.n; i++) {
+        placements_find(&daemon->placements, &members.list[i], &members.placements[i]);
+    }
+    const struct leadership_input input = {.raft = &status,
+                                           .members = &members,
+                                           .cores = (const struct core *const *)daemon->clusters.cores,
+                                           .n_cores = daemon->clusters.n_cores,
+                                           .has_requests = daemon->requests.waiters != NULL ||
+                                                           daemon->preflights.running != NULL,
+                                           .now_ms = now_ms};
+    uint32_t heir_id = leadership_decide(&daemon->leadership, &input);
+    if (heir_id != 0) {
+        yield_to(daemon, heir_id, "it is nearer to the servers");
+    }
+}
+
 static void watch_quorum(struct daemon *daemon)
 {
     if (daemon->membership.leader_id == 0 || daemon->quorum_story.since_ms != 0) {
@@ -361,6 +387,7 @@ static void on_tick(uv_timer_t *timer)
     advance_upgrade(daemon);
     watch_quorum(daemon);
     transfer(daemon);
+    place_leadership(daemon);
     monitor_tick(daemon->monitor);
 }
 

@@ -15,6 +15,7 @@
 
 #include "controller/service/daemon/api_source.h"
 #include "controller/service/daemon/clusters.h"
+#include "controller/service/daemon/leadership.h"
 #include "controller/service/daemon/proposals.h"
 #include "controller/service/daemon/story.h"
 #include "controller/service/daemon/upgrade.h"
@@ -51,7 +52,9 @@ struct daemon {
     struct raftlog_change transfer;
     int exit_code;
     struct upgrade upgrade;
-    struct raftlog_change yield; /* To an old controller; its data is set while that is under way. */
+    struct leadership leadership;
+    uint64_t leadership_due_ms;
+    struct raftlog_change yield; /* To an old or a nearer controller; its data is set meanwhile. */
     struct raftlog_submit raise; /* The format entry; its data is set while it is being committed. */
     struct error open_error;     /* Why the Raft log stopped before the daemon had started. */
 };

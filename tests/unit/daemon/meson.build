@@ -14,3 +14,6 @@ test('upgrade', executable('test_upgrade', 'test_upgrade.c', dependencies: [daem
 test('story', executable('test_story', 'test_story.c', link_with: core_world, dependencies: golden,
   link_args: '-Wl,--wrap=core_step'), suite: 'unit')
 test('reconcilers', executable('test_reconcilers', 'test_reconcilers.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
+test('leadership', executable('test_leadership', 'test_leadership.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
+test('placements', executable('test_placements', 'test_placements.c', dependencies: [daemon_dep, cmocka],
+  link_args: '-Wl,--wrap=peers_send,--wrap=raftlog_members,--wrap=raftlog_submit'), suite: 'unit')
