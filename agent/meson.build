@@ -1,7 +1,7 @@
 subdir('process')
 subdir('worker')
 
-agent_needs = [cluster_dep, declaration_dep, keys_dep, pg_dep]
+agent_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep]
 agent_library = static_library('agent', agent_process_sources, agent_worker_sources,
   'activity.c', 'answer.c', 'config.c', 'declared.c', 'files.c', 'lock.c', 'postmaster.c',
   'settings.c', 'trial.c',

@@ -5,3 +5,5 @@ cluster_dep = declare_dependency(link_with: cluster, include_directories: root)
 # Apart, because they allocate.
 declaration = static_library('declaration', 'declaration.c', 'permission.c', dependencies: base_dep)
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)
+admission = static_library('admission', 'admission.c', dependencies: net_dep)
+admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)

@@ -9,5 +9,5 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'hba.c', 'login.c', 'server_tls.c', 'takeover_logins.c',
-  include_directories: root, dependencies: [declaration_dep, keys_dep, pg_dep])
-setup_dep = declare_dependency(link_with: setup, dependencies: [declaration_dep, keys_dep, pg_dep])
+  include_directories: root, dependencies: [admission_dep, declaration_dep, keys_dep, pg_dep])
+setup_dep = declare_dependency(link_with: setup, dependencies: [admission_dep, declaration_dep, keys_dep, pg_dep])

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/admission.h"
 #include "cluster/declared_files.h"
 #include "cluster/pool_lists.h"
 #include "setup/pooler_ini.h"
@@ -185,7 +186,7 @@ static bool is_own_rule(const char *line, const void *data)
 
 static bool is_client_rule(const char *line, const void *networks)
 {
-    return is_own_rule(line, NULL) ||
+    return is_own_rule(line, NULL) || admission_is_rule(line) ||
            (starts_with(line, "hostssl all all ") && text_lists("md5,scram-sha-256", field_of(line, 4)) &&
             *field_of(line, 5) == '\0' &&
             (*(const char *)networks == '\0' || text_lists(networks, field_of(line, 3))));

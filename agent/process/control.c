@@ -5,6 +5,7 @@
 #include "agent/answer.h"
 #include "agent/files.h"
 #include "agent/lock.h"
+#include "agent/process/admissions.h"
 #include "agent/process/agent.h"
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
@@ -112,6 +113,7 @@ static bool on_request(void *data, json_t *request)
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));
+        admissions_hear_controller(client->agent, json_object_get(request, "arguments"));
         answer_status(client);
     } else if (strcmp(verb, PASSWORDS_VERB) == 0) {
         json_t *answer = json_pack("{s:i, s:o}", "code", AGENT_DONE, "result",

@@ -16,6 +16,7 @@
 
 #include "agent/lock.h"
 #include "agent/worker/planned_stop.h"
+#include "agent/worker/admit.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/certificates.h"
@@ -234,6 +235,9 @@ void worker_main(void)
         } else if (settles && journal_has_server(&job)) {
             node_verify(&job);
             rollback_settle(&job);
+        } else if (strcmp(job.verb, VERB_ADMIT) == 0 && journal_has_server(&job)) {
+            node_verify(&job);
+            verb_admit(&job);
         }
         job_finish(&job);
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/scram.h"
+#include "cluster/admission.h"
 #include "setup/bundle.h"
 #include "setup/console.h"
 #include "setup/hba.h"
@@ -87,6 +88,17 @@ static void check_undo(const char *text)
     (void)rules_admit(text, "127.0.0.1/32");
 }
 
+/* Admitting a host twice changes nothing more, and withdrawing it takes back all of it. */
+static void check_admission(const char *text)
+{
+    json_t *host = json_pack("{s:s, s:s, s:b}", "name", "db9", "address", "10.9.0.1", "admitted", 1);
+    const json_t *list = keep_json(json_pack("[o]", host));
+    const char *admitted = keep_memory(admission_apply(text, list));
+    assert(strcmp(keep_memory(admission_apply(admitted, list)), admitted) == 0);
+    (void)json_object_set_new(host, "admitted", json_false());
+    assert(strstr(text, "db9") != NULL || strcmp(keep_memory(admission_apply(admitted, list)), text) == 0);
+}
+
 /* Without a CA, nothing is granted. */
 static void check_renewal(const char *text)
 {
@@ -105,6 +117,7 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
     check_renewal(text);
     check_ini(text);
     check_undo(text);
+    check_admission(text);
     assert(json_object_size(login_read_users(text)) <= length / 4);
     assert(hba_find_missing(text, text) == NULL);
     assert(!scram_accepts(text_printf("SCRAM-SHA-256$1:%s", text), "secret"));

@@ -7,6 +7,7 @@
 
 #include "base/json_stream.h"
 #include "base/revoked.h"
+#include "cluster/admission.h"
 #include "controller/core/status.h"
 #include "controller/reconcilers/agents/watch.h"
 
@@ -163,6 +164,9 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     add_orders(order.arguments, contact, starts, is_startable(core, node));
     (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/process/revocations.h. */
     (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
+    (void)json_object_set_new(
+        order.arguments, "hosts",
+        admission_list(watch->host->memo(watch->host->data, core->cluster, ADMISSION_MEMO)));
     contact->is_wanted = false;
     contact->told_view = view;
     contact->told_peers = watch->peers;

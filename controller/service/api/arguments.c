@@ -20,6 +20,7 @@ enum {
 
 static const struct argument_type types[] = {
     {"accept_data_loss", ARGUMENT_BOOLEAN, 0},
+    {"address", ARGUMENT_TEXT, ADDRESS_MAX},
     {"after", ARGUMENT_TEXT, EVENT_ID_SIZE - 1},
     {"api", ARGUMENT_TEXT, ADDRESS_MAX},
     {"at", ARGUMENT_TEXT, NAME_SIZE - 1},
@@ -48,6 +49,7 @@ static const struct argument_type types[] = {
     {"take_over", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"to", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"undo", ARGUMENT_BOOLEAN, 0},
+    {"witness", ARGUMENT_BOOLEAN, 0},
 };
 
 static const char *const expectations[] = {

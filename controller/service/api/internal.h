@@ -23,6 +23,7 @@ struct api {
     void (*closed)(void *data);
     uint64_t leader_seen_ms;
     struct exchange *applying; /* List of the applies that have been requested and not answered. */
+    bool is_admitting;         /* A host's admission is being committed. */
     struct stream stream;
     struct feed *own_feed; /* Empty, for a source without one. */
 };
@@ -213,6 +214,7 @@ void view_specification(struct exchange *exchange);
 void view_drift(struct exchange *exchange);
 void view_controllers(struct exchange *exchange);
 void view_revocations(struct exchange *exchange);
+void view_admissions(struct exchange *exchange);
 void view_caller(struct exchange *exchange);
 void view_description(struct exchange *exchange);
 
@@ -230,6 +232,7 @@ void change_specification(struct exchange *exchange);
 void change_preflight(struct exchange *exchange);
 void change_members(struct exchange *exchange);
 void change_passwords(struct exchange *exchange);
+void change_admission(struct exchange *exchange);
 void change_revoke(struct exchange *exchange);
 void change_restore(struct exchange *exchange);
 

@@ -685,6 +685,38 @@ paths:
                 issued_since: {type: integer, description: Seconds since 1970. It is required.}
       responses: *revocations
 
+  /v1/clusters/{cluster}/hosts:
+    get:
+      operationId: listAdmittedHosts
+      summary: The hosts outside the network of "pgregent init" that the agents keep lines in pg_hba.conf for.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses: &admitted
+        "200":
+          description: The list that is now in force.
+          content: {application/json: {schema: {$ref: "#/components/schemas/AdmittedHosts"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/clusters/{cluster}/hosts/{host}/admit:
+    post:
+      operationId: admitHost
+      summary: Admit one host to every node, until its certificates are revoked.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - *host
+        - {name: address, in: query, schema: {type: string}}
+        - {name: witness, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                address: {type: string, description: Its IP address. It is required.}
+                witness: {type: boolean, description: Admit only the roles of a controller.}
+      responses: *admitted
+
 components:
   responses:
     "Yes":
@@ -712,6 +744,20 @@ components:
             properties:
               name: {type: string, description: The common name of the certificates.}
               issued_until: {type: integer, description: Seconds since 1970. Later certificates are accepted.}
+    AdmittedHosts:
+      type: object
+      required: [hosts]
+      properties:
+        hosts:
+          type: array
+          items:
+            type: object
+            required: [name, address, witness, admitted]
+            properties:
+              name: {type: string}
+              address: {type: string}
+              witness: {type: boolean}
+              admitted: {type: boolean, description: False once its certificates are revoked.}
     Text: {type: string, nullable: true}
     Time: {type: string, format: date-time, nullable: true, example: "2026-01-31T03:12:45.120Z"}
     Lsn: {type: string, pattern: "^[0-9A-F]+/[0-9A-F]+$", nullable: true, example: 0/5000A18}

@@ -73,5 +73,8 @@ const struct route routes[] = {
     {"POST", "/v1/revocations/{host}/add", ACCESS_OPERATOR, PLACE_LEADER, change_revoke, 0, ""},
     {"POST", "/v1/revocations/{host}/restore", ACCESS_OPERATOR, PLACE_LEADER, change_restore, 0,
      "issued_since"},
+    {"GET", CLUSTER "/hosts", ACCESS_VIEWER, PLACE_PREFERS, view_admissions, 0, ""},
+    {"POST", CLUSTER "/hosts/{host}/admit", ACCESS_OPERATOR, PLACE_LEADER, change_admission, 0,
+     "address witness"},
     {.method = NULL},
 };

@@ -313,6 +313,13 @@ static const json_t *get_memo(void *data, const char *cluster, const char *name)
     return memos_get(parts->clusters, cluster, name);
 }
 
+static void save_memo(void *data, const char *cluster, const char *name, json_t *value,
+                      reconciler_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    memos_save(parts->clusters, cluster, name, value, done, ctx);
+}
+
 struct api_source api_source_of(struct api_parts *parts)
 {
     return (struct api_source){.data = parts,
@@ -327,6 +334,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .readiness = get_readiness,
                                .report = report,
                                .memo = get_memo,
+                               .save_memo = save_memo,
                                .recheck = recheck,
                                .drift = find_drift,
                                .request = request,
@@ -336,13 +344,6 @@ struct api_source api_source_of(struct api_parts *parts)
                                .revoke = save_revocation,
                                .rotate_passwords = rotate_passwords,
                                .forward = forward};
-}
-
-static void save_memo(void *data, const char *cluster, const char *name, json_t *value,
-                      reconciler_reply_cb done, void *ctx)
-{
-    const struct api_parts *parts = data;
-    memos_save(parts->clusters, cluster, name, value, done, ctx);
 }
 
 static void set_stopping(void *data, const char *cluster, nodeset nodes)

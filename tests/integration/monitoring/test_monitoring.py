@@ -355,7 +355,9 @@ def test_real_answers_are_as_described(watched):
     api.post(f"{MAIN}/switchover/cancel")
     api.post(f"{MAIN}/nodes/{standby.name}/drain")
     api.post(f"{MAIN}/nodes/{standby.name}/drain", {"undo": True})
+    api.post(f"{MAIN}/hosts/gone/admit", {"address": "10.9.0.1"})
     api.post("/v1/revocations/gone/add")
+    assert [host["admitted"] for host in api.get(f"{MAIN}/hosts")["hosts"]] == [False]
     assert api.get("/v1/revocations")["revocations"]
     api.post("/v1/controllers/transfer")
     watched.wait_whole()
