@@ -352,7 +352,7 @@ int arguments_read(struct exchange *exchange, struct error *err)
     int rv = reader.values == NULL || reader.named == NULL
                  ? error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM))
                  : read_pairs(&reader, call->query, strlen(call->query), false);
-    if (rv == ERR_OK) {
+    if (rv == ERR_OK && strcmp(exchange->route->path, "/v1/certificates") != 0) { /* It passes its body on. */
         (void)json_object_clear(reader.named);
         rv = read_body(&reader, exchange);
     }

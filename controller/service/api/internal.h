@@ -233,6 +233,7 @@ void change_preflight(struct exchange *exchange);
 void change_members(struct exchange *exchange);
 void change_passwords(struct exchange *exchange);
 void change_admission(struct exchange *exchange);
+void change_certificates(struct exchange *exchange);
 void change_revoke(struct exchange *exchange);
 void change_restore(struct exchange *exchange);
 

@@ -4,7 +4,7 @@ api_needs = [admission_dep, config_dep, core_schema_dep, net_dep, reconcile_dep,
 openapi_files = custom_target('openapi_files', input: 'openapi.yaml', output: 'openapi_files.c',
   command: [find_program('../../../tools/embed.py'), '@OUTPUT@', 'openapi_files', '@INPUT@'])
 
-api = static_library('api', 'admissions.c',
+api = static_library('api', 'admissions.c', 'renewal.c',
   'api.c', 'arguments.c', 'balancer.c', 'change.c', 'controllers.c', 'counters.c',
   'discarded.c', 'dispatch.c', 'drift.c', 'exchange.c', 'exposition.c', 'feed.c', 'history.c', 'maintenance.c',
   'metrics.c', 'openapi.c', 'passwords.c', 'poolers.c', 'reports.c', 'revocations.c', 'routes.c', 'server.c',

@@ -716,6 +716,18 @@ paths:
                 address: {type: string, description: Its IP address. It is required.}
                 witness: {type: boolean, description: Admit only the roles of a controller.}
       responses: *admitted
+  /v1/certificates:
+    post:
+      operationId: renewWitness
+      summary: Pass a message of "pgregent rotate certificates" to root on this controller's host, which is a witness.
+      x-certificate-role: operator
+      requestBody:
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        "200":
+          description: Root's answer. Both are only for that command.
+          content: {application/json: {schema: {type: object}}}
+        default: {$ref: "#/components/responses/Error"}
 
 components:
   responses:

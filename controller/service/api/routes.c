@@ -76,5 +76,6 @@ const struct route routes[] = {
     {"GET", CLUSTER "/hosts", ACCESS_VIEWER, PLACE_PREFERS, view_admissions, 0, ""},
     {"POST", CLUSTER "/hosts/{host}/admit", ACCESS_OPERATOR, PLACE_LEADER, change_admission, 0,
      "address witness"},
+    {"POST", "/v1/certificates", ACCESS_OPERATOR, PLACE_HERE, change_certificates, 0, ""},
     {.method = NULL},
 };

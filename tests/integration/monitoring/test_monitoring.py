@@ -371,8 +371,9 @@ def test_real_answers_are_as_described(watched):
         return {json.dumps(resolve(operation["responses"]["200"])["content"])
                 for item in DESCRIPTION["paths"].values() for operation in item.values()
                 if is_wanted(operation["operationId"])}
-    # Only a cluster from `pgregent init` can rotate its passwords; see test_rotate_passwords.py.
-    assert answers(lambda name: name not in ("streamEvents", "rotatePasswords")) == answers(api.succeeded.__contains__)
+    # Only a cluster from `pgregent init` can rotate; see test_rotate_passwords.py and test_witness.py.
+    untested = ("streamEvents", "rotatePasswords", "renewWitness")
+    assert answers(lambda name: name not in untested) == answers(api.succeeded.__contains__)
 
 
 # --- The event stream. It comes last, because it kills a controller and so loses that one's counters.
