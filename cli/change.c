@@ -312,9 +312,16 @@ int run_node(struct cli *cli)
 static void show_group(const json_t *answer)
 {
     const json_t *controllers = json_object_get(answer, "controllers"), *item;
-    struct table *table = table_new("CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT");
     int64_t format = number_of(answer, "format"), newest = 0;
+    bool has_sites = false;
     size_t i;
+    json_array_foreach(controllers, i, item)
+    {
+        has_sites |= *text_of(item, "site") != '\0' || is_set(item, "witness");
+    }
+    struct table *table =
+        table_new(has_sites ? "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT SITE WITNESS"
+                            : "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT");
     json_array_foreach(controllers, i, item)
     {
         const json_t *behind = json_object_get(item, "behind");
@@ -333,6 +340,10 @@ static void show_group(const json_t *answer)
         table_add(table, "%.*lld", json_is_integer(behind), (long long)json_integer_value(behind));
         table_add(table, "%s", text_of(item, "version"));
         table_add(table, "%.0lld", (long long)number_of(item, "format"));
+        if (has_sites) {
+            table_add(table, "%s", text_of(item, "site"));
+            table_add(table, "%s", is_set(item, "witness") ? "yes" : "no");
+        }
     }
     table_print(table, "");
     if (json_array_size(controllers) == 0) {
