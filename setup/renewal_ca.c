@@ -127,6 +127,10 @@ int renewal_grant(const char *directory, const char *name, const char *rotation,
         const json_t *wish = json_object_get(pairs, *pair);
         rv = wish == NULL ? ERR_OK : grant_pair(directory, name, *pair, wish, grant, err);
     }
+    if (json_object_get(pairs, "server") == NULL) { /* A witness has no server, but verifies the others. */
+        (void)json_object_set_new(grant, "server-ca.crt",
+                                  json_string(file_text(text_printf("%s/server/ca.crt", directory))));
+    }
     *ret_grant = rv == ERR_OK ? grant : NULL;
     return rv;
 }

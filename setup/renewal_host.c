@@ -199,6 +199,12 @@ int renewal_install(const char *directory, const char *rotation, const json_t *g
     {
         rv = rv == ERR_OK ? accept_pair(directory, pair, json_text_at(keys, pair), grant, files, err) : rv;
     }
+    if (json_object_get(keys, "server") == NULL) {
+        const char *old = read_member(directory, "server-ca.crt");
+        const char *text = pem_update_authority(old, json_text_at(grant, "server-ca.crt"));
+        (void)json_object_set_new(files, "server-ca.crt",
+                                  strcmp(old, text) == 0 ? NULL : json_string_nocheck(text));
+    }
     rv = rv == ERR_OK ? write_draft(directory, rotation, files, err) : rv;
     if (rv == ERR_OK && (FAILPOINT("renewal.drafted") || renameat2(AT_FDCWD, draft_of(directory), AT_FDCWD,
                                                                    directory, RENAME_EXCHANGE) != 0)) {

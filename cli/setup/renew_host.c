@@ -48,7 +48,7 @@ static int reload_programs(const struct setup *setup, struct error *err)
         setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL;
     int rv = update_controllers_copy(err);
     rv = rv == ERR_OK ? reload_unit("pgregentd", err) : rv;
-    rv = rv == ERR_OK ? reload_server(setup, err) : rv;
+    rv = rv == ERR_OK && !setup->host.is_witness ? reload_server(setup, err) : rv;
     rv = rv == ERR_OK && is_pooler_affected ? reload_unit("pgbouncer", err) : rv;
     return rv == ERR_OK ? reload_unit("pgregent-agent", err) : rv;
 }

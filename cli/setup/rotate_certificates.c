@@ -10,9 +10,10 @@
  *   3. Root on the host verifies them against the CAs that it has, exchanges its whole directory in one rename, and
  *      reloads the programs.
  *
- * The agent only carries the messages, and can forge neither (setup/renewal.h). The controllers only say which hosts
- * there are, so nothing enters the Raft log. The CAs keep their keys: old and new certificates work together, in any
- * order and for any time, and the old ones stay valid.
+ * The agent only carries the messages, and can forge neither (setup/renewal.h). On a witness, the controller's API does
+ * that. Otherwise the controllers only say which hosts there are, so nothing enters the Raft log.
+ * The CAs keep their keys: old and new certificates work together, in any order and for any time, and the old ones
+ * stay valid.
  *
  * A rotation has a random id, under which a host remembers how far it is, so each step can be repeated. ROTATION_FILE
  * lists the hosts that are left. While it exists, the unit pgregent-rotation (--serve) tries them again, also after a

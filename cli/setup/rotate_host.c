@@ -114,6 +114,7 @@ int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, str
             (void)json_object_set_new(hosts, name, describe_host(address, AGENT_PORT));
         }
         (void)json_object_set(json_object_get(hosts, name), "api", json_object_get(item, "api"));
+        (void)json_object_set(json_object_get(hosts, name), "witness", json_object_get(item, "witness"));
     }
     *ret_hosts = hosts;
     return ERR_OK;
@@ -142,16 +143,14 @@ static void on_called(struct agent_call *call)
     *(json_t **)call->data = keep_json(json_incref(call->result));
 }
 
-/* Sends a message of renew_host.c. @grant may be NULL. */
-static int call_host(const struct rotation *rotation, const struct node_spec *node, json_t *grant,
-                     json_t **ret_answer, struct error *err)
+static int call_agent(const struct rotation *rotation, const struct node_spec *node, json_t *message,
+                      json_t **ret_answer, struct error *err)
 {
     struct agent_call call = {.data = ret_answer};
     const struct agent_order order = {.verb = "certificates",
                                       .cluster = rotation->cluster,
                                       .node = node,
-                                      .arguments =
-                                          json_pack("{s:s, s:O*}", "rotation", rotation->id, "grant", grant),
+                                      .arguments = json_incref(message),
                                       .timeout_ms = CALL_MS};
     agent_call_start(&call, uv_default_loop(), &order, on_called);
     (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
@@ -173,8 +172,37 @@ static int call_host(const struct rotation *rotation, const struct node_spec *no
                                 : PROBLEM(.code = "agent_outdated", .message = text_trim(call.output),
                                           .hint = "Upgrade pgregent on that host, and restart its agent."));
     }
-    const json_t *problem = json_object_get(*ret_answer, "problem");
-    return problem == NULL ? ERR_OK : error_report(err, ERR_REFUSED, problem_decode(problem));
+    return ERR_OK;
+}
+
+static int call_witness(const struct rotation *rotation, const char *api, json_t *message,
+                        json_t **ret_answer, struct error *err)
+{
+    struct cli cli = *rotation->cli;
+    cli.curl = NULL;
+    cli.timeout_ms = CALL_MS;
+    api_use(&cli, api, rotation->cli->ca, rotation->cli->cert, rotation->cli->key);
+    int rv =
+        api_ask(&cli, "/v1/certificates", keep_memory(json_dumps(message, JSON_COMPACT)), ret_answer, err);
+    client_close(&cli);
+    if (rv != ERR_UNKNOWN) {
+        return rv;
+    }
+    /* A host whose certificate has expired looks the same. */
+    return error_report(err, ERR_UNREACHABLE,
+                        PROBLEM(.code = REASON_CONTROLLER_DOWN,
+                                .message = text_printf("its controller does not answer: %s", err->message)));
+}
+
+/* Sends a message of renew_host.c. @grant may be NULL. */
+static int call_host(const struct rotation *rotation, const struct node_spec *node, const json_t *host,
+                     json_t *grant, json_t **ret_answer, struct error *err)
+{
+    json_t *message = keep_json(json_pack("{s:s, s:O*}", "rotation", rotation->id, "grant", grant));
+    int rv = is_set(host, "witness") ? call_witness(rotation, text_of(host, "api"), message, ret_answer, err)
+                                     : call_agent(rotation, node, message, ret_answer, err);
+    const json_t *problem = rv == ERR_OK ? json_object_get(*ret_answer, "problem") : NULL;
+    return problem == NULL ? rv : error_report(err, ERR_REFUSED, problem_decode(problem));
 }
 
 /* A certificate that is issued after its host's revocation would be valid, so the list is read again afterwards. */
@@ -232,10 +260,11 @@ static int check_loaded(const struct rotation *rotation, const char *program, co
                                             program)));
 }
 
-static int check_programs(const struct rotation *rotation, const struct node_spec *node, const char *api,
+static int check_programs(const struct rotation *rotation, const struct node_spec *node, const json_t *host,
                           const json_t *answer, struct error *err)
 {
     const json_t *issued = json_object_get(answer, "issued");
+    const char *api = text_of(host, "api");
     char address[AGENT_ADDRESS_SIZE];
     if (issued == NULL) {
         return error_report(err, ERR_REFUSED,
@@ -243,8 +272,9 @@ static int check_programs(const struct rotation *rotation, const struct node_spe
                                     .message = "the host has not installed its new certificates",
                                     .hint = "See \"journalctl -u 'pgregent-certificates@*'\" on that host."));
     }
-    int rv = check_loaded(rotation, "pgregent-agent", agent_address(node, address), AGENT_PROTOCOL,
-                          number_of(issued, "agent"), err);
+    int rv = is_set(host, "witness") ? ERR_OK
+                                     : check_loaded(rotation, "pgregent-agent", agent_address(node, address),
+                                                    AGENT_PROTOCOL, number_of(issued, "agent"), err);
     return rv == ERR_OK && *api != '\0'
                ? check_loaded(rotation, "pgregentd", api, "http/1.1", number_of(issued, "controller"), err)
                : rv;
@@ -259,7 +289,7 @@ int rotation_renew_host(const struct rotation *rotation, const char *name, const
     (void)text_format(node.host, sizeof node.host, "%s", text_of(host, "host"));
     int rv = await_calm(rotation, err);
     rv = rv == ERR_OK ? read_revocations(rotation->cli, err) : rv;
-    rv = rv == ERR_OK ? call_host(rotation, &node, NULL, &answer, err) : rv;
+    rv = rv == ERR_OK ? call_host(rotation, &node, host, NULL, &answer, err) : rv;
     if (rv == ERR_OK && json_object_get(answer, "request") != NULL) {
         rv = sign_request(rotation, name, json_object_get(answer, "request"), &grant, err);
     }
@@ -270,8 +300,8 @@ int rotation_renew_host(const struct rotation *rotation, const char *name, const
     /* The agent's reload usually cuts off the answer, in whichever way. */
     uint64_t start_ms = clock_now_ms();
     do {
-        rv = grant == NULL ? ERR_OK : call_host(rotation, &node, grant, &answer, err);
-        rv = rv == ERR_OK ? check_programs(rotation, &node, text_of(host, "api"), answer, err) : rv;
+        rv = grant == NULL ? ERR_OK : call_host(rotation, &node, host, grant, &answer, err);
+        rv = rv == ERR_OK ? check_programs(rotation, &node, host, answer, err) : rv;
     } while (rv != ERR_OK && rv != ERR_REFUSED && pause_within(start_ms, LOAD_MS));
     return rv;
 }

@@ -18,10 +18,10 @@ struct rotation {
  * may have expired. Afterwards @rotation->cli uses them. */
 int rotation_connect(struct rotation *rotation, const struct setup *setup, struct error *err);
 
-/* The nodes and controllers by name, each with "host", "agent_port" and perhaps "api". */
+/* The nodes and controllers by name, each with "host", "agent_port" and perhaps "api" and "witness". */
 int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, struct error *err);
 
-/* Until the host's programs use new certificates. ERR_UNREACHABLE: its agent does not answer. */
+/* Until the host's programs use new certificates. ERR_UNREACHABLE: its agent, or a witness's controller, does not answer. */
 int rotation_renew_host(const struct rotation *rotation, const char *name, const json_t *host,
                         struct error *err);
 
