@@ -108,9 +108,8 @@ int leave_copy_certificate(const struct leave *leave, const char *stem, struct e
 
 static bool plan_services(struct leave *leave)
 {
-    plan_add(&leave->setup,
-             "Stop and disable pgregent's services, and remove its drop-ins for systemd and its "
-             "polkit rule.");
+    plan_add(&leave->setup, "Stop and disable pgregent's services, and remove its drop-ins for systemd%s.",
+             leave->setup.host.is_witness ? "" : " and its polkit rule");
     return true;
 }
 
@@ -171,7 +170,9 @@ static int run_services(struct leave *leave, struct error *err)
     static const char *const units[] = {"pgregent-invite", "pgregent-rotation", "pgregentd",
                                         "pgregent-agent"};
     int rv = remove_file(POLKIT_RULE, err);
-    (void)leave;
+    if (leave->setup.host.is_witness) { /* Only a drop-in ties it to the controller. */
+        (void)SYSTEMCTL(NULL, "stop", "pgregent-certificates.socket");
+    }
     for (char **name = list_directory(UNIT_DIR); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf(UNIT_DIR "/%s/pgregent.conf", *name), *text;
         if (file_get(path, &text, NULL) == ERR_OK && starts_with(text, "# Written by pgregent")) {

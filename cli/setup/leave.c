@@ -84,7 +84,8 @@ static void ask_controllers(struct cli *cli, struct leave *leave, struct survey 
     }
     const json_t *node = find_named(survey->cluster, "nodes", bundle->name);
     const json_t *controller = find_named(survey->group, "controllers", bundle->name);
-    if ((node != NULL && strcmp(text_of(node, "host"), bundle->address) != 0) ||
+    if ((node != NULL &&
+         (leave->setup.host.is_witness || strcmp(text_of(node, "host"), bundle->address) != 0)) ||
         (controller != NULL &&
          strcmp(text_of(controller, "peer"), host_and_port(bundle->address, PEER_PORT)) != 0)) {
         (void)error_set(&survey->trouble, ERR_UNKNOWN, "their %s is at another address than %s", bundle->name,
@@ -276,10 +277,37 @@ static int decide_without_cluster(const struct cli *cli, struct leave *leave, co
                         : "Give primary_conninfo a role of your own. Or take it out of the primary's synchronous_standby_names, and pass --force."));
 }
 
+static int decide_for_witness(const struct cli *cli, struct leave *leave, const struct survey *survey,
+                              struct error *err)
+{
+    struct setup *setup = &leave->setup;
+    leave->outcome = OUTCOME_UNTOUCHED;
+    if (survey->standing == STANDING_UNKNOWN && !is_forced(cli) &&
+        setup_has_done(setup, controller_step.name)) {
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "controller_needed", .subject = setup->bundle.name,
+                    .message = PHRASE(
+                        "the controllers may need this witness for their majority, and cannot be asked: %.200s",
+                        survey->trouble.message),
+                    .hint =
+                        "Start them. If the witness was removed, or they are gone for good, pass --force."));
+    }
+    if (survey->is_controller && json_array_size(json_object_get(survey->group, "controllers")) == 3) {
+        plan_warn(setup, PROBLEM(.code = "even_controllers",
+                                 .message = "The 2 controllers that stay have no quorum if either fails.",
+                                 .hint = "To replace this witness, let the new one join first."));
+    }
+    return survey->standing >= STANDING_UNMANAGED ? check_group(leave, survey, err) : ERR_OK;
+}
+
 /* A primary stays one only if it is known to be the last node. */
 static int decide(struct cli *cli, struct leave *leave, struct survey *survey, struct error *err)
 {
     ask_controllers(cli, leave, survey);
+    if (leave->setup.host.is_witness) {
+        return decide_for_witness(cli, leave, survey, err);
+    }
     leave->outcome = !leave_has_copy(leave)    ? OUTCOME_UNTOUCHED
                      : leave_is_standby(leave) ? OUTCOME_STANDBY
                                                : OUTCOME_DEMOTED;
@@ -496,7 +524,9 @@ int run_leave(struct cli *cli)
         return rv == ERR_NOT_FOUND ? report_nothing(cli, &err) : setup_complain(&err);
     }
     for (size_t i = 0; i < STEPS_NR; i++) {
-        lines[i] = steps[i]->plan(&leave) ? json_array_size(setup->plan) : 0;
+        bool applies =
+            !setup->host.is_witness || steps[i] == &leave_services_step || steps[i] == &leave_files_step;
+        lines[i] = applies && steps[i]->plan(&leave) ? json_array_size(setup->plan) : 0;
     }
     json_t *answer = plan_describe(setup);
     size_t n_warned = json_array_size(setup->warnings);

@@ -122,7 +122,7 @@ static int revoke_only(struct cli *cli, const struct spec_change *change)
 }
 
 /* The node is gone whatever happens here, so a failure is only a warning. Returns the hint. */
-static const char *revoke_removed(struct cli *cli, const struct spec_change *change)
+static const char *revoke_removed(struct cli *cli, const struct spec_change *change, bool is_witness)
 {
     struct error err = {0};
     if (change->keeps_frontend) {
@@ -134,6 +134,10 @@ static const char *revoke_removed(struct cli *cli, const struct spec_change *cha
                     PROBLEM(.message = text_printf("the certificates of %s are still valid: %s", change->node,
                                                    err.message),
                             .hint = "When that is fixed, run this command again with --force."));
+    }
+    if (is_witness) {
+        return "If its host is up, run \"pgregent leave\" there. It still has the passwords of pgregent's roles: "
+               "wipe its disks, or run \"pgregent rotate passwords\".";
     }
     return text_printf(
         "If its host is up, run \"pgregent leave\" there, or stop PostgreSQL, PgBouncer and pgregent's "
@@ -156,6 +160,7 @@ int run_node_remove(struct cli *cli)
     }
     bool has_node = find_named(cluster, "nodes", change.node) != NULL;
     bool has_controller = !change.keeps_frontend && find_named(cluster, "controllers", change.node) != NULL;
+    bool is_witness = is_set(find_named(cluster, "controllers", change.node), "witness");
     if (!has_node && !has_controller) {
         return revoke_only(cli, &change);
     }
@@ -192,5 +197,5 @@ int run_node_remove(struct cli *cli)
     }
     return change.is_trial ? report(cli, &change, true, text_printf("would remove the %s", what), NULL)
                            : report(cli, &change, true, text_printf("removed the %s", what),
-                                    revoke_removed(cli, &change));
+                                    revoke_removed(cli, &change, is_witness));
 }
