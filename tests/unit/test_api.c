@@ -763,6 +763,27 @@ static void test_only_a_name_that_is_not_in_use_is_revoked(void **state)
     expect(world, "viewer", "GET /v1/revocations", NULL, 200, "{\"name\":\"pg9\",\"issued_until\":99}");
 }
 
+static void test_only_one_address_is_admitted_and_only_at_format_3(void **state)
+{
+    struct world *world = *state;
+    expect(world, "viewer", "GET /v1/clusters/main/hosts", NULL, 200, "{\"hosts\":[]}");
+    expect(world, "viewer", "POST /v1/clusters/main/hosts/pg9/admit?address=10.2.0.1", NULL, 403, "");
+    expect(world, "operator", "POST /v1/clusters/main/hosts/pg9/admit?address=10.2.0.0/16", NULL, 400,
+           "one IP address");
+    expect(world, "operator", "POST /v1/clusters/main/hosts/A.B/admit?address=10.2.0.1", NULL, 400,
+           "a host's name");
+    world->raft.group_format = 2;
+    expect(world, "operator", "POST /v1/clusters/main/hosts/pg9/admit?address=10.2.0.1", NULL, 409,
+           "upgrade_incomplete");
+}
+
+static void test_only_a_witness_passes_certificates_on_and_only_for_an_operator(void **state)
+{
+    struct world *world = *state;
+    expect(world, "viewer", "POST /v1/certificates", "{}", 403, "");
+    expect(world, "operator", "POST /v1/certificates", "{\"rotation\": \"1\"}", 409, "no witness");
+}
+
 static void test_a_follower_asks_the_leader(void **state)
 {
     struct world *world = *state;
@@ -862,6 +883,8 @@ int main(void)
         TEST(test_check_shows_what_was_found),
         TEST(test_controllers_are_added_and_removed),
         TEST(test_only_a_name_that_is_not_in_use_is_revoked),
+        TEST(test_only_one_address_is_admitted_and_only_at_format_3),
+        TEST(test_only_a_witness_passes_certificates_on_and_only_for_an_operator),
         TEST(test_a_follower_asks_the_leader),
         TEST(test_without_a_leader_reading_goes_on),
         TEST(test_the_description_has_every_path),
