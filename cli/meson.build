@@ -6,8 +6,9 @@ cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_ch
   'history.c', 'move.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c', 'status.c',
   'table.c', 'wait.c')
 
-cli_setup = files('setup/api.c', 'setup/clone_standby.c', 'setup/commands.c', 'setup/group.c', 'setup/host.c',
-  'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c', 'setup/renew_host.c', 'setup/revoke.c',
+cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone_standby.c', 'setup/commands.c', 'setup/group.c',
+  'setup/host.c', 'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c',
+  'setup/renew_host.c', 'setup/revoke.c', 'setup/site.c',
   'setup/rotate_certificates.c', 'setup/rotate_host.c')
 
 pgregent = executable('pgregent', cli_commands, cli_setup, 'cluster_name.c', 'commands.c', 'help.c', 'main.c',

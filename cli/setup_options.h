@@ -5,7 +5,10 @@
 #define SETUP_OPTION_MAP(X)                                                                                  \
     X(NAME, "name", "NAME", "the name of this node and its controller; default: the host name")              \
     X(ADDRESS, "address", "IP", "the address at which the other hosts reach this one")                       \
-    X(NETWORK, "network", "CIDR,...", "where all database hosts are; default: this host's subnet")           \
+    X(NETWORK, "network", "CIDR,...", "what pg_hba.conf admits as a whole; default: this host's subnet")     \
+    X(SITE, "site", "NAME", "this host's data centre or zone")                                               \
+    X(DURABILITY_SITE, "durability-site", "any|other", "other: commits wait for a standby in another site")  \
+    X(WITNESS, "witness", "", "run only a controller here, without PostgreSQL")                              \
     X(DATA_DIR, "data-dir", "DIR",                                                                           \
       "the data directory; default: that of the only cluster in /etc/postgresql")                            \
     X(SERVICE, "service", "UNIT", "PostgreSQL's systemd unit; default: Debian's, or else pg_ctl")            \

@@ -105,6 +105,7 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
     (void)keep_json(ret_bundle->files);
     (void)keep_json(ret_bundle->settings);
     ret_bundle->declared = keep_json(json_incref(json_object_get(json, "declared")));
+    ret_bundle->guards_pooler = json_is_true(json_object_get(json, "guards_pooler"));
     if (failed != 0) {
         return error_set(err, ERR_INVALID, "it is damaged: %s", why.text);
     }
@@ -138,6 +139,9 @@ json_t *bundle_encode(const struct bundle *bundle)
     json_t *json = keep_json(json_pack(LAYOUT, MEMBERS(bundle->)));
     if (json_object_size(bundle->declared) > 0) {
         (void)json_object_set(json, "declared", bundle->declared);
+    }
+    if (bundle->guards_pooler) {
+        (void)json_object_set_new(json, "guards_pooler", json_true());
     }
     return json_object_set_new(json, "pgregent_bundle", json_integer(FORMAT)) == 0 ? json : NULL;
 }

@@ -182,6 +182,18 @@ static int install_for_controller(const struct setup *setup, struct error *err)
     return rv;
 }
 
+static int install_for_server(const struct setup *setup, struct error *err)
+{
+    const struct account *user = &setup->postgres;
+    int rv = install_pair(setup, "agent", user, err);
+    rv = rv == ERR_OK ? install_pair(setup, "server", user, err) : rv;
+    return rv == ERR_OK
+               ? file_put(REPLICATION_PASSFILE,
+                          text_printf("*:*:*:" REPLICATION_ROLE ":%s\n", setup->bundle.replication_password),
+                          user->uid, user->gid, 0600, err)
+               : rv;
+}
+
 static int run_credentials(struct setup *setup, struct error *err)
 {
     struct bundle *bundle = &setup->bundle;
@@ -195,13 +207,8 @@ static int run_credentials(struct setup *setup, struct error *err)
     rv = rv == ERR_OK ? install(setup, "ca.crt", &root_account, err) : rv;
     rv = rv == ERR_OK ? install(setup, "server-ca.crt", &root_account, err) : rv;
     rv = rv == ERR_OK ? install_pair(setup, "operator", &root_account, err) : rv;
-    rv = rv == ERR_OK ? install_pair(setup, "agent", &setup->postgres, err) : rv;
-    rv = rv == ERR_OK ? install_pair(setup, "server", &setup->postgres, err) : rv;
+    rv = rv == ERR_OK && !setup->host.is_witness ? install_for_server(setup, err) : rv;
     rv = rv == ERR_OK && setup->host.is_controller ? install_for_controller(setup, err) : rv;
-    rv = rv == ERR_OK ? file_put(REPLICATION_PASSFILE,
-                                 text_printf("*:*:*:" REPLICATION_ROLE ":%s\n", bundle->replication_password),
-                                 setup->postgres.uid, setup->postgres.gid, 0600, err)
-                      : rv;
     rv = rv == ERR_OK ? file_put(CLI_FILE, credentials_cli_settings(bundle->endpoints), 0, 0, 0600, err) : rv;
     if (rv == ERR_OK) { /* The state that records this step has no keys. */
         bundle->files = keep_json(json_object());

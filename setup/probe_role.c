@@ -64,7 +64,9 @@ static bool must_set_role(struct setup *setup)
 static bool plan_probe(struct setup *setup)
 {
     const char *text;
-    if (*setup->bundle.client_method == '\0') {
+    /* A witness has no replication passfile from which to tell the password after a rotation. */
+    if (*setup->bundle.client_method == '\0' ||
+        (setup->host.is_witness && setup_has_done(setup, probe_step.name))) {
         return false;
     }
     bool sets_role = setup_has_done(setup, roles_step.name) || setup_has_done(setup, agent_step.name)
@@ -94,7 +96,7 @@ static int write_passfile(const struct setup *setup, struct error *err)
 static int run_probe(struct setup *setup, struct error *err)
 {
     int rv = ERR_OK;
-    if (server_is_running(setup)) {
+    if (!setup->host.is_witness && server_is_running(setup)) {
         struct session session = session_open(setup, "postgres", err);
         if (session_holds(&session, "NOT pg_is_in_recovery()") && !role_is_current(setup, &session)) {
             bool exists = session_holds(&session, "to_regrole('" PROBE_ROLE "') IS NOT NULL");

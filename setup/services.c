@@ -10,9 +10,10 @@
 
 const char *node_members(const struct setup *setup)
 {
-    return text_printf("host: %s, port: %d%s", quote_yaml(setup->bundle.address), setup->host.port,
-                       setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never"
-                                                                         : "");
+    return text_printf(
+        "host: %s, port: %d%s%s", quote_yaml(setup->bundle.address), setup->host.port,
+        *setup->host.site == '\0' ? "" : text_printf(", site: %s", quote_yaml(setup->host.site)),
+        setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never" : "");
 }
 
 /* The operator's own PgBouncer need not admit the controllers to any database. */
@@ -28,8 +29,9 @@ const char *first_specification(const struct setup *setup)
 {
     const char *name = setup->bundle.name, *frontend = frontend_members(setup);
     const char *spec = text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE
-                                   ", passfile: " REPLICATION_PASSFILE "}\n",
-                                   quote_yaml(setup->bundle.cluster));
+                                   ", passfile: " REPLICATION_PASSFILE "}\n%s",
+                                   quote_yaml(setup->bundle.cluster),
+                                   setup->host.commits_elsewhere ? "durability: {site: other}\n" : "");
     spec = spec_add(spec, "nodes", name, node_members(setup));
     return frontend == NULL ? spec : spec_add(spec, "frontends", name, frontend);
 }
@@ -40,8 +42,7 @@ static int enable_unit(const char *unit, struct error *err)
     return SYSTEMCTL(err, "enable", text_printf(PGREGENT_UNITDIR "/%s.service", unit));
 }
 
-/* Those that the agent's unit starts, for the same reason. Only a rotation needs them, and says if they are missing. */
-static void link_rotation_units(void)
+void link_rotation_units(void)
 {
     (void)SYSTEMCTL(NULL, "link", PGREGENT_UNITDIR "/pgregent-certificates.socket",
                     PGREGENT_UNITDIR "/pgregent-certificates@.service",
@@ -129,6 +130,30 @@ static bool plan_controller(struct setup *setup)
     return setup->host.is_controller;
 }
 
+/* Replaces the line that begins with @key. Without one, it adds one below the line that begins with @above, if any. */
+static const char *set_line(const char *yaml, const char *key, const char *value, const char *above)
+{
+    const char *own = strstr(yaml, key), *other = above == NULL ? NULL : strstr(yaml, above);
+    const char *line = own != NULL ? own : other;
+    if (line == NULL) {
+        return yaml;
+    }
+    const char *end = line + 1 + strcspn(line + 1, "\n");
+    return text_printf("%.*s%s %s%s", (int)((own != NULL ? own : end) - yaml), yaml, key, quote_yaml(value),
+                       end);
+}
+
+/* Another controller has the site of its node, so that the specification alone can change it. */
+const char *controller_file_set_site(const char *yaml, const char *site, bool is_witness)
+{
+    yaml = set_line(yaml, "\nsite:", site, is_witness ? "\nwitness:" : NULL);
+    return set_line(yaml, "\n      PGBOUNCER_SITE:", site, "\n      PGBOUNCER_READONLY_SUFFIX:");
+}
+
+#define POOLER_HOOK_ENTRY                                                                                    \
+    "\nhooks:\n  - name: " POOLER_HOOK "\n    command: " PGREGENT_HOOKSDIR "/pgbouncer\n"                    \
+    "    events: [check, pause, switch, resume, replicas]\n    run_on: every\n"
+
 static const char *controller_configuration(const struct setup *setup)
 {
     const char *name = quote_yaml(setup->bundle.name);
@@ -150,15 +175,25 @@ static const char *controller_configuration(const struct setup *setup)
              sslmode);
     if (setup->host.pooler != POOLER_NONE) {
         text_add(&text,
-                 "\nhooks:\n  - name: " POOLER_HOOK "\n    command: " PGREGENT_HOOKSDIR "/pgbouncer\n"
-                 "    events: [check, pause, switch, resume, replicas]\n    run_on: every\n    env:\n"
-                 "      PGBOUNCER_ADMIN: %s\n      PGBOUNCER_INI: " POOLER_ROUTES "\n"
-                 "      PGBOUNCER_READONLY_SUFFIX: " READ_SUFFIX "\n"
-                 "      PGBOUNCER_SERVER_LOGIN: user=" CONTROLLER_ROLE
-                 " dbname=postgres passfile=" CONTROLLER_PASSFILE " sslmode=%s channel_binding=require\n",
+                 POOLER_HOOK_ENTRY "    env:\n"
+                                   "      PGBOUNCER_ADMIN: %s\n      PGBOUNCER_INI: " POOLER_ROUTES "\n"
+                                   "      PGBOUNCER_READONLY_SUFFIX: " READ_SUFFIX "\n"
+                                   "      PGBOUNCER_SERVER_LOGIN: user=" CONTROLLER_ROLE
+                                   " dbname=postgres passfile=" CONTROLLER_PASSFILE
+                                   " sslmode=%s channel_binding=require\n",
                  quote_yaml(console_conninfo(setup)), sslmode);
     }
-    return text_end(&text);
+    if (setup->host.is_witness) {
+        text_add(&text, "witness: true\n");
+    }
+    if (setup->host.is_witness && *setup->bundle.client_method != '\0') {
+        text_add(&text,
+                 "\n# While it leads, a witness has the other controllers run this." POOLER_HOOK_ENTRY "%s",
+                 setup->bundle.guards_pooler ? "    guarded: true\n" : "");
+    }
+    return *setup->host.site == '\0'
+               ? text_end(&text)
+               : controller_file_set_site(text_end(&text), setup->host.site, setup->host.is_witness);
 }
 
 static int bootstrap(const struct account *user, struct error *err)

@@ -77,7 +77,7 @@ struct host {
 
 /* From the command line; NULL where not given. */
 struct wishes {
-    const char *data_dir, *service, *server_cert, *server_key;
+    const char *data_dir, *service, *server_cert, *server_key, *site;
     bool replaces_data, skips_pooler, pooler_follows;
 };
 
@@ -129,10 +129,18 @@ int setup_run_step(struct setup *setup, const struct step *step, struct error *e
 int survey_founder(struct setup *setup, struct error *err);
 /* Needs the whole bundle and the primary's address. @ca_file has the servers' CA. */
 int survey_joiner(struct setup *setup, const char *ca_file, struct error *err);
+/* ERR_REFUSED unless this host can log in to the primary. The second accepts one that has yet to admit it. */
+int survey_login(const struct setup *setup, const char *ca_file, struct error *err);
+int survey_primary(const struct setup *setup, const char *ca_file, struct error *err);
 /* Refuses a host that was set up by hand. */
 int survey_is_bare(struct error *err);
 /* Updates the bundle with the current configuration and passwords of this host, for the next one. */
 int survey_origin(struct setup *setup, struct error *err);
+
+/* --- witness.c */
+
+/* As survey_joiner(). */
+int survey_witness(struct setup *setup, const char *ca_file, struct error *err);
 
 /* --- major_upgrade.c */
 
@@ -161,6 +169,13 @@ const char *node_members(const struct setup *setup);
 const char *frontend_members(const struct setup *setup); /* NULL: it is none. */
 const char *first_specification(const struct setup *setup);
 
+/* pgregent.yaml with the site of the read pools, and with the controller's own if it names one or is a witness. */
+const char *controller_file_set_site(const char *yaml, const char *site, bool is_witness);
+
+/* Lets systemd find the units of a rotation of certificates under any prefix. Only that needs them, and says if they are
+ * missing. */
+void link_rotation_units(void);
+
 /* Writes the polkit rule, checks agent.yaml, and starts or restarts the agent. */
 int agent_launch(const struct setup *setup, struct error *err);
 
@@ -168,6 +183,6 @@ int agent_launch(const struct setup *setup, struct error *err);
 extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, clone_step,
     unpack_step, settings_step, access_step, restart_step, roles_step, probe_step, login_step, grant_step,
     refit_step, pooler_step, pools_step, binding_step, console_step, agent_step, units_step, limits_step,
-    lists_step, controller_step;
+    lists_step, witness_units_step, controller_step;
 
 #endif

@@ -71,6 +71,21 @@ const char *spec_add(const char *spec, const char *list, const char *name, const
     return text_end(&text);
 }
 
+/* No member before host_ops can hold a comma or a brace. */
+const char *spec_set_site(const char *spec, const char *name, const char *site)
+{
+    const char *line = spec_line(spec, "nodes", name);
+    if (*line == '\0') {
+        return spec;
+    }
+    const char *old = strstr(line, ", site: "), *host_ops = strstr(line, ", host_ops: ");
+    bool has_site = old != NULL && (host_ops == NULL || old < host_ops);
+    const char *place = has_site ? old : strchr(line, ',');
+    const char *rest = has_site ? old + 1 + strcspn(old + 1, ",}") : place;
+    return text_replace(spec, line,
+                        text_printf("%.*s, site: %s%s", (int)(place - line), line, quote_yaml(site), rest));
+}
+
 const char *spec_remove(const char *spec, const char *list, const char *name)
 {
     char **lines = text_split(spec, '\n'), **item = find_item(lines, list, name);
@@ -83,6 +98,16 @@ const char *spec_remove(const char *spec, const char *list, const char *name)
         }
     }
     return text_end(&text);
+}
+
+bool spec_commits_elsewhere(const char *spec)
+{
+    bool is_inside = false, found = false;
+    for (char **line = text_split(spec, '\n'); *line != NULL; line++) {
+        is_inside = starts_with(*line, "durability:") || (is_inside && **line == ' ');
+        found |= is_inside && strstr(*line, "site: other") != NULL;
+    }
+    return found;
 }
 
 const char *spec_without_settings(const char *spec)

@@ -12,7 +12,12 @@ bool spec_has(const char *spec, const char *list, const char *name);
 const char *spec_line(const char *spec, const char *list, const char *name);
 /* @members follow the name: "host: 10.0.0.12, port: 5432". */
 const char *spec_add(const char *spec, const char *list, const char *name, const char *members);
+/* Gives the node @name this site. */
+const char *spec_set_site(const char *spec, const char *name, const char *site);
 const char *spec_remove(const char *spec, const char *list, const char *name);
+
+/* Has it `durability.site: other`? */
+bool spec_commits_elsewhere(const char *spec);
 
 /* Without the section "postgresql", which comes last. Applying that leaves the declared settings as they are. */
 const char *spec_without_settings(const char *spec);

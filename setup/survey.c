@@ -226,11 +226,12 @@ static void survey_standbys(struct setup *setup, struct session *session)
     const char **standbys = session_column(session, "SELECT DISTINCT host(client_addr) " FROM_STANDBYS
                                                     " AND client_addr IS NOT NULL");
     for (const char **standby = standbys; *standby != NULL; standby++) {
-        if (!network_covers(bundle->networks, *standby)) {
+        if (setup->host.defers_adoption && !network_covers(bundle->networks, *standby)) {
             plan_warn(setup,
                       PROBLEM(.code = "outside_network",
-                              .message = text_printf("The standby at %s is outside %s and could not join.",
-                                                     *standby, bundle->networks),
+                              .message = text_printf(
+                                  "The standby at %s is outside %s, so it cannot be the first to join.",
+                                  *standby, bundle->networks),
                               .hint = "Include it with --network."));
         }
     }
@@ -282,28 +283,68 @@ int survey_founder(struct setup *setup, struct error *err)
 
 /* --- The other hosts */
 
+static const char *primary_login(const struct setup *setup, const char *ca_file)
+{
+    const struct bundle *bundle = &setup->bundle;
+    bool is_witness = setup->host.is_witness;
+    return text_printf(
+        "%s %s password=%s connect_timeout=10",
+        replication_conninfo(setup, setup->primary_host, setup->primary_port, ca_file),
+        is_witness ? "user=" CONTROLLER_ROLE " dbname=postgres" : "replication=true",
+        quote_setting(is_witness ? bundle->controller_password : bundle->replication_password));
+}
+
+static const char *explain_refusal(const struct setup *setup, const char *ca_file, const char *message)
+{
+    if (strstr(message, "password authentication failed") != NULL) {
+        return "If the passwords were changed since the bundle was written, write another.";
+    }
+    if (network_covers(setup->bundle.networks, setup->bundle.address) ||
+        PQping(primary_login(setup, ca_file)) != PQPING_OK) {
+        return "Check that it is up, and that no firewall blocks its port.";
+    }
+    return setup->host.needs_admission
+               ? "The primary's agent has to admit this host. See \"journalctl -u pgregent-agent\" there, and "
+                 "check that this host connects from its --address."
+               : "This host is outside the network of \"pgregent init\". It can join once the controllers are "
+                 "upgraded and manage the cluster, which takes a standby inside that network.";
+}
+
 /* The caller closes @ret_conn in any case. */
+static int log_in(const struct setup *setup, const char *ca_file, PGconn **ret_conn, struct error *err)
+{
+    PGconn *conn = *ret_conn = PQconnectdb(primary_login(setup, ca_file));
+    return PQstatus(conn) == CONNECTION_OK
+               ? ERR_OK
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "primary_query_failed",
+                                      .message = text_printf("could not log in to the primary: %.300s",
+                                                             text_trim(PQerrorMessage(conn))),
+                                      .hint = explain_refusal(setup, ca_file, PQerrorMessage(conn))));
+}
+
+/* The same, but @ret_conn is NULL for a host that has yet to be admitted. */
 static int try_primary(const struct setup *setup, const char *ca_file, PGconn **ret_conn, struct error *err)
 {
-    PGconn *conn = *ret_conn = PQconnectdb(
-        text_printf("%s password=%s replication=true connect_timeout=10",
-                    replication_conninfo(setup, setup->primary_host, setup->primary_port, ca_file),
-                    quote_setting(setup->bundle.replication_password)));
-    int rv = ERR_OK;
-    if (PQstatus(conn) != CONNECTION_OK) {
-        rv = error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "primary_query_failed",
-                    .message = text_printf("could not log in to the primary: %.300s",
-                                           text_trim(PQerrorMessage(conn))),
-                    .hint =
-                        strstr(PQerrorMessage(conn), "password authentication failed") != NULL
-                            ? "If the passwords were changed since the bundle was written, write another."
-                        : network_covers(setup->bundle.networks, setup->bundle.address)
-                            ? "Check that it is up, and that no firewall blocks its port."
-                            : "This host is outside the network of \"pgregent init\". Copy pgregent's "
-                              "lines in pg_hba.conf for this host's network, on every node, and reload."));
-    }
+    *ret_conn = NULL;
+    return setup->host.needs_admission && PQping(primary_login(setup, ca_file)) == PQPING_OK
+               ? ERR_OK
+               : log_in(setup, ca_file, ret_conn, err);
+}
+
+int survey_login(const struct setup *setup, const char *ca_file, struct error *err)
+{
+    PGconn *conn;
+    int rv = log_in(setup, ca_file, &conn, err);
+    PQfinish(conn);
+    return rv;
+}
+
+int survey_primary(const struct setup *setup, const char *ca_file, struct error *err)
+{
+    PGconn *conn;
+    int rv = try_primary(setup, ca_file, &conn, err);
+    PQfinish(conn);
     return rv;
 }
 
@@ -447,6 +488,7 @@ int survey_origin(struct setup *setup, struct error *err)
     bundle->origin_address = bundle->address;
     bundle->origin_port = (int)session_number(&session, "port");
     bundle->specification = first_specification(setup);
+    bundle->guards_pooler = strstr(file_text(CONTROLLER_FILE), "\n    guarded: true\n") != NULL;
     if (setup->host.defers_adoption && setup->host.imported != NULL) {
         json_t *section = keep_json(json_pack("{s:O}", DECLARATION_KEY, setup->host.imported));
         bundle->specification =

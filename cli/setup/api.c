@@ -153,6 +153,9 @@ static void warn_of_frontend(const char *spec, const char *name)
 static const char *edit(struct cli *cli, const char *spec, const struct spec_change *change)
 {
     bool has_node = spec_has(spec, "nodes", change->node);
+    if (change->site != NULL) {
+        return has_node ? spec_set_site(spec, change->node, change->site) : NULL;
+    }
     if (has_node == (change->members != NULL)) {
         return NULL;
     }

@@ -11,9 +11,10 @@ const struct command setup_commands[] = {
     {.name = "init",
      .arguments = "[CLUSTER]",
      .most = 1,
-     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(DATA_DIR), USE(SERVICE),
-                        USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(PGBOUNCER_FOLLOWS),
-                        USE(NO_IMPORT), USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(SITE), USE(DURABILITY_SITE), USE(DATA_DIR),
+                        USE(SERVICE), USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"),
+                        USE(PGBOUNCER_FOLLOWS), USE(NO_IMPORT), USE(EXPIRES),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_init,
      .summary = "set up the first host of a cluster, and print a token for the others",
      .more =
@@ -24,15 +25,17 @@ const struct command setup_commands[] = {
     {.name = "join",
      .arguments = "[TOKEN | BUNDLE]",
      .most = 1,
-     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA),
-                        USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER), USE(PGBOUNCER_FOLLOWS),
-                        USE(SERVER_CERT), USE(SERVER_KEY), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(SITE), USE(WITNESS), USE(DATA_DIR), USE(SERVICE),
+                        USE(REPLACE_DATA), USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER),
+                        USE(PGBOUNCER_FOLLOWS), USE(SERVER_CERT), USE(SERVER_KEY),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_join,
-     .summary = "set up this host as a standby of a cluster",
+     .summary = "set up this host as a standby of a cluster, or as its witness",
      .more =
          "Run it as root. Without an argument it reads the token from standard input, where other users cannot\n"
          "see it. A running standby keeps its data, and an unused cluster is moved aside for a copy of the\n"
-         "primary. The first three hosts also get a controller and PgBouncer. It first shows its plan, and asks.\n"
+         "primary. The first three hosts also get a controller and PgBouncer, and so does one that evens out the\n"
+         "controllers of the sites. It first shows its plan, and asks.\n"
          "To continue after an interruption, or to add pools for new databases, run it again without a token.",
      .takes_any_text = true},
     {.name = "leave",

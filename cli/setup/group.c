@@ -60,6 +60,10 @@ static int run_member(struct setup *setup, struct error *err)
         if (rv == ERR_OK && !(is_set(self, "voter") && strcmp(text_of(self, "peer"), peer) == 0)) {
             rv = api_ask(setup->data, target, "", NULL, err);
         }
+        /* The next host to join goes by its site. */
+        if (rv == ERR_OK && setup->host.is_witness && !is_set(self, "witness")) {
+            rv = error_set(err, ERR_TIMEOUT, "the leader has not heard that %s is a witness", bundle->name);
+        }
     } while (rv != ERR_OK && pause_within(start_ms, PATIENCE_MS));
     return rv;
 }
@@ -77,8 +81,8 @@ static bool plan_node(struct setup *setup)
     } else if (setup->host.is_founder) {
         plan_add(
             setup,
-            "Manage the server as node %s of cluster %s. Once a standby has joined, each commit waits for one.",
-            name, cluster);
+            "Manage the server as node %s of cluster %s. Once a standby has joined, each commit waits for one%s.",
+            name, cluster, setup->host.commits_elsewhere ? " in another site" : "");
     } else {
         plan_add(setup, "Add the node %s to cluster %s%s.", name, cluster,
                  setup->host.is_delayed ? ", as a delayed standby" : "");
@@ -185,6 +189,12 @@ static int run_routes(struct setup *setup, struct error *err)
 
 const struct step routes_step = {"routes", plan_routes, run_routes, false};
 
+bool should_fail_over(const json_t *cluster)
+{
+    size_t n_nodes = json_array_size(json_object_get(cluster, "nodes"));
+    return n_nodes > 1 && json_array_size(json_object_get(cluster, "controllers")) > 2;
+}
+
 json_t *await_readiness(struct cli *cli, const struct setup *setup)
 {
     uint64_t start_ms = clock_now_ms();
@@ -193,8 +203,9 @@ json_t *await_readiness(struct cli *cli, const struct setup *setup)
     do {
         rv = api_ask(cli, status_target(setup), NULL, &cluster, NULL);
     } while (rv != ERR_NOT_FOUND &&
-             (rv != ERR_OK || (json_array_size(json_object_get(cluster, "nodes")) > 2 &&
-                               !is_set(json_object_get(cluster, "failover_ready"), "ready"))) &&
+             (rv != ERR_OK ||
+              ((should_fail_over(cluster) || json_array_size(json_object_get(cluster, "nodes")) > 2) &&
+               !is_set(json_object_get(cluster, "failover_ready"), "ready"))) &&
              pause_within(start_ms, READINESS_MS));
     return rv == ERR_OK ? cluster : NULL;
 }

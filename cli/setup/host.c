@@ -9,18 +9,31 @@
 #include "base/json_stream.h"
 #include "cli/setup/internal.h"
 #include "setup/exchange.h"
+#include "setup/layout.h"
 #include "setup/network.h"
 #include "setup/patroni.h"
+#include "setup/spec_edit.h"
 
-enum { GROUP_SIZE = 3, TOKEN_LINE_SIZE = 256 };
+enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 
 static const struct step *const steps[] = {
-    &major_upgrade_step, &start_step,     &credentials_step, &aside_step, &copy_step,       &unpack_step,
-    &settings_step,      &access_step,    &restart_step,     &roles_step, &probe_step,      &login_step,
-    &refit_step,         &grant_step,     &pooler_step,      &pools_step, &binding_step,    &console_step,
-    &agent_step,         &units_step,     &limits_step,      &lists_step, &controller_step, &member_step,
-    &node_step,          &endpoints_step, &routes_step,      &import_step};
+    &site_step,   &major_upgrade_step, &start_step,      &credentials_step, &admit_step,   &aside_step,
+    &copy_step,   &unpack_step,        &settings_step,   &access_step,      &restart_step, &hosts_step,
+    &roles_step,  &probe_step,         &login_step,      &refit_step,       &grant_step,   &pooler_step,
+    &pools_step,  &binding_step,       &console_step,    &agent_step,       &units_step,   &limits_step,
+    &lists_step,  &witness_units_step, &controller_step, &member_step,      &node_step,    &endpoints_step,
+    &routes_step, &import_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
+
+static bool is_step_of(const struct host *host, const struct step *step)
+{
+    if (!host->is_witness) {
+        return step != &witness_units_step;
+    }
+    return step == &site_step || step == &credentials_step || step == &admit_step || step == &probe_step ||
+           step == &witness_units_step || step == &controller_step || step == &member_step ||
+           step == &endpoints_step;
+}
 
 /* --- The command line */
 
@@ -50,6 +63,33 @@ static int check_address(const char *text, const char **ret_address, struct erro
                : error_set(err, ERR_INVALID, "%.64s is not an IP address of this host", text);
 }
 
+static int check_placement(const struct cli *cli, struct error *err)
+{
+    const char *const *options = cli->options;
+    const char *site = options[OPTION_SITE], *policy = options[OPTION_DURABILITY_SITE];
+    if (site != NULL && !text_is_name(site)) {
+        return error_set(err, ERR_INVALID, "--site: expected up to 40 of a-z, 0-9, _ and -, not \"%.64s\"",
+                         site);
+    }
+    if (policy != NULL && strcmp(policy, "any") != 0 && (strcmp(policy, "other") != 0 || site == NULL)) {
+        return error_set(err, ERR_INVALID, "--durability-site: expected any, or other together with --site");
+    }
+    bool names_server = options[OPTION_DATA_DIR] != NULL || options[OPTION_SERVICE] != NULL ||
+                        options[OPTION_REPLACE_DATA] != NULL || options[OPTION_SERVER_CERT] != NULL ||
+                        options[OPTION_SERVER_KEY] != NULL || options[OPTION_PGBOUNCER_FOLLOWS] != NULL;
+    if (options[OPTION_WITNESS] != NULL && (names_server || options[OPTION_NO_CONTROLLER] != NULL)) {
+        return error_set(err, ERR_INVALID,
+                         "--witness cannot be combined with --no-controller, or with options for a server");
+    }
+    return ERR_OK;
+}
+
+static bool wants_other_site(const struct cli *cli)
+{
+    const char *policy = cli->options[OPTION_DURABILITY_SITE];
+    return policy != NULL && strcmp(policy, "other") == 0;
+}
+
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err)
 {
     const char *directory = cli->options[OPTION_DATA_DIR], *service = cli->options[OPTION_SERVICE];
@@ -58,7 +98,8 @@ int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *
                                   .skips_pooler = cli->options[OPTION_NO_PGBOUNCER] != NULL,
                                   .pooler_follows = cli->options[OPTION_PGBOUNCER_FOLLOWS] != NULL,
                                   .server_cert = cert,
-                                  .server_key = key};
+                                  .server_key = key,
+                                  .site = cli->options[OPTION_SITE]};
     if (ret_wishes->skips_pooler && ret_wishes->pooler_follows) {
         return error_set(err, ERR_INVALID, "--pgbouncer-follows cannot be combined with --no-pgbouncer");
     }
@@ -88,7 +129,7 @@ int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *
         }
         ret_wishes->service = text_printf("%.*s", (int)length, service);
     }
-    return ERR_OK;
+    return check_placement(cli, err);
 }
 
 /* A later run follows the saved decisions, so it refuses an option that would change them. */
@@ -112,6 +153,9 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     };
     bool differs = (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
                    (setup->wishes.pooler_follows && host->keeps_local_pools) ||
+                   (options[OPTION_WITNESS] != NULL && !host->is_witness) ||
+                   (options[OPTION_DURABILITY_SITE] != NULL &&
+                    wants_other_site(cli) != (host->commits_elsewhere != 0)) ||
                    (options[OPTION_NO_IMPORT] != NULL && host->imported != NULL) ||
                    (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
                    options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
@@ -124,9 +168,9 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     return error_report(
         err, ERR_REFUSED,
         PROBLEM(.code = "host_already_set_up", .subject = bundle->name,
-                .message = PHRASE("\"pgregent %s\" has already made this host node %s of cluster %s%s",
-                                  host->is_founder ? "init" : "join", bundle->name, bundle->cluster,
-                                  differs ? ", with other options" : ""),
+                .message = PHRASE("\"pgregent %s\" has already made this host %s %s of cluster %s%s",
+                                  host->is_founder ? "init" : "join", host_title(setup), bundle->name,
+                                  bundle->cluster, differs ? ", with other options" : ""),
                 .hint = "Run it without arguments to continue. To start over, run \"pgregent leave\"."));
 }
 
@@ -152,15 +196,7 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
         return error_set(err, ERR_INVALID, "--network: expected subnets such as 10.0.0.0/24 that include %s",
                          bundle->address);
     }
-    if (cli->options[OPTION_NETWORK] == NULL &&
-        strcmp(strchr(bundle->networks, '/'), strchr(bundle->address, ':') == NULL ? "/32" : "/128") == 0) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "subnet_too_small",
-                    .message =
-                        PHRASE("the subnet of this host, %s, has no room for the others", bundle->networks),
-                    .hint = "Pass --network."));
-    }
+    setup->host.commits_elsewhere = wants_other_site(cli);
     setup->host.is_founder = setup->host.is_controller = true;
     rv = survey_founder(setup, err);
     return rv == ERR_OK && cli->options[OPTION_NO_IMPORT] == NULL ? patroni_survey(setup, err) : rv;
@@ -270,6 +306,33 @@ static void use_credentials(struct cli *cli, const struct setup *setup)
     }
 }
 
+/* What would be refused only when this host has been changed. */
+static int check_joiner(struct cli *cli, const struct setup *setup, const json_t *group, struct error *err)
+{
+    json_t *answer;
+    if (setup->host.is_witness && number_of(group, "format") < FORMAT_OF_SITES) {
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "upgrade_incomplete",
+                    .message = "a witness cannot join until all controllers are upgraded",
+                    .hint = "Upgrade or start them, then check \"pgregent controller list\"."));
+    }
+    if (setup->host.is_witness || *setup->host.site != '\0') {
+        return ERR_OK;
+    }
+    const char *spec =
+        api_read(cli, text_printf("/v1/clusters/%s/spec", setup->bundle.cluster), &answer, NULL) == ERR_OK
+            ? text_of(answer, "specification")
+            : setup->bundle.specification;
+    return !spec_commits_elsewhere(spec)
+               ? ERR_OK
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "site_not_given", .subject = setup->bundle.name,
+                             .message = "the cluster has durability.site: other, so each node needs a site",
+                             .hint = "Pass --site."));
+}
+
 static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *err)
 {
     const struct bundle *bundle = &setup->bundle;
@@ -294,9 +357,22 @@ static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *er
                         "Choose another --name. If this host replaces it, first run \"pgregent node remove %s %s\".",
                         bundle->cluster, bundle->name)));
     }
-    setup->host.is_controller = cli->options[OPTION_WITH_CONTROLLER] != NULL ||
-                                (cli->options[OPTION_NO_CONTROLLER] == NULL &&
-                                 json_array_size(json_object_get(group, "controllers")) < GROUP_SIZE);
+    const json_t *controllers = json_object_get(group, "controllers");
+    struct host *host = &setup->host;
+    host->is_witness = cli->options[OPTION_WITNESS] != NULL;
+    host->is_controller =
+        host->is_witness || cli->options[OPTION_WITH_CONTROLLER] != NULL ||
+        (cli->options[OPTION_NO_CONTROLLER] == NULL && layout_wants_controller(controllers, host->site));
+    host->needs_admission = !network_covers(bundle->networks, bundle->address) && cluster != NULL &&
+                            number_of(group, "format") >= FORMAT_OF_SITES;
+    rv = check_joiner(cli, setup, group, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    layout_warn(setup, controllers);
+    if (host->is_witness) {
+        return survey_witness(setup, stash(setup, "server-ca.crt"), err);
+    }
     rv = survey_joiner(setup, stash(setup, "server-ca.crt"), err);
     return rv == ERR_OK && cluster == NULL ? import_inherit(setup, err) : rv;
 }
@@ -316,6 +392,7 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
     }
     rv = setup_load(setup, err);
     if (rv == ERR_NOT_FOUND) {
+        setup->host.site = setup->wishes.site != NULL ? setup->wishes.site : "";
         rv = survey_is_bare(err);
         rv = rv != ERR_OK ? rv : is_init ? prepare_founder(cli, setup, err) : prepare_joiner(cli, setup, err);
         if (rv == ERR_OK) {
@@ -328,7 +405,9 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
         return rv;
     }
     json_t *cluster;
-    survey_major_upgrade(setup);
+    if (!setup->host.is_witness) {
+        survey_major_upgrade(setup);
+    }
     use_credentials(cli, setup);
     setup->primary_host = setup->bundle.address;
     setup->primary_port = setup->host.port;
@@ -357,10 +436,12 @@ static void show_outcome(const struct setup *setup, const json_t *cluster)
     size_t n_controllers = json_array_size(json_object_get(cluster, "controllers"));
     size_t n_nodes = json_array_size(json_object_get(cluster, "nodes"));
     say("%s is set up\n", setup->bundle.name);
-    if (n_nodes > 1 && (n_nodes < GROUP_SIZE || n_controllers < GROUP_SIZE)) {
+    if (n_nodes > 1 && !should_fail_over(cluster)) {
         say("cluster %s has %zu nodes and %zu controller%s\n", setup->bundle.cluster, n_nodes, n_controllers,
             n_controllers == 1 ? "" : "s");
-        say_hint(stdout, "To survive the loss of any host, it needs three of each.");
+        say_hint(
+            stdout,
+            "To survive the loss of any host, it needs three controllers. Join another database host, or a witness with \"pgregent join --witness\".");
     } else if (n_nodes > 1) {
         say("cluster %s ", setup->bundle.cluster);
         show_readiness(cluster, false);
@@ -409,7 +490,9 @@ static int run_setup(struct cli *cli, bool is_init)
     survey_peers(&setup);
     bool has_work = !setup_has_done(&setup, "invitation");
     for (int i = 0; i < STEPS_NR; i++) {
-        ends[i] = plan_step(&setup, steps[i]) ? (int)json_array_size(setup.plan) : -1;
+        ends[i] = is_step_of(&setup.host, steps[i]) && plan_step(&setup, steps[i])
+                      ? (int)json_array_size(setup.plan)
+                      : -1;
         has_work |= ends[i] >= 0;
         if (ends[i] >= 0 && steps[i] == &pools_step) {
             (void)json_object_del(setup.done, routes_step.name);
@@ -421,15 +504,15 @@ static int run_setup(struct cli *cli, bool is_init)
     }
     json_t *answer = plan_describe(&setup);
     if (cli->output == OUTPUT_TEXT && json_array_size(setup.plan) + json_array_size(setup.warnings) > 0) {
-        plan_show(&setup, setup_has_done(&setup, restart_step.name)
+        plan_show(&setup, setup.host.is_witness || setup_has_done(&setup, restart_step.name)
                               ? NULL
                               : "Each file that is changed is kept as FILE.before-pgregent.");
     }
     if (!has_work || cli->options[OPTION_DRY_RUN] != NULL) {
         if (!print_answer(cli, answer)) {
             say("%s\n", has_work ? "nothing was changed (--dry-run)"
-                                 : text_printf("this host is already node %s of cluster %s; nothing to do",
-                                               setup.bundle.name, setup.bundle.cluster));
+                                 : text_printf("this host is already %s %s of cluster %s; nothing to do",
+                                               host_title(&setup), setup.bundle.name, setup.bundle.cluster));
         }
         return EXIT_DONE;
     }

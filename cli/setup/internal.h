@@ -21,6 +21,8 @@ int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, str
 
 /* --- plan.c */
 
+/* "node" or "witness" */
+const char *host_title(const struct setup *setup);
 /* @remark, which may be NULL, stands between the steps and the warnings. */
 void plan_show(const struct setup *setup, const char *remark);
 void plan_show_warnings(const struct setup *setup, size_t first);
@@ -61,6 +63,7 @@ struct spec_change {
     const char *cluster, *node;
     const char *members;  /* Of the node to add; NULL: remove it. */
     const char *frontend; /* The members of a frontend to add with it, or NULL. */
+    const char *site;     /* Unless NULL, the change is only that the node gets this site. */
     const char *first;    /* The specification to start from if the cluster has none, or NULL. */
     bool keeps_frontend, is_forced, is_trial;
     bool is_patient; /* Its services have just started, so a failed check is tried again. */
@@ -87,8 +90,14 @@ int api_restore(struct cli *cli, const char *name, int64_t issued_s, struct erro
 
 extern const struct step member_step, node_step, endpoints_step, routes_step;
 void survey_peers(struct setup *setup);
+/* Has it the hosts to survive the loss of any one? */
+bool should_fail_over(const json_t *cluster);
 /* Waits a while for the cluster to be able to fail over. Returns its status, or NULL. */
 json_t *await_readiness(struct cli *cli, const struct setup *setup);
+
+/* --- admit.c and site.c */
+
+extern const struct step admit_step, hosts_step, site_step;
 
 /* --- clone_standby.c */
 

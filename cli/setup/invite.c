@@ -257,6 +257,12 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
     setup_init(&setup);
     int rv = setup_lock(err);
     rv = rv == ERR_OK ? setup_load(&setup, err) : rv;
+    if (rv == ERR_OK && setup.host.is_witness) {
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "no_server_here",
+                                  .message = "a witness has no server whose settings a new host could get",
+                                  .hint = "Move " CA_DIR " to a database host, and run the command there."));
+    }
     if (rv == ERR_OK && !setup_has_done(&setup, node_step.name)) {
         rv = error_report(
             err, ERR_REFUSED,

@@ -4,6 +4,11 @@
 #include "base/problem_json.h"
 #include "cli/setup/internal.h"
 
+const char *host_title(const struct setup *setup)
+{
+    return setup->host.is_witness ? "witness" : "node";
+}
+
 void plan_show_warnings(const struct setup *setup, size_t first)
 {
     for (size_t i = first; i < json_array_size(setup->problems); i++) {
@@ -15,8 +20,9 @@ void plan_show(const struct setup *setup, const char *remark)
 {
     const json_t *line;
     size_t i;
-    say("Plan for node %s of cluster %s, at %s:\n", setup->bundle.name, setup->bundle.cluster,
-        setup->bundle.address);
+    say("Plan for %s %s of cluster %s, at %s%s%s:\n", host_title(setup), setup->bundle.name,
+        setup->bundle.cluster, setup->bundle.address, *setup->host.site == '\0' ? "" : " in site ",
+        setup->host.site);
     json_array_foreach(setup->plan, i, line)
     {
         char **piece = text_split(json_string_value(line), '\n');

@@ -6,3 +6,5 @@ test('setup_paths', executable('test_paths', 'test_paths.c', dependencies: [setu
 test('setup_retention', executable('test_retention', 'test_retention.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_undo', executable('test_undo', 'test_undo.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_logins', executable('test_logins', 'test_logins.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_admission', executable('test_admission', 'test_admission.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_sites', executable('test_sites', 'test_sites.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
