@@ -113,6 +113,23 @@ json_t *find_named(const json_t *answer, const char *list, const char *name)
     return NULL;
 }
 
+int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
+{
+    int rv = api_read(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
+    setup->primary_host = setup->bundle.origin_address;
+    setup->primary_port = setup->bundle.origin_port;
+    if (rv != ERR_OK) {
+        *ret_cluster = NULL;
+        return rv == ERR_NOT_FOUND ? ERR_OK : rv;
+    }
+    const json_t *primary = find_named(*ret_cluster, "nodes", text_of(*ret_cluster, "primary"));
+    if (primary != NULL) {
+        setup->primary_host = text_of(primary, "host");
+        setup->primary_port = (int)number_of(primary, "port");
+    }
+    return ERR_OK;
+}
+
 const char *endpoints_of(const json_t *group)
 {
     const char *list = "";

@@ -272,23 +272,6 @@ static int read_invitation(const struct cli *cli, struct bundle *bundle, struct 
     return ERR_OK;
 }
 
-int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
-{
-    int rv = api_read(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
-    setup->primary_host = setup->bundle.origin_address;
-    setup->primary_port = setup->bundle.origin_port;
-    if (rv != ERR_OK) {
-        *ret_cluster = NULL;
-        return rv == ERR_NOT_FOUND ? ERR_OK : rv;
-    }
-    const json_t *primary = find_named(*ret_cluster, "nodes", text_of(*ret_cluster, "primary"));
-    if (primary != NULL) {
-        setup->primary_host = text_of(primary, "host");
-        setup->primary_port = (int)number_of(primary, "port");
-    }
-    return ERR_OK;
-}
-
 static const char *stash(const struct setup *setup, const char *name)
 {
     const char *path = file_in_memory(bundle_file(&setup->bundle, name));

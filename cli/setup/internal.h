@@ -16,8 +16,6 @@ int run_node_remove(struct cli *cli);
 /* --- host.c */
 
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err);
-/* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */
-int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err);
 
 /* --- plan.c */
 
@@ -53,6 +51,8 @@ int api_read(struct cli *cli, const char *target, json_t **ret_json, struct erro
 void api_relieve(struct cli *cli, const char *name);
 /* The object called @name in the array @list of @answer; NULL if there is none. */
 json_t *find_named(const json_t *answer, const char *list, const char *name);
+/* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */
+int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err);
 /* The API addresses in an answer of /v1/controllers, separated by commas. */
 const char *endpoints_of(const json_t *group);
 
