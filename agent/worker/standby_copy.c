@@ -177,7 +177,7 @@ static void give_way(struct attempt *attempt)
     struct job *job = attempt->job;
     struct stamp stamp;
     char text[STAMP_SIZE];
-    job_say(job, "copying the primary %s instead of %s: %s", attempt->primary->name, attempt->standby.name,
+    job_say(job, "using the primary %s instead of %s: %s", attempt->primary->name, attempt->standby.name,
             attempt->flaw);
     if (ask(attempt, attempt->primary, STAMP_SQL, text) && stamp_parse(text, &stamp) &&
         stamp.epoch > job->epoch) {
@@ -197,7 +197,7 @@ enum copy_outcome standby_copy_make(struct job *job, struct copy *copy)
     enum copy_outcome outcome = COPY_UNUSABLE;
     primary_lend_login(copy->primary, json_object_get(job->arguments, "source"), &attempt.standby);
     if (prepare(&attempt)) {
-        job_say(job, "copying the standby %s, which is in the same site", attempt.standby.name);
+        job_say(job, "the clone's source is the standby %s, in the same site", attempt.standby.name);
         outcome = copy_standby_backup(job, copy, &standby);
     }
     if (outcome == COPY_COMPLETE && !check_copy(&attempt)) {

@@ -123,7 +123,6 @@ static int fetch(const struct setup *setup, const json_t *standby, struct error 
 /* All empty if the copy has none. */
 static struct stamp read_stamp(const struct setup *setup)
 {
-    static const char prefix[] = "pgregent.stamp = '";
     struct stamp stamp = {0}, found;
     const char *text = "";
     (void)file_get_as(&setup->postgres, text_printf("%s/postgresql.auto.conf", clone_directory(setup)), &text,
@@ -191,7 +190,7 @@ static int run_copy(struct setup *setup, struct error *err)
                                               setup->bundle.name, stamp.epoch, stamp.rule_number),
                                   err);
     }
-    say_in(stderr, COLOR_YELLOW, "copying the primary at %s instead of %s: %s\n",
+    say_in(stderr, COLOR_YELLOW, "using the primary at %s instead of %s: %s\n",
            host_and_port(setup->primary_host, setup->primary_port), name, why.message);
     return clone_step.run(setup, err);
 }

@@ -27,9 +27,9 @@ struct problem hooks_problem(const struct action *action, const char *name);
 void hooks_fail(struct action *action, const char *name, const char *output);
 
 struct repair {
-    const char *conninfo; /* A complete primary_conninfo for the node. */
-    const char *route;    /* The options to put over the node's own primary_conninfo instead. */
-    bool is_spread;       /* A base backup has to wait for a spread checkpoint. */
+    const char *conninfo;           /* A complete primary_conninfo for the node. */
+    const char *route;              /* The options to put over the node's own primary_conninfo instead. */
+    bool is_spread;                 /* A base backup has to wait for a spread checkpoint. */
     const struct node_spec *source; /* A standby that a clone may copy, or NULL. */
 };
 
