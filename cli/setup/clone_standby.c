@@ -128,8 +128,8 @@ static struct stamp read_stamp(const struct setup *setup)
     (void)file_get_as(&setup->postgres, text_printf("%s/postgresql.auto.conf", clone_directory(setup)), &text,
                       NULL);
     for (char **line = text_split(text, '\n'); *line != NULL; line++) {
-        if (starts_with(*line, prefix) && strchr(*line + strlen(prefix), '\'') != NULL &&
-            stamp_parse(*line + strlen(prefix), &found)) {
+        const char *quote = strchr(*line, '\'');
+        if (starts_with(*line, "pgregent.stamp") && quote != NULL && stamp_parse(quote + 1, &found)) {
             stamp = found;
         }
     }

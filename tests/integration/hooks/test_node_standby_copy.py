@@ -84,7 +84,7 @@ def test_a_standby_is_copied_before_its_first_restartpoint_on_a_new_timeline(ser
     pg2.sql("CREATE TABLE later AS SELECT 1")
     clone = Clone(pg1, pg3, pg2)
     answer = clone.run(PGREGENT_STAMP=stamp(pg1, 1), PGREGENT_TIMELINE_RULES="2=1")
-    clone.expect(pg3, "copying the standby pg3", answer)
+    clone.expect(pg3, "source is the standby pg3", answer)
     assert_follows(pg1, pg2, EPOCH)
 
 
@@ -119,7 +119,7 @@ def test_a_copy_is_whole_although_its_last_records_change_no_page(clone):
     clone.primary.sql("CHECKPOINT")
     clone.primary.sql("SELECT pg_logical_emit_message(false, 'test', 'one'), pg_switch_wal()")
     clone.primary.sql("SELECT pg_create_restore_point('two'), pg_switch_wal()")
-    clone.expect(clone.source, "copying the standby pg2")
+    clone.expect(clone.source, "source is the standby pg2")
 
 
 @pytest.mark.on_request
