@@ -34,6 +34,9 @@
 #define REASON_SWITCHOVER_BLOCKED "switchover_blocked"
 /* No subject. */
 #define REASON_CLUSTER_PAUSED "cluster_paused"
+/* A node, or none if there are several. */
+#define REASON_COMMITS_UNREACHABLE "commits_unreachable"
+#define REASON_NO_CANDIDATE        "no_candidate"
 /* A step that has failed without a code of its own, as after an error from PostgreSQL. */
 #define REASON_STEP_FAILED "step_failed"
 
@@ -70,6 +73,8 @@
 #define REASON_LEADER_WAITING "leader_waiting"
 /* A controller. */
 #define REASON_CONTROLLER_DOWN "controller_down"
+/* A site. */
+#define REASON_SITE_DOWN "site_down"
 /* A hook, by its name in the ledger. */
 #define REASON_HOOK_FAILED "hook_failed"
 

@@ -63,14 +63,14 @@ bool hint_without_candidate(const struct core *core, struct kept_problem *ret_wh
     const bool is_down = find_returnable(core, primary) != 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         if (view_is_standby(core, i) && core_lacks_data(core, i)) {
-            return because(ret_why, .code = "no_candidate", .message = message,
+            return because(ret_why, .code = REASON_NO_CANDIDATE, .message = message,
                            .detail = PHRASE("On %s, %.100s.", view_name(core, i),
                                             view_latest(core, i)->observation.missing_data),
                            .hint = PHRASE("Restore that data%s%s.", is_down ? ", or start " : "",
                                           is_down ? view_name(core, primary) : ""));
         }
     }
-    return because(ret_why, .code = "no_candidate", .message = message,
+    return because(ret_why, .code = REASON_NO_CANDIDATE, .message = message,
                    .hint =
                        PHRASE("Start%s%s%s undrain or unfence a standby; \"pgregent status %s\" lists them.",
                               is_down ? " " : "", is_down ? view_name(core, primary) : "",

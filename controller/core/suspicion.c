@@ -45,7 +45,7 @@ bool move_is_barred(const struct core *core, nodeset reachable, struct kept_prob
             nodeset missing = rule_members(rule) & ~reachable;
             bool is_one = nodeset_count(missing) == 1;
             return because(
-                ret_why, .code = "commits_unreachable", .subject = reason_subject(core, missing),
+                ret_why, .code = REASON_COMMITS_UNREACHABLE, .subject = reason_subject(core, missing),
                 .message = PHRASE("synchronous standby%s %s %s unreachable and may have acknowledged commits "
                                   "that no other standby has",
                                   is_one ? "" : "s", view_names(core, missing, names, sizeof names),

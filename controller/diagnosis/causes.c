@@ -7,12 +7,15 @@
 #include "base/problem_json.h"
 #include "controller/core/sites.h"
 #include "controller/diagnosis/internal.h"
+#include "controller/diagnosis/sites.h"
 
 /* What the subjects of a cause and its consequence must have in common. */
 enum link {
     LINK_ANY,
     LINK_NODE,
     LINK_HOST,
+    LINK_SITE,
+    LINK_CONTROLLERS,       /* The cause is about a site that has some. */
     LINK_SYNCHRONOUS,       /* The cause is about a standby that may be synchronous. */
     LINK_AWAY_FROM_PRIMARY, /* The cause is on another host than the primary. */
 };
@@ -25,6 +28,9 @@ enum link {
 #define SLOTS_FAIL   REASON_SLOT_COPY_FAILED, REASON_SLOT_LEFT_BEHIND
 #define SHORTAGE     REASON_COMMITS_WAITING, REASON_REPLICATION_DEGRADED, REASON_NO_SPARE_STANDBY
 #define POOLER_FAILS REASON_FRONTEND_REFUSING, REASON_FRONTEND_HUNG
+#define ON_LOST_HOST                                                                                         \
+    NODE_DOWN, REASON_CONTROLLER_DOWN, REASON_AGENT_UNREACHABLE, REASON_FRONTEND_UNREACHABLE, HOOK_FAILS,    \
+        REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, SLOTS_FAIL
 
 /* The first row that fits decides. */
 static const struct cause_rule {
@@ -32,10 +38,11 @@ static const struct cause_rule {
     enum link link;
     const char *const *consequences;
 } rules[] = {
+    /* A lost site */
+    {CODES(REASON_SITE_DOWN), LINK_SITE, CODES(REASON_HOST_DOWN, ON_LOST_HOST, REASON_FAILOVER_BLOCKED)},
+    {CODES(REASON_SITE_DOWN), LINK_CONTROLLERS, CODES(REASON_NO_QUORUM)},
     /* A lost host */
-    {CODES(REASON_HOST_DOWN), LINK_HOST,
-     CODES(NODE_DOWN, REASON_CONTROLLER_DOWN, REASON_AGENT_UNREACHABLE, REASON_FRONTEND_UNREACHABLE,
-           HOOK_FAILS, REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, SLOTS_FAIL)},
+    {CODES(REASON_HOST_DOWN), LINK_HOST, CODES(ON_LOST_HOST)},
     /* Lost controllers. An agent closes its pooler when it cannot tell where the primary is. */
     {CODES(REASON_NO_QUORUM, REASON_NO_LEADER), LINK_ANY,
      CODES(REASON_FAILOVER_BLOCKED, REASON_SWITCHOVER_BLOCKED, REASON_POOLER_CLOSED)},
@@ -84,10 +91,11 @@ static const struct cause_rule {
 };
 
 /* Within a level, these come first, in this order. */
-static const char *const urgent[] = {
-    REASON_NO_QUORUM,          REASON_NO_LEADER,          REASON_FAILOVER_BLOCKED,
-    REASON_SWITCHOVER_BLOCKED, REASON_PRIMARY_DOWN,       REASON_HOST_DOWN,
-    REASON_STANDBY_DOWN,       REASON_NODE_NOT_ANSWERING, NULL};
+static const char *const urgent[] = {REASON_NO_QUORUM,          REASON_NO_LEADER,
+                                     REASON_FAILOVER_BLOCKED,   REASON_SWITCHOVER_BLOCKED,
+                                     REASON_PRIMARY_DOWN,       REASON_SITE_DOWN,
+                                     REASON_HOST_DOWN,          REASON_STANDBY_DOWN,
+                                     REASON_NODE_NOT_ANSWERING, NULL};
 
 struct weight {
     enum report_level level;
@@ -99,6 +107,7 @@ struct item {
     struct problem problem;
     uint32_t node;            /* Or NO_NODE. */
     char host[HOST_SIZE];     /* Or empty. */
+    const char *site;         /* Likewise. */
     struct item *cause;       /* NULL: it is one. */
     struct weight own, group; /* The second is of its gravest member, and valid in a cause. */
     bool has_consequences;
@@ -127,14 +136,28 @@ static bool is_missed(const struct record *record, uint32_t node)
             (record_sync_pool(record, record_acting_primary(record)) & NODE_BIT(node)) != 0);
 }
 
-static bool are_linked(const struct record *record, enum link link, const struct item *cause,
+static bool has_controllers(const struct diagnosis_input *input, const char *site)
+{
+    const struct members *members = input->members;
+    bool has = false;
+    for (unsigned i = 0; i < members->n; i++) {
+        has |= strcmp(site_of_controller(&input->core->record, &members->list[i], &members->placements[i]),
+                      site) == 0;
+    }
+    return has;
+}
+
+static bool are_linked(const struct diagnosis_input *input, enum link link, const struct item *cause,
                        const struct item *consequence)
 {
+    const struct record *record = &input->core->record;
     const uint32_t primary = record_acting_primary(record);
     switch (link) {
     case LINK_ANY: return true;
     case LINK_NODE: return cause->node != NO_NODE && cause->node == consequence->node;
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
+    case LINK_SITE: return *cause->site != '\0' && strcmp(cause->site, consequence->site) == 0;
+    case LINK_CONTROLLERS: return has_controllers(input, cause->site);
     case LINK_SYNCHRONOUS:
         return cause->node != NO_NODE && cause->node != primary && is_missed(record, cause->node);
     case LINK_AWAY_FROM_PRIMARY:
@@ -151,18 +174,30 @@ static struct item *find_first_cause(struct item *item)
     return item;
 }
 
-static struct item *find_direct_cause(const struct record *record, struct item *items, size_t n,
+static struct item *find_direct_cause(const struct diagnosis_input *input, struct item *items, size_t n,
                                       const struct item *item)
 {
     for (const struct cause_rule *rule = rules; rule < rules + sizeof rules / sizeof rules[0]; rule++) {
         for (size_t i = 0; is_among(rule->consequences, item) && i < n; i++) {
-            if (is_among(rule->causes, &items[i]) && are_linked(record, rule->link, &items[i], item) &&
+            if (is_among(rule->causes, &items[i]) && are_linked(input, rule->link, &items[i], item) &&
                 find_first_cause(&items[i]) != item) {
                 return &items[i];
             }
         }
     }
     return NULL;
+}
+
+static const char *find_site(const struct diagnosis_input *input, const struct item *item)
+{
+    const struct record *record = &input->core->record;
+    if (is_among(CODES(REASON_SITE_DOWN), item)) {
+        return item->problem.subject;
+    }
+    const uint32_t node = is_among(CODES(REASON_FAILOVER_BLOCKED), item)
+                              ? record_find(record, item->problem.subject)
+                              : item->node;
+    return node != NO_NODE ? record->nodes[node].spec.site : site_of_host(input, item->host);
 }
 
 static void read_item(const struct diagnosis_input *input, json_t *json, struct item *ret_item)
@@ -176,6 +211,7 @@ static void read_item(const struct diagnosis_input *input, json_t *json, struct 
     if (!problem_find_host(input, json, ret_item->host)) {
         ret_item->host[0] = '\0';
     }
+    ret_item->site = find_site(input, ret_item);
 }
 
 static int compare_weights(struct weight a, struct weight b)
@@ -195,7 +231,7 @@ static void join_group(struct item *item)
                                         json_object_get(cause->json, "reason_code"), "subject",
                                         json_object_get(cause->json, "subject")));
     /* Any other cause keeps its level, on which `--wait` and alerts act. */
-    if (strcmp(cause->problem.code, REASON_HOST_DOWN) == 0) {
+    if (is_among(CODES(REASON_SITE_DOWN, REASON_HOST_DOWN), cause)) {
         problem_set_level(cause->json, cause->group.level);
     }
 }
@@ -228,7 +264,7 @@ json_t *problems_group(const struct diagnosis_input *input, const json_t *proble
         order[i] = &items[i];
     }
     for (size_t i = 0; i < n; i++) {
-        items[i].cause = find_direct_cause(&input->core->record, items, n, &items[i]);
+        items[i].cause = find_direct_cause(input, items, n, &items[i]);
     }
     for (size_t i = 0; i < n; i++) {
         if (items[i].cause != NULL) {

@@ -38,6 +38,7 @@ void report_failover(struct report *report);
 void report_commits(struct report *report);
 void report_nodes(struct report *report);
 void report_hooks(struct report *report);
+void report_sites(struct report *report);
 /* Last, because it reads the others. */
 void report_hosts(struct report *report);
 

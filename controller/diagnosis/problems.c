@@ -106,6 +106,7 @@ json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
         (void)json_array_remove(report.problems, n_of_controllers);
     }
     (void)json_array_extend(report.problems, input->reported_problems);
+    report_sites(&report);
     report_hosts(&report);
     json_t *grouped = problems_group(input, report.problems);
     json_decref(report.problems);

@@ -70,6 +70,28 @@ static unsigned members(void *data, struct raftlog_member *ret_members, unsigned
     return n;
 }
 
+static void placement(void *data, const struct raftlog_member *member, struct placement *ret_placement)
+{
+    const struct world *world = data;
+    *ret_placement = world->placements[member->id - 1];
+}
+
+/* Returns the rest of @list. */
+static const char *take_site(const char *list, char ret_site[NAME_SIZE])
+{
+    const size_t length = strcspn(list, " ");
+    (void)snprintf(ret_site, NAME_SIZE, "%.*s", (int)length, list);
+    return list + length + (list[length] == ' ');
+}
+
+void world_place(struct world *world, const char *nodes, const char *controllers)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        nodes = take_site(nodes, world->core.record.nodes[i].spec.site);
+        controllers = take_site(controllers, world->placements[i].site);
+    }
+}
+
 void world_reply(struct world *world)
 {
     api_reply_cb done = world->done;
@@ -324,6 +346,7 @@ int world_open(void **state)
                                       .cluster = cluster,
                                       .raft = raft,
                                       .members = members,
+                                      .placement = placement,
                                       .has_hook = has_hook,
                                       .readiness = readiness,
                                       .report = report,

@@ -20,6 +20,7 @@ struct world {
     /* Cluster "main": pg1 is the primary, pg2 and pg3 stream from it, one of them acknowledges. */
     struct core core;
     struct raftlog_status raft;
+    struct placement placements[3]; /* Of c1, c2 and c3. */
     struct feed *feed;
     struct config config; /* Without hooks. */
 
@@ -65,6 +66,9 @@ void world_see(struct world *world, uint32_t node, enum verdict verdict, uint64_
 
 /* None of them hears anything of it, not even a refusal. */
 void world_silence(struct world *world, uint32_t node);
+
+/* Each is a list of sites, as in "east east west". Those beyond its end have none. */
+void world_place(struct world *world, const char *nodes, const char *controllers);
 
 /* These standbys stream from the primary, and every node has the newest rule's settings. */
 void world_stream(struct world *world, nodeset standbys);

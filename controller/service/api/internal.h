@@ -181,6 +181,9 @@ char *specification_text(const struct api_source *source, const struct core *cor
 /* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
 json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
 
+/* sites.c: adds the member "sites" and its gauges, if the cluster has sites. */
+void sites_report(const struct diagnosis_input *input, struct reconciler_report *report);
+
 /* For report_release(). */
 void reports_collect(const struct api_source *source, const struct core *core, struct reconciler_report *ret);
 /* Is the cluster stopped on purpose, or on its way there or back? */

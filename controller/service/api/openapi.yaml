@@ -904,6 +904,10 @@ components:
           description: Each cause is followed by its consequences. Groups with an error come first.
         controllers: {type: array, items: {$ref: "#/components/schemas/Controller"}}
         poolers: {type: array, items: {$ref: "#/components/schemas/Pooler"}}
+        sites:
+          type: array
+          items: {$ref: "#/components/schemas/Site"}
+          description: Missing unless a node has a site.
         path: {$ref: "#/components/schemas/Path"}
         slots:
           type: array
@@ -1034,6 +1038,22 @@ components:
           description: >-
             Only `blocked` means that a failed primary would not be replaced. `limited`: it would, but not if its whole
             host fails, or clients might not follow, or a check has found a risk.
+        problem: {$ref: "#/components/schemas/Reason"}
+
+    Site:
+      type: object
+      required: [name, nodes, controllers, down, loss_survived, fails_over_to, problem]
+      properties:
+        name: {type: string}
+        nodes: {type: array, items: {type: string}}
+        controllers: {type: array, items: {type: string}}
+        down: {type: boolean, description: Nothing in it answers.}
+        loss_survived:
+          type: boolean
+          description: >-
+            If all of it is lost now, commits go on or resume without an operator. `problem` says why not, or what
+            would be worse afterwards.
+        fails_over_to: {type: string, nullable: true, description: The standby that would probably be promoted.}
         problem: {$ref: "#/components/schemas/Reason"}
 
     Reason:

@@ -207,6 +207,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
         "writes", show_writes(&writes), "busy", is_busy(core), "pause", show_pause(core), "problems",
         problems, "controllers", show_controllers(source, &raft));
     (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
+    sites_report(&input, &report);
     reports_merge(core, &report, cluster, gauges);
     report_release(&report);
     return cluster;
