@@ -6,6 +6,7 @@
 
 #include "base/problem_json.h"
 #include "cli/cli.h"
+#include "cli/sites.h"
 
 static bool has(const json_t *object, const char *name)
 {
@@ -233,9 +234,10 @@ static const char *describe_state(const json_t *node)
     return streams ? "streaming" : "";
 }
 
-static void show_nodes(const json_t *nodes)
+static void show_nodes(const json_t *nodes, bool has_sites)
 {
-    struct table *table = table_new("NODE ADDRESS ROLE TIMELINE REPLAYED LAG SYNC HEALTH STATE");
+    struct table *table = table_new(
+        PHRASE("NODE ADDRESS%s ROLE TIMELINE REPLAYED LAG SYNC HEALTH STATE", has_sites ? " SITE" : ""));
     const json_t *node;
     size_t i;
     json_array_foreach(nodes, i, node)
@@ -248,6 +250,9 @@ static void show_nodes(const json_t *nodes)
         table_add(table, "%s", text_of(node, "name"));
         table_add(table, strchr(text_of(node, "host"), ':') == NULL ? "%s:%d" : "[%s]:%d",
                   text_of(node, "host"), (int)number_of(node, "port"));
+        if (has_sites) {
+            table_add(table, "%s", text_of(node, "site"));
+        }
         table_add(table, "%s", text_of(node, "role"));
         table_add(table, "%.0lld", (long long)number_of(node, "timeline"));
         table_add(table, "%s", text_of(node, "replay_lsn"));
@@ -308,7 +313,8 @@ static int show_status(struct cli *cli)
             say("%s", i == 0 ? "" : "\n");
             show_headlines(cli, cluster);
             (void)show_problems(cluster, true);
-            show_nodes(json_object_get(cluster, "nodes"));
+            show_nodes(json_object_get(cluster, "nodes"), has(cluster, "sites"));
+            show_sites(cluster);
             if (!has(cluster, "problems")) {
                 show_unfinished_work(cluster);
             }

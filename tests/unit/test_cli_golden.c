@@ -435,6 +435,58 @@ static void test_blocked_by_stopped_standby(void **state)
     expect_cause(world, "blocked-by-stopped-standby", (struct problems){0}, REASON_FAILOVER_BLOCKED, "pg1");
 }
 
+/* --- Sites */
+
+static void test_sites_commit_anywhere(void **state)
+{
+    world_place(*state, "east east west", "east west north");
+    expect_golden(*state, "sites-commit-anywhere", EXIT_DONE);
+}
+
+static void test_sites_commit_elsewhere(void **state)
+{
+    struct world *world = *state;
+    world_place(world, "east east west", "east west");
+    world->core.record.settings.commit_site = COMMIT_SITE_OTHER;
+    keep_standbys(world, NODE_BIT(PG3));
+    world_stream(world, NODE_BIT(PG2) | NODE_BIT(PG3));
+    expect_golden(world, "sites-commit-elsewhere", EXIT_DONE);
+}
+
+static void test_lost_site(void **state)
+{
+    struct world *world = *state;
+    (void)strcpy(world->core.record.nodes[PG2].spec.host, "10.0.0.22");
+    world_place(world, "east west west", "east north west");
+    power_off(world, PG3);
+    world_silence(world, PG2);
+    agents.contacts[PG2].has_answered = false;
+    keep_standbys(world, 0);
+    world->core.record.short_since_ms = NOW_MS - MINUTE_MS;
+    expect_cause(world, "lost-site", (struct problems){0}, REASON_SITE_DOWN, "west");
+}
+
+/* Only c2 is left. */
+static void test_lost_site_with_quorum(void **state)
+{
+    struct world *world = *state;
+    world_place(world, "east west east", "");
+    world->core.leads = world->raft.is_leader = false;
+    world->raft.leader_id = 0;
+    power_off(world, PG1);
+    power_off(world, PG3);
+    world_stream(world, 0);
+    for (uint32_t lost = PG1; lost <= PG3; lost += PG3 - PG1) {
+        (void)memset(world->core.opinions[lost], 0, sizeof world->core.opinions[lost]);
+        world->core.seen[lost].at_ms -= 9000;
+    }
+    readiness_judge(&(struct readiness_input){.core = &world->core,
+                                              .raft = &world->raft,
+                                              .own_peer_address = "10.0.0.12:7431"},
+                    &world->readiness);
+    expect_golden(world, "lost-site-with-quorum", EXIT_UNKNOWN);
+}
+
 #define INSTALLED(name) cmocka_unit_test_setup_teardown(name, set_up_installation, world_close)
 #define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up, world_close)
 
@@ -450,5 +502,8 @@ int main(void)
     const struct CMUnitTest causes[] = {INSTALLED(test_lost_host), INSTALLED(test_lost_pooler),
                                         INSTALLED(test_impaired_standby),
                                         INSTALLED(test_blocked_by_stopped_standby)};
-    return cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(causes, NULL, NULL);
+    const struct CMUnitTest sites[] = {TEST(test_sites_commit_anywhere), TEST(test_sites_commit_elsewhere),
+                                       INSTALLED(test_lost_site), INSTALLED(test_lost_site_with_quorum)};
+    return cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(causes, NULL, NULL) +
+           cmocka_run_group_tests(sites, NULL, NULL);
 }

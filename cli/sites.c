@@ -1,0 +1,76 @@
+#include "cli/sites.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/problem_json.h"
+#include "cli/cli.h"
+
+/* What is against any failover has its advice further up. */
+static bool is_general(const json_t *cluster, struct problem why)
+{
+    const json_t *obstacle = json_object_get(json_object_get(cluster, "failover_ready"), "problem");
+    return strcmp(problem_decode(obstacle).code, why.code) == 0;
+}
+
+static void show_site(const json_t *cluster, const json_t *site)
+{
+    const char *successor = text_of(site, "fails_over_to");
+    struct problem why = problem_decode(json_object_get(site, "problem"));
+    if (is_set(site, "down")) {
+        say_in(stdout, COLOR_RED, "site %s does not answer", text_of(site, "name"));
+        say("\n");
+        return;
+    }
+    say("survives the loss of site %s: ", text_of(site, "name"));
+    if (is_set(site, "loss_survived")) {
+        say_in(stdout, *why.message == '\0' ? COLOR_GREEN : COLOR_YELLOW, "yes");
+        say("%s%s%s", *successor == '\0' ? "" : ", by a failover to ", successor,
+            *why.message == '\0' ? "" : ", but ");
+    } else {
+        say_in(stdout, COLOR_RED, "no");
+        say(": ");
+    }
+    say_parts(stdout, is_general(cluster, why) ? PROBLEM(.message = why.message) : why);
+}
+
+static bool is_placed(const json_t *sites, const json_t *name)
+{
+    for (size_t i = 0; i < json_array_size(sites); i++) {
+        const json_t *names = json_object_get(json_array_get(sites, i), "controllers");
+        for (size_t j = 0; j < json_array_size(names); j++) {
+            if (json_equal(json_array_get(names, j), name)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* The answers are too hopeful if one of these is in a site after all. */
+static void show_unplaced(const json_t *cluster)
+{
+    const json_t *controllers = json_object_get(cluster, "controllers");
+    unsigned n = 0;
+    for (size_t i = 0; i < json_array_size(controllers); i++) {
+        const json_t *controller = json_array_get(controllers, i);
+        if (!is_placed(json_object_get(cluster, "sites"), json_object_get(controller, "name"))) {
+            say("%s%s", n++ == 0 ? "controllers without a site, assumed to be elsewhere: " : ", ",
+                text_of(controller, "name"));
+        }
+    }
+    say("%s", n == 0 ? "" : "\n");
+}
+
+void show_sites(const json_t *cluster)
+{
+    const json_t *sites = json_object_get(cluster, "sites");
+    if (json_array_size(sites) == 0) {
+        return;
+    }
+    say("\n");
+    for (size_t i = 0; i < json_array_size(sites); i++) {
+        show_site(cluster, json_array_get(sites, i));
+    }
+    show_unplaced(cluster);
+}
