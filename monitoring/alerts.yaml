@@ -100,6 +100,18 @@ groups:
           summary: Cluster {{ $labels.cluster }} would not fail over
           description: Run "pgregent status {{ $labels.cluster }}" for the reason.
 
+      # With only two sites, the loss of one is never survived, and that needs no alert.
+      - alert: PgregentSiteLossNoLongerSurvived
+        expr: >-
+          max by (job, cluster, site) (pgregent_site_loss_survived and on (job, instance) pgregent_leader == 1) == 0
+          and max by (job, cluster, site) (max_over_time(pgregent_site_loss_survived[1d])) == 1
+          unless on (job, cluster) pgregent_paused == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.cluster }} would no longer survive the loss of site {{ $labels.site }}
+          description: Run "pgregent status {{ $labels.cluster }}" for the reason.
+
       - alert: PgregentDegraded
         expr: >-
           max by (job, cluster) ((pgregent_degraded or pgregent_wanted_acks - pgregent_acks)

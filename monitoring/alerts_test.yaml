@@ -196,6 +196,29 @@ tests:
               summary: Cluster main would not fail over
               description: Run "pgregent status main" for the reason.
 
+  - name: PgregentSiteLossNoLongerSurvived
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x22
+      - series: pgregent_site_loss_survived{job="pgregent",instance="c1",cluster="main",site="east"}
+        values: 1x9 0x12
+      - series: pgregent_site_loss_survived{job="pgregent",instance="c1",cluster="main",site="never"}
+        values: 0x22
+      - series: pgregent_site_loss_survived{job="pgregent",instance="c1",cluster="paused",site="east"}
+        values: 1x9 0x12
+      - series: pgregent_paused{job="pgregent",instance="c1",cluster="paused"}
+        values: 0x9 1x12
+    alert_rule_test:
+      - {eval_time: 19m30s, alertname: PgregentSiteLossNoLongerSurvived}
+      - eval_time: 20m
+        alertname: PgregentSiteLossNoLongerSurvived
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main, site: east}
+            exp_annotations:
+              summary: Cluster main would no longer survive the loss of site east
+              description: Run "pgregent status main" for the reason.
+
   - name: PgregentDegraded
     interval: 1m
     input_series:
