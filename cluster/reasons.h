@@ -27,6 +27,13 @@
 #define REASON_REPAIR_RUNNING   "repair_running"
 #define REASON_RESTART_RUNNING  "restart_running"
 
+/* --- What the dry run of a switchover lists, and postpones a return to the preferred site. */
+
+#define REASON_BACKUP_RUNNING     "backup_running"
+#define REASON_DUMP_RUNNING       "dump_running"
+#define REASON_TRANSACTION_OPEN   "transaction_open"
+#define REASON_HOOK_CHECK_WARNING "hook_check_warning"
+
 /* --- Why the core waits. */
 
 /* The subject is the primary. */
@@ -104,6 +111,8 @@
 #define REASON_FRONTEND_HUNG        "frontend_hung"
 /* A hook: NAME, or NAME@CONTROLLER if it runs on every controller. */
 #define REASON_HOOK_CHECK_FAILED "hook_check_failed"
+/* A site. */
+#define REASON_RETURN_PENDING "return_pending"
 /* A slot. The problem's node is the standby that lacks it. */
 #define REASON_SLOT_LEFT_BEHIND "slot_left_behind"
 /* No subject. */

@@ -39,7 +39,8 @@ static const struct cause_rule {
     const char *const *consequences;
 } rules[] = {
     /* A lost site */
-    {CODES(REASON_SITE_DOWN), LINK_SITE, CODES(REASON_HOST_DOWN, ON_LOST_HOST, REASON_FAILOVER_BLOCKED)},
+    {CODES(REASON_SITE_DOWN), LINK_SITE,
+     CODES(REASON_HOST_DOWN, ON_LOST_HOST, REASON_FAILOVER_BLOCKED, REASON_RETURN_PENDING)},
     {CODES(REASON_SITE_DOWN), LINK_CONTROLLERS, CODES(REASON_NO_QUORUM)},
     /* A lost host */
     {CODES(REASON_HOST_DOWN), LINK_HOST, CODES(ON_LOST_HOST)},
@@ -191,7 +192,7 @@ static struct item *find_direct_cause(const struct diagnosis_input *input, struc
 static const char *find_site(const struct diagnosis_input *input, const struct item *item)
 {
     const struct record *record = &input->core->record;
-    if (is_among(CODES(REASON_SITE_DOWN), item)) {
+    if (is_among(CODES(REASON_SITE_DOWN, REASON_RETURN_PENDING), item)) {
         return item->problem.subject;
     }
     const uint32_t node = is_among(CODES(REASON_FAILOVER_BLOCKED), item)

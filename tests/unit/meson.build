@@ -37,7 +37,7 @@ test('health', executable('test_health', 'test_health.c', 'pg_server.c', depende
 test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],
   c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 240)
 test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world.c', 'cli_run.c',
-  dependencies: [agents_dep, api_dep, fitness_dep, path_dep, reads_dep, restart_dep, cmocka],
+  dependencies: [agents_dep, api_dep, fitness_dep, path_dep, reads_dep, restart_dep, return_dep, cmocka],
   c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),
     '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir() / 'golden')]),
   suite: 'unit', depends: pgregent, timeout: 120)
@@ -81,6 +81,7 @@ subdir('path')
 subdir('drift')
 test('fitness', executable('test_fitness', 'test_fitness.c', dependencies: [fitness_dep, cmocka]), suite: 'unit')
 subdir('restart')
+subdir('return')
 subdir('settings')
 subdir('api')
 subdir('declaration')

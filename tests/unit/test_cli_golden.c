@@ -21,6 +21,7 @@
 #include "controller/reconcilers/path/status.h"
 #include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/view.h"
+#include "controller/reconcilers/return/status.h"
 
 #define NOW_MS INT64_C(1769829165000) /* 2026-01-31 03:12:45 UTC */
 #define LSN    UINT64_C(0x5000000)
@@ -487,6 +488,72 @@ static void test_lost_site_with_quorum(void **state)
     expect_golden(world, "lost-site-with-quorum", EXIT_UNKNOWN);
 }
 
+/* --- The return to west, where pg3 is */
+
+static struct return_past past;
+static struct return_progress progress;
+
+static void report_return(struct reconciler_report *ret_report)
+{
+    return_report(reported, &past, &progress, ret_report);
+}
+
+static int set_up_return(void **state)
+{
+    (void)set_up(state);
+    struct world *world = *state;
+    world_place(world, "east north west", "east north west");
+    (void)strcpy(world->core.record.settings.preferred_site, "west");
+    past = (struct return_past){.site = "west"};
+    progress = (struct return_progress){.healthy_since_ms = world->core.now_ms - 4 * (uint64_t)MINUTE_MS};
+    world->report = report_return;
+    return 0;
+}
+
+static void test_return_due(void **state)
+{
+    past.n_setbacks = 1;
+    (void)strcpy(past.setback, "was rolled back: a pause hook failed: transactions are still open");
+    expect_golden(*state, "return-due", EXIT_DONE);
+}
+
+static void test_return_waiting(void **state)
+{
+    struct world *world = *state;
+    world_see(world, PG3, VERDICT_DOWN, LSN);
+    keep_standbys(world, NODE_BIT(PG2));
+    progress.healthy_since_ms = 0;
+    assert_int_equal(return_judge_health(&world->core, "", &progress.obstacle), HEALTH_BAD);
+    expect_golden(world, "return-waiting", EXIT_DONE);
+}
+
+static void test_return_postponed(void **state)
+{
+    const struct world *world = *state;
+    progress = (struct return_progress){
+        .healthy_since_ms = world->core.now_ms - 11 * (uint64_t)MINUTE_MS,
+        .refusal = {.message = "a base backup of pg1 would be aborted by its shutdown",
+                    .detail = "It began 95 s ago: pg_basebackup from 10.0.3.1."},
+        .refused_node = "pg3",
+        .retry_ms = world->core.now_ms + 20000};
+    expect_golden(*state, "return-postponed", EXIT_DONE);
+}
+
+static void test_return_suspended(void **state)
+{
+    (void)strcpy(past.moved_by, "alice");
+    expect_golden(*state, "return-suspended", EXIT_DONE);
+}
+
+static void test_return_abandoned(void **state)
+{
+    past.n_setbacks = RETURN_SETBACKS_MAX;
+    (void)strcpy(past.setback,
+                 "was undone by a failover: pg3 is down: connection refused (3 of 3 controllers)");
+    expect_golden(*state, "return-abandoned", EXIT_DONE);
+}
+
+#define RETURNING(name) cmocka_unit_test_setup_teardown(name, set_up_return, world_close)
 #define INSTALLED(name) cmocka_unit_test_setup_teardown(name, set_up_installation, world_close)
 #define TEST(name)      cmocka_unit_test_setup_teardown(name, set_up, world_close)
 
@@ -502,8 +569,12 @@ int main(void)
     const struct CMUnitTest causes[] = {INSTALLED(test_lost_host), INSTALLED(test_lost_pooler),
                                         INSTALLED(test_impaired_standby),
                                         INSTALLED(test_blocked_by_stopped_standby)};
-    const struct CMUnitTest sites[] = {TEST(test_sites_commit_anywhere), TEST(test_sites_commit_elsewhere),
-                                       INSTALLED(test_lost_site), INSTALLED(test_lost_site_with_quorum)};
+    const struct CMUnitTest sites[] = {
+        TEST(test_sites_commit_anywhere), TEST(test_sites_commit_elsewhere),
+        INSTALLED(test_lost_site),        INSTALLED(test_lost_site_with_quorum),
+        RETURNING(test_return_due),       RETURNING(test_return_waiting),
+        RETURNING(test_return_postponed), RETURNING(test_return_suspended),
+        RETURNING(test_return_abandoned)};
     return cmocka_run_group_tests(tests, NULL, NULL) + cmocka_run_group_tests(causes, NULL, NULL) +
            cmocka_run_group_tests(sites, NULL, NULL);
 }

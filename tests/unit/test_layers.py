@@ -19,7 +19,7 @@ LAYERS = [
     "controller/reconcilers",
     "controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
-    " controller/reconcilers/fitness controller/reconcilers/passwords",
+    " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
     "controller/reconcilers/settings",
     "controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",

@@ -64,7 +64,7 @@ static void add_backup(json_t *problems, const char *node, enum fate fate, const
     if (backup->count > 0 && fate != FATE_FROZEN) {
         add(problems,
             (struct impact){"backup", node, describe(backup, detail), BACKUP_HINT, false,
-                            .code = "backup_running"},
+                            .code = REASON_BACKUP_RUNNING},
             "%s of %s would be aborted by its %s", noun, node,
             fate == FATE_PROMOTED ? "promotion" : "shutdown");
     }
@@ -81,7 +81,8 @@ static void add_dump(json_t *problems, const char *node, enum fate fate, const s
     char detail[LINE_SIZE];
     if (dump->count > 0) {
         add(problems,
-            (struct impact){"dump", node, describe(dump, detail), BACKUP_HINT, false, .code = "dump_running"},
+            (struct impact){"dump", node, describe(dump, detail), BACKUP_HINT, false,
+                            .code = REASON_DUMP_RUNNING},
             "a pg_dump on %s would be aborted %s", node, causes[fate]);
     }
 }
@@ -101,7 +102,7 @@ void impact_of_activities(json_t *problems, const char *node, enum fate fate,
                 "transaction", node, describe(open, detail),
                 "Let it finish first. Otherwise it is aborted or, if it runs through PgBouncer, the "
                 "switchover is rolled back.",
-                false, .code = "transaction_open"},
+                false, .code = REASON_TRANSACTION_OPEN},
             "%s has %u transaction%s open for longer than switchover.pause_deadline", node, open->count,
             plural(open->count));
     }
@@ -192,7 +193,7 @@ void impact_of_hook(json_t *problems, const char *primary, const char *hook, con
             add(problems,
                 (struct impact){"hook", is_about_primary ? primary : NULL,
                                 is_about_primary ? MUST_START : NULL, "Fix what the hook reports first.",
-                                false, .code = "hook_check_warning", .subject = hook},
+                                false, .code = REASON_HOOK_CHECK_WARNING, .subject = hook},
                 "hook %s: %.*s", hook, (int)(length - prefix), text);
             n_lines++;
         }

@@ -922,6 +922,7 @@ components:
         archive: {$ref: "#/components/schemas/Archive"}
         restart: {$ref: "#/components/schemas/Restart"}
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
+        preferred_site: {$ref: "#/components/schemas/PreferredSite"}
         shutdown: {$ref: "#/components/schemas/Shutdown"}
         settings: {$ref: "#/components/schemas/SettingsProgress"}
         passwords: {$ref: "#/components/schemas/Passwords"}
@@ -1249,6 +1250,22 @@ components:
         to: {$ref: "#/components/schemas/Text"}
         operator: {type: string}
         failure: {type: string, nullable: true, description: Why it was not run.}
+
+    PreferredSite:
+      type: object
+      description: Missing without `switchover.preferred_site`, and without a leader. `problems` has the reasons.
+      required: [name, return, due]
+      properties:
+        name: {type: string}
+        return:
+          type: string
+          enum: [done, pending, suspended, abandoned, impossible]
+          description: "`done`: the primary is in that site. Only a `pending` return happens without an operator."
+        due:
+          type: string
+          format: date-time
+          nullable: true
+          description: The time of the next attempt. Null while something else has to happen first.
 
     Shutdown:
       type: object

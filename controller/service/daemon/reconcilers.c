@@ -14,12 +14,14 @@
 #include "controller/reconcilers/path/reconciler.h"
 #include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/reconciler.h"
+#include "controller/reconcilers/return/reconciler.h"
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
 
-static const struct reconciler *const all[] = {
-    &slots_reconciler, &archive_reconciler, &reads_reconciler,    &restart_reconciler, &agents_reconciler,
-    &path_reconciler,  &fitness_reconciler, &settings_reconciler, &drift_reconciler,   &passwords_reconciler};
+static const struct reconciler *const all[] = {&slots_reconciler,     &archive_reconciler,  &reads_reconciler,
+                                               &restart_reconciler,   &agents_reconciler,   &path_reconciler,
+                                               &fitness_reconciler,   &settings_reconciler, &drift_reconciler,
+                                               &passwords_reconciler, &return_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
