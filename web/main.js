@@ -5,6 +5,7 @@ import { byId, h, tag, update } from "./dom.js";
 import { time } from "./format.js";
 import { overview } from "./overview.js";
 import { archive, controllers, events, poolers, slots } from "./panels.js";
+import { sites } from "./sites.js";
 import { isStale, refresh, selectedCluster, startPolling, store } from "./store.js";
 import { condition, facts, problems } from "./summary.js";
 import { timeline } from "./timeline.js";
@@ -58,7 +59,7 @@ function clusterPage(cluster) {
     facts(cluster),
     problems(cluster, details && details.explanation),
     tag("div.columns", { "data-key": "columns" },
-      h("div.stack", topology(cluster), details && [timeline(details), events(details)]),
+      h("div.stack", sites(cluster), topology(cluster), details && [timeline(details), events(details)]),
       h("div.stack", details && controllers(cluster, details), poolers(cluster), slots(cluster), archive(cluster))));
 }
 

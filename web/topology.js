@@ -9,7 +9,7 @@ import { badge, bar, panel } from "./widgets.js";
  * @param {ClusterNode} node
  * @returns {{tone: Tone, text: string}}
  */
-function role(cluster, node) {
+export function role(cluster, node) {
   const isPrimary = node.name === cluster.primary;
   if (node.health === "down" || node.health === "hung") {
     return { tone: "error", text: isPrimary ? `primary, ${node.health}` : node.health };
@@ -123,6 +123,9 @@ function upstreamOf(nodes, node, root) {
  */
 function branch(cluster, node, root) {
   const standbys = cluster.nodes.filter((it) => it !== root && upstreamOf(cluster.nodes, it, root) === node);
+  // Those of its own site first, then the others site by site.
+  const place = (/** @type {ClusterNode} */ it) => (it.site === node.site ? "" : `+${it.site}`);
+  standbys.sort((a, b) => place(a).localeCompare(place(b)));
   return h("div.branch", card(cluster, node), standbys.length > 0 &&
     tag("ul", { "aria-label": `Standbys of ${node.name}` },
       standbys.map((it) => h("li", link(cluster, it, node), branch(cluster, it, root)))));

@@ -23,6 +23,7 @@ interface Cluster {
   writes?: { accepted: boolean | null; reason: string | null; acks: number | null };
   problems?: Problem[];
   controllers?: Controller[];
+  sites?: Site[];
   poolers?: Pooler[];
   path?: { state: string; reason: string | null; frontends: FrontendTest[] };
   slots?: Slot[] | null;
@@ -54,6 +55,16 @@ interface ClusterNode {
   pending_restart?: string[];
   agent?: { reachable: boolean };
   progress?: { phase: string; bytes: number; total_bytes: number | null; remaining_seconds: number | null };
+}
+
+interface Site {
+  name: string;
+  nodes: string[];
+  controllers: string[];
+  down: boolean;
+  loss_survived: boolean;
+  fails_over_to: string | null;
+  problem: Reason | null;
 }
 
 interface Reason {

@@ -189,6 +189,28 @@ def test_page_pauses_and_resumes_and_shows_the_reason_as_text(watched, browser):
     assert browser.script_errors() == []
 
 
+@pytest.mark.usefixtures("ui")
+def test_page_groups_the_nodes_by_site_and_says_what_is_survived(watched, browser):
+    assert browser.count("#sites") == 0
+    primary, (near, far) = watched.wait_whole()
+    original = watched.api.get(f"{MAIN}/spec")["specification"]
+    changed = yaml.safe_load(original)
+    for node in changed["nodes"]:
+        node["site"] = "west" if node["name"] == far.name else "east"
+    changed["switchover"]["preferred_site"] = "west"
+    watched.api.post("/v1/apply", {"specification": yaml.safe_dump(changed)})
+    try:
+        east = browser.wait_text("[data-site=east]", "Set durability.site to other")
+        assert "loss not survived" in east and primary.name in east and near.name in east and far.name not in east
+        assert far.name in browser.wait_text("[data-site=west]", "loss survived")
+        browser.wait_text("#problems", "the primary returns to site west at")
+        assert watched.status()["preferred_site"]["due"]
+        watched.prometheus.wait_result('pgregent_site_loss_survived{cluster="main", site="east"} == 0')
+        assert browser.script_errors() == []
+    finally:
+        watched.api.post("/v1/apply", {"specification": original})
+
+
 def test_viewer_only_reads_and_is_told_when_the_page_is_stale(watched, browser):
     ui = Ui(watched.group, "viewer")
     browser.open(ui.origin)
@@ -288,7 +310,8 @@ def test_metrics_are_well_formed_and_documented(watched):
     names = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
     assert len(names) == len(set(names))
     assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == {
-        "pgregent_node_certificate_expiry_timestamp_seconds"}  # It comes from agents, and this group has none.
+        "pgregent_node_certificate_expiry_timestamp_seconds",  # It comes from agents, and this group has none.
+        "pgregent_site_loss_survived"}  # Nor has it sites.
     page = (ROOT / "docs/monitoring.md").read_text()
     assert [name for name in names if f"`{name.removeprefix('pgregent_')}`" not in page] == []
 
