@@ -79,7 +79,7 @@ static void test_the_plan_warns_of_a_site_that_the_others_need(void **state)
 static void test_a_node_gets_another_site(void **state)
 {
     (void)state;
-    const char *form = "nodes:\n  - {name: db1, host: a, site: x}\n  - {name: db2, %s}\n";
+    static const char form[] = "nodes:\n  - {name: db1, host: a, site: x}\n  - {name: db2, %s}\n";
     assert_string_equal(spec_set_site(text_printf(form, "host: b"), "db2", "west"),
                         text_printf(form, "site: \"west\", host: b"));
     assert_string_equal(spec_set_site(text_printf(form, "host: b, site: east"), "db2", "west"),
@@ -101,7 +101,7 @@ static void test_only_the_policy_counts_as_other(void **state)
 static void test_the_read_pools_and_a_witness_follow_the_site(void **state)
 {
     (void)state;
-    const char *hook = "name: a\n    env:\n      PGBOUNCER_READONLY_SUFFIX: _ro\n%s      X: y\n";
+    static const char hook[] = "name: a\n    env:\n      PGBOUNCER_READONLY_SUFFIX: _ro\n%s      X: y\n";
     const char *east = controller_file_set_site(text_printf(hook, ""), "east", false);
     assert_string_equal(east, text_printf(hook, "      PGBOUNCER_SITE: \"east\"\n"));
     assert_string_equal(controller_file_set_site(east, "west", false),
