@@ -33,7 +33,8 @@ function members(cluster, nodes, controllers) {
       const { tone, text } = role(cluster, node);
       return h("li.row", h("strong", node.name), badge(tone, text));
     }),
-    controllers.map((it) => h("li.row", `controller ${it.name}`, it.up ? badge("muted", "up") : badge("error", "down"))));
+    controllers.map((it) =>
+      h("li.row", `controller ${it.name}`, it.up ? badge("muted", "up") : badge("error", "down"))));
 }
 
 /**

@@ -21,7 +21,8 @@ def test_the_primary_returns_to_a_lost_site_unless_an_operator_has_moved_it():
     switchover = {**SETTINGS["switchover"], "pause_deadline": "5s", "preferred_site": "east", "return_after": "2s"}
     with contextlib.closing(Cluster(4, lab, durability={"site": "other"}, switchover=switchover)) as cluster:
         def wait_status(is_wanted, what):
-            return wait_for(lambda: is_wanted(status := cluster.group.status()) and status, what, timeout=120, every=0.3)
+            return wait_for(lambda: is_wanted(status := cluster.group.status()) and status, what,
+                            timeout=120, every=0.3)
 
         cluster.wait_whole()
         sites = cluster.group.status()["sites"]

@@ -204,7 +204,7 @@ def test_page_groups_the_nodes_by_site_and_says_what_is_survived(watched, browse
         assert "loss not survived" in east and primary.name in east and near.name in east and far.name not in east
         assert far.name in browser.wait_text("[data-site=west]", "loss survived")
         browser.wait_text("#problems", "the primary returns to site west at")
-        assert watched.status()["preferred_site"]["due"]
+        wait_for(lambda: watched.status()["preferred_site"]["due"], "the API has that time", every=0.2)
         watched.prometheus.wait_result('pgregent_site_loss_survived{cluster="main", site="east"} == 0')
         assert browser.script_errors() == []
     finally:

@@ -81,8 +81,8 @@ static unsigned list_controllers(void *data, struct raftlog_member *ret_members,
 static void find_placement(void *data, const struct raftlog_member *member, struct placement *ret_placement)
 {
     (void)data;
-    *ret_placement =
-        member->id == 2 ? (struct placement){.site = "east"} : (struct placement){.site = "west"};
+    *ret_placement = (struct placement){0};
+    (void)snprintf(ret_placement->site, NAME_SIZE, "%s", member->id == 2 ? "east" : "west");
 }
 
 static void run(uint64_t ms)
@@ -146,7 +146,7 @@ static int set_up(void **state)
     (void)strcpy(spec.settings.preferred_site, "east");
     spec.settings.return_after_ms = AFTER_MS;
     for (unsigned i = 0; i < NODES; i++) {
-        (void)strcpy(spec.nodes[i].site, i == PG1 ? "east" : "west");
+        (void)snprintf(spec.nodes[i].site, NAME_SIZE, "%s", i == PG1 ? "east" : "west");
     }
     respecify();
     return 0;
