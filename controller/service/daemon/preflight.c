@@ -204,6 +204,8 @@ void preflight_start(struct preflights *preflights, const struct spec *spec, exe
                              .spec = fields_encode(&spec_schema, spec),
                              .cb = cb,
                              .data = data};
+    /* No check needs them, and a controller of format 2 would not answer a request with more than four. */
+    (void)json_object_del(json_object_get(it->spec, "settings"), "frontends");
     preflights->running = it;
     (void)uv_timer_init(preflights->loop, &it->timer);
     it->timer.data = it;
