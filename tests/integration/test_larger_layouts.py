@@ -66,3 +66,30 @@ def test_join_and_clone_copy_the_standby_of_their_site():
         client.wait_write(db3.address)
         verdict = installation.verdict()
         assert verdict.sound, verdict
+
+
+@pytest.mark.timeout(300)
+def test_a_fifth_frontend_waits_for_the_last_controller(lab):
+    installation = Installation(lab, release="0.2.0")
+    db1, db2, db3 = installation.machines
+
+    def upgrade(machine):
+        machine.upgrade_pgregent()
+        machine.run("systemctl restart pgregentd pgregent-agent")
+        installation.wait_healthy()
+
+    def apply(count, expect=0):
+        specification = yaml.safe_load(db1.run("pgregent spec"))
+        specification["frontends"] = [{"name": f"door{number}", "dsn": f"host={db1.address} port=6432 user=app"}
+                                      for number in range(count)]
+        return db1.run("cat >main.yaml; pgregent apply -f main.yaml", yaml.safe_dump(specification), expect)
+
+    upgrade(db1)
+    upgrade(db2)
+    if db1.status()["leader"] == db3.name:
+        db1.run("pgregent controller transfer db1")
+    apply(4)
+    refusal = apply(5, expect=3)
+    assert "more than 4 frontends cannot be used until" in refusal and "db3 runs 0.2.0" in refusal
+    upgrade(db3)
+    wait_for(lambda: apply(5), "the group uses format 3", every=0.5)
