@@ -168,7 +168,7 @@ def explore(minutes):
 
     def search(core):
         seed = first + (core << 24)
-        healing = ["--set", "settle=0"] if core % 2 else []  # Without L1 – L4 it comes to more situations.
+        healing = ["--set", "settle=0"] if core % 2 else []  # Without L1 – L5 it comes to more situations.
         options = ["--seeds", f"{seed}-{seed + (1 << 24) - 1}", "--seconds", str(round(60 * minutes)), *healing]
         done = subprocess.run([SIMULATOR, *options, *AT_LENGTH], text=True, stdout=subprocess.PIPE, check=False)
         print(f"from seed {seed} on: {done.stdout.partition('reached:')[0]}", end="", flush=True)

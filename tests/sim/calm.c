@@ -386,7 +386,10 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
     if (node->duty != DUTY_NONE || node->promoted_epoch != 0) {
         return "a standby waits for its repair";
     }
-    if (node->spec.sync && rule->method == METHOD_ANY && rule->acks > 0 &&
+    /* A local one stands in beside a remote one only as far as it is needed. */
+    const nodeset local = site_shunned(world, record->primary);
+    bool is_wanted = (local & NODE_BIT(at)) == 0 || (rule_members(rule) & ~local) == 0;
+    if (node->spec.sync && is_wanted && rule->method == METHOD_ANY && rule->acks > 0 &&
         (rule_members(rule) & NODE_BIT(at)) == 0) {
         return "a standby is not in the list";
     }
@@ -419,7 +422,9 @@ static const char *unrest(const struct world *world)
     if (record->restart.phase != RESTART_NONE) {
         return "a rolling restart is open";
     }
-    unsigned possible = 0, with_slot = 0;
+    const nodeset local = site_shunned(world, record->primary);
+    unsigned possible = 0, remote = 0;
+    nodeset with_slot = 0;
     for (unsigned i = 0; i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
         bool is_there = !world_is_gone(world, i) || /* Whose postmaster hangs goes on acknowledging. */
@@ -427,13 +432,19 @@ static const char *unrest(const struct world *world)
                          server->name.epoch == record->committed_epoch && record->nodes[i].duty == DUTY_NONE);
         bool counts = i != record->primary && is_there && record->nodes[i].spec.sync;
         possible += counts;
-        with_slot += counts && (server->has_slot || !world_is_gone(world, i));
+        remote += counts && (local & NODE_BIT(i)) == 0;
+        with_slot |= counts && (server->has_slot || !world_is_gone(world, i)) ? NODE_BIT(i) : 0;
     }
     const struct rule *rule = &record->rules[record->n_rules - 1];
     const struct server *primary = &world->servers[record->primary];
     bool degrades = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && possible < record->settings.acks;
     /* Nobody can give that one a slot. Commits wait for it, but the rules before stay on record (R9). */
-    bool is_provable = rule->acks < 2 || with_slot >= rule->acks;
+    bool is_provable = rule->acks < 2 || nodeset_count(with_slot & (rule_members(rule) | ~local)) >= rule->acks;
+    const unsigned n_local = nodeset_count(rule_members(rule) & local);
+    const unsigned n_needed = remote < rule->acks ? rule->acks - remote : 0;
+    if (local != 0 && (n_local < n_needed || (n_local > n_needed && remote > 0))) {
+        return "the list has other local standbys than it needs";
+    }
     if ((record->n_rules != 1 && is_provable) ||
         rule->acks != (degrades ? possible : record->settings.acks) ||
         (rule->acks > 0 && rule->method != record->settings.method)) {

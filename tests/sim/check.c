@@ -330,6 +330,7 @@ void check_entry(struct world *world, const struct entry *entry)
         world->settled_rule_number = record->chosen_rule_number;
     }
     check_history(world);
+    site_check_entry(world, entry);
     if (entry->kind == ENTRY_ADOPT) {
         world->pooler.server = (uint8_t)entry->node;
         world->pooler.paused = false;

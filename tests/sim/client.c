@@ -35,6 +35,7 @@ void client_told(struct world *world, unsigned at, unsigned end)
     }
     trace(world, "   pg%u: acknowledged up to %u", at + 1, end);
     check_commit(world, at, end);
+    site_check_commit(world, at, end);
     if (end > ledger->n) {
         (void)memcpy(ledger->wal + ledger->n, server->disk.wal + ledger->n,
                      (end - ledger->n) * sizeof server->disk.wal[0]);

@@ -11,6 +11,7 @@ enum domain {
     SERVER,
     CONTROLLER,
     HOST,
+    SITE,
     NUMBER,
     STORAGE,
     HOOK,
@@ -222,6 +223,10 @@ static const struct move {
     {"isolate", FAULT, 1, {HOST}, .to = fault_isolate, .in_leaps = 4},
     {"split", FAULT, 2, {SERVER, HOST}, .between = split, .in_leaps = 3},
     {"connect-host", REPAIR, 4, {HOST}, .to = fault_connect_host},
+    {"lose-site", FAULT, 2, {SITE}, .to = site_lose, .in_leaps = 10},
+    {"cut-off-site", FAULT, 2, {SITE}, .to = site_cut_off, .in_leaps = 10},
+    {"part-sites", FAULT, 2, {SITE, SITE}, .between = site_part, .in_leaps = 6},
+    {"mend-site", REPAIR, 8, {SITE}, .to = site_mend},
     {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop},
     {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start},
     {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause},
@@ -249,7 +254,8 @@ const char *move_name(unsigned move)
 
 static bool is_of_world(const struct move *move, const struct options *options)
 {
-    return move->log != (options->engines != 0 ? MODEL : ENGINES);
+    return move->log != (options->engines != 0 ? MODEL : ENGINES) &&
+           (move->domains[0] != SITE || options->sites != 0);
 }
 
 bool move_make(struct world *world, const struct choice *choice)
@@ -319,10 +325,11 @@ static void list_values(const struct options *options, struct odds *odds)
                                  [SERVER] = options->servers,
                                  [CONTROLLER] = CONTROLLERS,
                                  [HOST] = CONTROLLERS + options->servers,
+                                 [SITE] = SITES,
                                  [NUMBER] = 4,
                                  [STORAGE] = STORAGE_NR - 1,
                                  [HOOK] = sizeof hooks,
-                                 [WISH] = WISHES,
+                                 [WISH] = WISHES - (options->sites == 0),
                                  [VALUE] = 1U << options->servers,
                                  [REQUEST] = sizeof asked,
                                  [ENTRY] = sizeof entries};
@@ -450,6 +457,8 @@ static void format_value(const struct choice *choice, unsigned i, char *ret_text
         (void)snprintf(ret_text, size, "%s", value < STORAGE_NR ? storage_names[value] : "?");
     } else if (domain == HOOK) {
         (void)snprintf(ret_text, size, "%s", value < HOOK_EVENT_NR ? hook_event_names[value] : "?");
+    } else if (domain == SITE) {
+        (void)snprintf(ret_text, size, "%s", value < SITES ? site_names[value] : "?");
     } else if (domain == WISH) {
         (void)snprintf(ret_text, size, "%s", value < WISHES ? wish_names[value] : "?");
     } else if (domain == ENTRY) {

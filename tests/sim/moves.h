@@ -30,7 +30,7 @@ struct odds {
     struct {
         uint8_t n;
         uint8_t values[32];
-    } domains[13];
+    } domains[14];
 };
 void odds_draw(uint64_t *random, const struct options *options, enum pace pace, struct odds *ret_odds);
 

@@ -16,7 +16,7 @@
     X(manual, 2)                                                                                             \
     X(patient, 2)                                                                                            \
     X(never, 1 << SERVERS_MAX)                                                                               \
-    X(prefer, 1 << SERVERS_MAX) X(aside, 1 << SERVERS_MAX) X(moved, 1 << SERVERS_MAX)
+    X(prefer, 1 << SERVERS_MAX) X(aside, 1 << SERVERS_MAX) X(moved, 1 << SERVERS_MAX) X(other, 2)
 
 const char *const wish_names[WISHES] = {
 #define X(name, n) #name,
@@ -49,6 +49,7 @@ static void fill_spec(const struct options *wanted, unsigned without, struct spe
     settings->method = wanted->first != 0 ? METHOD_FIRST : METHOD_ANY;
     settings->acks = wanted->acks;
     settings->on_shortage = wanted->block != 0 ? ON_SHORTAGE_BLOCK : ON_SHORTAGE_DEGRADE;
+    settings->commit_site = wanted->other != 0 ? COMMIT_SITE_OTHER : COMMIT_SITE_ANY;
     settings->failover_mode = wanted->manual != 0 ? FAILOVER_MANUAL : FAILOVER_AUTOMATIC;
     settings->on_loss = wanted->hold != 0 ? ON_LOSS_HOLD : ON_LOSS_REPAIR;
     /* Short, so that much happens within a schedule. */
@@ -73,7 +74,8 @@ static void fill_spec(const struct options *wanted, unsigned without, struct spe
         (void)memset(node, 0, sizeof *node);
         (void)snprintf(node->name, sizeof node->name, "pg%u", i + 1);
         (void)snprintf(node->host, sizeof node->host, "10.0.%u.%u", 1 + (wanted->moved >> i & 1), i + 1);
-        (void)snprintf(node->site, sizeof node->site, i % 2 == 0 ? "here" : "there");
+        (void)snprintf(node->site, sizeof node->site, "%s",
+                       site_names[wanted->sites != 0 ? site_of(wanted, HOST_OF(i)) : i % 2]);
         node->port = 5432;
         node->sync = !is_aside(wanted, i);
         node->priority = wanted->prefer >> i & 1;
@@ -97,6 +99,7 @@ bool operator_is_heard(const struct world *world)
     const struct options *wanted = &world->wanted;
     bool same = is->acks == wanted->acks && (is->method == METHOD_FIRST) == (wanted->first != 0) &&
                 (is->on_shortage == ON_SHORTAGE_BLOCK) == (wanted->block != 0) &&
+                (is->commit_site == COMMIT_SITE_OTHER) == (wanted->other != 0) &&
                 (is->failover_mode == FAILOVER_MANUAL) == (wanted->manual != 0) &&
                 is->cooldown_ms == cooldown_of(wanted);
     for (unsigned i = 0; same && i < wanted->servers && i < SERVERS_MAX; i++) {

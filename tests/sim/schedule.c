@@ -8,6 +8,7 @@
 #include "base/memory.h"
 
 enum { ACCIDENT_TRIES = 16 }; /* Most that are drawn cannot happen. */
+enum { LAYOUT_TRIES = 16 };
 
 #define OPTION_MAP(X)                                                                                        \
     X(servers)                                                                                               \
@@ -21,6 +22,10 @@ enum { ACCIDENT_TRIES = 16 }; /* Most that are drawn cannot happen. */
     X(aside)                                                                                                 \
     X(cascade)                                                                                               \
     X(hold)                                                                                                  \
+    X(sites)                                                                                                 \
+    X(west)                                                                                                  \
+    X(north)                                                                                                 \
+    X(other)                                                                                                 \
     X(moved)                                                                                                 \
     X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands) X(agents)
 
@@ -104,6 +109,41 @@ static void draw_options(uint64_t *random, struct options *options)
     }
     options->agents = random_below(random, 3) == 0;
     options->hold = options->agents != 0 && random_below(random, 4) == 0;
+}
+
+/* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */
+static bool draw_layout(uint64_t *random, struct options *options)
+{
+    const bool has_witness = random_below(random, 2) == 0;
+    for (unsigned tries = 0; tries < LAYOUT_TRIES; tries++) {
+        options->west = options->north = 0;
+        for (unsigned i = 1; i < options->servers; i++) {
+            const unsigned site = random_below(random, SITES - has_witness);
+            options->west |= (unsigned)(site == 1) << i;
+            options->north |= (unsigned)(site == 2) << i;
+        }
+        if (site_fewest_remote(options) >= options->acks) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* With a chance of their own, so that they change nothing in the other worlds. @given overrides all that was drawn. */
+static void draw_sites(uint64_t random, const char *given, struct options *options)
+{
+    options->sites = random_below(&random, 4) == 0;
+    options->other = random_below(&random, 8) != 0;
+    options->west = options->north = 0;
+    read_options(given, options);
+    if (options->sites != 0) {
+        options->block |= options->aside == 0 && random_below(&random, 4) == 0;
+        options->sequel = random_below(&random, 2) == 0 ? SEQUEL_SITE : options->sequel;
+        read_options(given, options);
+    }
+    if (options->sites == 0 || ((options->west | options->north) == 0 && !draw_layout(&random, options))) {
+        options->other = 0;
+    }
 }
 
 /* The rarest situations lie behind long chains, so a search for those leaps more often. */
@@ -206,7 +246,7 @@ void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan, 
     unsigned events = plan->events;
     (void)random_below(&draft.random, 1);
     draw_options(&draft.random, options);
-    read_options(plan->options, options);
+    draw_sites(draft.random * 0xD1342543DE82EF95ULL, plan->options, options);
     struct schedule *earlier = choose_earlier(plan, &draft.random);
     if (earlier != NULL) {
         take_options(options, earlier);

@@ -1,5 +1,7 @@
 #include <string.h>
 
+#include "controller/core/internal.h"
+#include "controller/core/status.h"
 #include "tests/sim/world.h"
 
 /* What follows on the faults of a schedule: the primary is moved, or lost for good. One that comes back would hide a failover that
@@ -7,6 +9,7 @@
 
 enum {
     PROMISE_WITHIN = 200, /* ticks; where `status` promises no failover by then, nobody is lost. */
+    SITE_AWAY = 80,       /* ticks; for an election and a failover. */
     MOVE_MS = 1000, /* From the beginning of a recovery to the promotion, where nothing is in its way. */
 };
 
@@ -47,7 +50,8 @@ static bool is_failover_promised(const struct world *world)
 {
     const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
     char why[TEXT_SIZE];
-    bool may_degrade = leader->shortage_since_ms != 0 && world->options.block == 0 &&
+    bool may_degrade = (leader->shortage_since_ms != 0 || leader->site_shortage_since_ms != 0) &&
+                       world->options.block == 0 &&
                        (world->options.fate == FATE_DEAF || world->options.fate == FATE_HUNG);
     return !may_degrade && leader->leads && leader->record.version == world->truth.version &&
            leader->proposal_id == 0 && leader->waiting.id == 0 && operator_is_heard(world) &&
@@ -70,15 +74,20 @@ void sequel_take_at_word(struct world *world)
     }
 }
 
+static void outlast_return(struct world *world)
+{
+    world->gone = 0;
+    for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
+        (void)fault_mend_host(world, host);
+    }
+    (void)calm_expect_peace(world);
+}
+
 /* Without any help the cluster gets well, and once more after whoever was lost has come back. */
 static void outlast_loss(struct world *world)
 {
     if (calm_expect_peace(world)) {
-        world->gone = 0;
-        for (unsigned host = 0; host < HOST_OF(world->options.servers); host++) {
-            (void)fault_mend_host(world, host);
-        }
-        (void)calm_expect_peace(world);
+        outlast_return(world);
     }
 }
 
@@ -90,6 +99,19 @@ static void wait_for_probes(struct world *world)
     }
 }
 
+/* The standbys of which one has to replace the primary, although they are a little behind (R5); 0: any may. */
+static nodeset let_local_standbys_lag(struct world *world)
+{
+    const uint32_t primary = world->truth.primary;
+    const nodeset local = site_shunned(world, primary) & ~NODE_BIT(primary);
+    if (local == 0 || world->options.prefer != 0 || world->options.acks == 0 ||
+        (cooldown_nodes(&world->controllers[world->raft.leader].core) & local) != 0) {
+        return 0;
+    }
+    (void)calm_load(world, 2, local);
+    return local;
+}
+
 /* One move of a cluster that is well. */
 static void move_on(struct world *world, enum sequel how)
 {
@@ -98,6 +120,7 @@ static void move_on(struct world *world, enum sequel how)
     /* Somebody made a standby of it as it was being settled, and a deposed leader has promoted it once more (R10). */
     const bool is_off_record = world->servers[primary].was_demoted &&
                                postgres_timeline(&world->servers[primary]) != record->timeline;
+    const nodeset heirs = how == SEQUEL_LOSS ? let_local_standbys_lag(world) : 0;
     world->cloned = 0;
     if (how == SEQUEL_SWITCHOVER || !world_can_lose(world, 1)) {
         wait_for_probes(world);
@@ -113,6 +136,9 @@ static void move_on(struct world *world, enum sequel how)
     outlast_loss(world);
     if (record->primary == primary || record->epoch != epoch + 1) {
         check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
+    }
+    if (heirs != 0 && (heirs & NODE_BIT(record->primary)) == 0) {
+        check_failed(world, "L4: the primary leaves its site for nothing");
     }
     if (how != SEQUEL_BLIND &&
         record->recovery.step_time_ms[STEP_PROMOTED] - record->recovery.began_ms > MOVE_MS) {
@@ -144,6 +170,55 @@ static void go_on_alone(struct world *world)
     }
 }
 
+/* Its clients go on committing, where they can. */
+static void pass_under_load(struct world *world, unsigned ticks)
+{
+    for (unsigned tick = 0; tick < ticks && world->violation[0] == '\0'; tick++) {
+        calm_tick(world, tick);
+        (void)(tick % LOOK_EVERY == 0 && calm_load(world, 1, 0));
+    }
+}
+
+/* L5: a site is lost or cut off, what was foreseen happens, and it returns. */
+static void go_on_without(struct world *world, unsigned site)
+{
+    const struct record *record = &world->truth;
+    const nodeset lost = site_servers(&world->options, site);
+    struct loss_outlook outlook;
+    pass_under_load(world, 2 * LOOK_EVERY);
+    const uint32_t epoch = record->epoch, primary = record->primary;
+    const bool loses_primary = (lost & NODE_BIT(primary)) != 0;
+    core_foresee_loss(&world->controllers[world->raft.leader].core, lost, &outlook);
+    if (outlook.primary == NO_NODE && world->options.other != 0 && world->options.acks > 0) {
+        check_failed(world, "L5: the loss of a site would not fail over: %.150s", outlook.why.message);
+    }
+    (void)calm_load(world, 1, ~lost); /* The others lack its last WAL. */
+    trace(world, "--- the site %s is lost", site_names[site]);
+    world->gone = lost;
+    (void)(world->options.fate == FATE_ISOLATED ? site_cut_off(world, site) : site_lose(world, site));
+    for (unsigned c = 0; world->options.engines == 0 && world->raft.leader == site && c < CONTROLLERS; c++) {
+        (void)raft_elect(world, c, 0);
+    }
+    pass_under_load(world, SITE_AWAY);
+    const bool is_replaced = record->epoch > epoch && record->recovery.step >= STEP_PROMOTED;
+    if (outlook.primary != NO_NODE && (is_replaced != loses_primary || record->epoch > epoch + 1)) {
+        check_failed(world, "L5: the loss of a site %s", is_replaced ? "costs a needless failover" : "does not fail over");
+    }
+    if (outlook.commits != COMMITS_STOP && calm_expect_peace(world) &&
+        (record->short_since_ms != 0) != (outlook.commits == COMMITS_DEGRADED)) {
+        check_failed(world, "L5: after the loss of a site, commits are not as protected as was foreseen");
+    }
+    outlast_return(world);
+}
+
+static void lose_sites(struct world *world)
+{
+    for (unsigned i = 0; i < 2 && world->violation[0] == '\0'; i++) {
+        const unsigned home = site_of(&world->options, HOST_OF(world->truth.primary));
+        go_on_without(world, i == 0 ? home : (home + 1 + world->truth.epoch % 2) % SITES);
+    }
+}
+
 void sequel_play(struct world *world)
 {
     enum sequel how = (enum sequel)world->options.sequel;
@@ -152,6 +227,8 @@ void sequel_play(struct world *world)
          i++) {
         if (how == SEQUEL_ALONE) {
             go_on_alone(world);
+        } else if (how == SEQUEL_SITE && world->options.sites != 0) {
+            lose_sites(world);
         } else {
             move_on(world, how);
         }

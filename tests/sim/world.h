@@ -1,5 +1,5 @@
 /* A simulated world around the decision core: three controllers, two to five PostgreSQL servers, the network
- * between them, a pooler and its clients.
+ * between them, a pooler and its clients. In some worlds the hosts are in three sites.
  *
  * The cores are the object code that ships, and in some worlds so is Raft.
  * All else is a model that knows the measured traps of PostgreSQL
@@ -22,6 +22,7 @@ enum {
     CONTROLLERS = 3,
     SERVERS_MAX = 5,
     HOSTS = CONTROLLERS + SERVERS_MAX,
+    SITES = CONTROLLERS, /* Each has one. */
     NOBODY = 255,
     NOWHERE = 254,  /* An upstream that does not exist. */
     WAL_MAX = 1536, /* Pieces of log; a full server takes no more writes. */
@@ -34,7 +35,7 @@ enum {
     LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
-    MOVES_MAX = 80,
+    MOVES_MAX = 88,
 };
 
 #define SYSTEM_IDENTIFIER 7300000000000000001ULL
@@ -52,7 +53,8 @@ enum sequel {
     SEQUEL_NONE,
     SEQUEL_SWITCHOVER,
     SEQUEL_LOSS,  /* Of the primary. */
-    SEQUEL_SITE,  /* Together with the leader, and with a standby if `status` says that one can be spared. */
+    SEQUEL_SITE,  /* Together with the leader, and with a standby if `status` says that one can be spared.
+                   * In a world with sites: of the primary's site, and then of another. */
     SEQUEL_ALONE, /* All standbys are lost. */
     SEQUEL_BLIND, /* The primary is lost, and the leader reaches no server. */
     SEQUEL_NR
@@ -70,13 +72,17 @@ struct options {
     uint32_t aside;     /* sync: false */
     uint32_t cascade;   /* With both of these: replicate_from the server before it. */
     uint32_t moved;     /* Under another address. */
+    uint32_t sites;     /* Whole sites fail (sites.c). A server is in the site east, unless it is in one of these two: */
+    uint32_t west;
+    uint32_t north;     /* Without a server it is a witness's. */
+    uint32_t other;     /* durability.site: other */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
     uint32_t fence;     /* No failover without the `fence` hook. */
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
-    uint32_t settle;    /* At the end all faults heal, and L1 – L4 are asked for. */
+    uint32_t settle;    /* At the end all faults heal, and L1 – L5 are asked for. */
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
     uint32_t fate;      /* And how: enum fate. */
     uint32_t sequel;    /* What comes once all is well again: enum sequel. */
@@ -374,6 +380,7 @@ struct world {
     bool was_converted_unsettled;   /* That was between a choice and the end of its recovery. */
     uint64_t
         settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
+    uint64_t lenient_rule_number; /* The last one given out while the policy allowed local standbys. */
     nodeset distrusted;      /* By the last survey, for their stamps. */
     nodeset cloned;          /* By hooks, since somebody last cleared this. */
     piece last_piece;
@@ -402,10 +409,29 @@ static inline bool world_cascades(const struct options *options, unsigned at)
     return at > 0 && at < SERVERS_MAX && (options->cascade >> at & 1) != 0;
 }
 
-/* Would enough be left without so many servers for commits to go on? */
+/* --- sites.c */
+extern const char *const site_names[SITES];
+unsigned site_of(const struct options *options, unsigned host);
+nodeset site_servers(const struct options *options, unsigned site);
+/* How many servers are outside the largest site. */
+unsigned site_fewest_remote(const struct options *options);
+/* The servers for which commits on @primary are not to wait, by the policy on record: those of its site, or none. */
+nodeset site_shunned(const struct world *world, unsigned primary);
+/* The link between two sites is cut. The third still reaches both. */
+bool site_part(struct world *world, unsigned site, unsigned other);
+bool site_cut_off(struct world *world, unsigned site);
+/* Its power is cut as well. */
+bool site_lose(struct world *world, unsigned site);
+bool site_mend(struct world *world, unsigned site);
+void site_check_entry(struct world *world, const struct entry *entry);
+void site_check_commit(struct world *world, unsigned at, unsigned end);
+
+/* Would enough be left without any @count servers for commits to go on? */
 static inline bool world_can_lose(const struct world *world, unsigned count)
 {
-    return world->options.servers > count + (world->options.block != 0 ? world->options.acks : 0);
+    const struct options *options = &world->options;
+    const unsigned standbys = options->other != 0 ? site_fewest_remote(options) : options->servers - 1;
+    return options->block != 0 && options->acks > 0 ? standbys >= count + options->acks : options->servers > count;
 }
 
 /* "pg2 does this": a line of --verbose. */
@@ -650,7 +676,7 @@ bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bo
 /* Would a switchover begin? */
 bool operator_try(struct world *world, unsigned node);
 /* APPLY with another value of one setting. */
-enum { WISHES = 9 };
+enum { WISHES = 10 }; /* The last is for worlds with sites. */
 extern const char *const wish_names[WISHES];
 bool operator_specify(struct world *world, unsigned wish, unsigned value);
 
