@@ -31,11 +31,13 @@
 #define R15_ADOPT          21 /* plain: adoption takes the list for what commits wait for */
 #define R10_TRUNCATE       22 /* changes: a choice removes no timeline */
 #define R14_SEAL_LATE      23 /* forced: a forced choice seals before its promotion */
+#define R13_REMOTE_FIRST   24 /* sites: a candidate's list names a standby in its own site */
+#define R13_NO_FALLBACK    25 /* sites: a standby in the primary's site enters the list */
 
 c_decl {
 \#include <stdlib.h>
     static int option(const char *name) { return getenv(name) ? atoi(getenv(name)) : 0; }
-    static int without, numbers, writes, late, changes, partial, forced;
+    static int without, numbers, writes, late, changes, partial, forced, sites;
 }
 #define WITH(rule)   c_expr { without != rule }
 #define OPTION(name) c_expr { name }
@@ -43,6 +45,9 @@ c_decl {
 #define NONE         N
 #define NOBODY       8 /* A list that no standby is in: commits wait for ever. 0: they wait for nobody. */
 #define BIT(n)       (1 << (n))
+/* R13: with `sites`, node 2 is in a site of its own, and the policy is `site: other` with `on_shortage: block`. Under
+ * `degrade` a list may name anybody, which is what the other bounds try. */
+#define COUNTS(p, s) (!OPTION(sites) || ((p) == 2) != ((s) == 2))
 
 /* A log is an octal number, its first record in the last digit; the digit says with which rule its writer was
  * promoted. Controllers and nodes do not see that: they see the length, and the timeline, which is the number of
@@ -109,6 +114,7 @@ byte i, free, refused, whole; /* Within one step. */
 inline acknowledge(p, s, length) {
     if :: unrevoked[p] -> skip /* The promise is suspended, and the record says so (R14). */
     :: else -> assert(HAS_ACKED(p) && wal[s] == HEAD(wal[p], length));
+        assert(COUNTS(p, s) || RULE(p, p)); /* I9, once the rule of the adoption is gone. */
         if :: length > LENGTH(acked) -> acked = HEAD(wal[p], length) :: else fi
     fi
 }
@@ -219,7 +225,8 @@ proctype Node(byte me) {
             known = (price && !whole -> 0 : known); needs_force = needs_force || price && known / 8 < last;
             for (i : 0 .. N - 1) {
                 unrevoked[i] = unrevoked[i] || (free & BIT(i)) && !WITH(R14_AT_PROMOTION);
-                wanted = wanted | (i != me && frozen[i] == epoch && !quarantined[i]) << i
+                wanted = wanted | (i != me && frozen[i] == epoch && !quarantined[i] &&
+                                   (COUNTS(me, i) || !WITH(R13_REMOTE_FIRST))) << i
             }
             wanted = (wanted -> wanted : NOBODY);
             if :: WITH(R10_TRUNCATE) -> truncate(known / 8) :: else fi;
@@ -262,7 +269,9 @@ proctype Node(byte me) {
         step = STEADY; promoted[leads] = false; settle() }
     /* R2: a standby enters or leaves the list. R13: when none is left, commits wait for nobody. */
     :: d_step { OPTION(changes) && SERVING && me != leads && number < OPTION(numbers) &&
-                ((wanted & BIT(me)) || FOLLOWS(me)) -> number++; rule = number; wanted = wanted & ~NOBODY ^ BIT(me);
+                ((wanted & BIT(me)) || FOLLOWS(me) && (COUNTS(leads, me) || !WITH(R13_NO_FALLBACK))) ->
+        number++; rule = number; wanted = wanted & ~NOBODY ^ BIT(me);
+        wanted = (wanted || !OPTION(sites) -> wanted : NOBODY);
         if :: WITH(R1_RECORD_FIRST) -> enforce() :: else fi }
     /* R14: what a forced failover left behind is followed up until nobody obeys it. */
     :: d_step { step == STEADY && unrevoked[me] ->
@@ -275,7 +284,9 @@ proctype Node(byte me) {
 init {
     d_step {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
-            late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced"); };
+            late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced");
+            sites = option("sites"); };
+        wanted = (OPTION(sites) -> BIT(2) : wanted);
         /* R15: what the first primary waits for is not known until our first rule is proven. */
         primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; owns[0] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)
     }
