@@ -19,6 +19,7 @@ BOUNDS = {
     "late": {"numbers": 4, "writes": 2, "late": 1},
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
+    "sites": {"numbers": 5, "writes": 2, "changes": 1, "sites": 1},
 }
 # 2.1 GB, and five minutes of one processor for all.
 LARGE = {

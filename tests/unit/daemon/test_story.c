@@ -119,6 +119,24 @@ static void test_degraded(void **state)
     assert_non_null(strstr(expect_log("degraded"), "warning replication.degraded"));
 }
 
+static void test_degraded_to_a_local_standby(void **state)
+{
+    (void)state;
+    struct world *w = healthy_world();
+    struct spec spec = the_spec();
+    spec.settings.commit_site = COMMIT_SITE_OTHER;
+    for (unsigned i = 0; i < spec.n_nodes; i++) {
+        (void)snprintf(spec.nodes[i].site, NAME_SIZE, i == PG3 ? "west" : "east");
+    }
+    apply(w, spec);
+    pass(w, 3000);
+    w->servers[PG3].alive = false;
+    pass(w, 40000);
+    w->servers[PG3].alive = true;
+    pass(w, 10000);
+    assert_non_null(strstr(expect_log("degraded-local"), "warning replication.degraded"));
+}
+
 static void test_failover_blocked_then_forced(void **state)
 {
     (void)state;
@@ -240,6 +258,7 @@ int main(void)
         cmocka_unit_test(test_one_standby_down),
         cmocka_unit_test(test_repair_starts_when_the_host_is_back),
         cmocka_unit_test(test_degraded),
+        cmocka_unit_test(test_degraded_to_a_local_standby),
         cmocka_unit_test(test_failover_blocked_then_forced),
         cmocka_unit_test(test_no_quorum),
         cmocka_unit_test(test_paused),
