@@ -296,7 +296,7 @@ static const char *primary_login(const struct setup *setup, const char *ca_file)
 
 static const char *explain_refusal(const struct setup *setup, const char *ca_file, const char *message)
 {
-    if (strstr(message, "password authentication failed") != NULL) {
+    if (strstr(message, "authentication failed") != NULL) {
         return "If the passwords were changed since the bundle was written, write another.";
     }
     if (network_covers(setup->bundle.networks, setup->bundle.address) ||

@@ -114,7 +114,7 @@ static void test_config_names_line_key_and_what_was_expected(void **state)
         {"controllers: [{name: c1, peer: a:1, api: a:2}]\nname: c2\n",
          ":2: name: c2 is not one of the controllers in this file"},
         {LEAST "colour: red\n",
-         ":7: unknown key \"colour\", expected one of controllers, name, data_dir, peer, api, "
+         ":7: unknown key \"colour\", expected one of controllers, name, site, witness, data_dir, peer, api, "
          "raft, log, hooks, agents, postgres, tls"},
         {LEAST "log: {level: info}\nname: c2\n", ":8: \"name\" is given twice, first in line 1"},
         {LEAST "log: {level: info, level: debug}\n", ":7: log: \"level\" is given twice, first in line 7"},

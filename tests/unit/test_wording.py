@@ -28,8 +28,8 @@ NOT_OURS = {
     "PgBouncer": ["login rejected", "no such user", "client connections exceeded"],
     "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
-        "on_shortage: block", "restore_command ", "data_directory ", " user=", "pgregent_reload_test = ",
-        "# Written by pgregent", "# BEGIN pgregent", "# END pgregent"],
+        "on_shortage: block", "site: other", "restore_command ", "data_directory ", " user=",
+        "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent"],
     # Fixed marks in what programs tell each other, which no message may reword.
     "the log": [" reason_code="],
     "the output of a hook": ["warning: ", "ssh-node: "],
