@@ -7,7 +7,7 @@
 #include "cluster/reasons.h"
 #include "setup/server.h"
 
-enum { PATIENCE_MS = 60000 };
+enum { PATIENCE_MS = 60000, STANDBYS_MS = 5000 };
 
 /* --- This host, on the nodes that are there */
 
@@ -25,6 +25,26 @@ static bool plan_admit(struct setup *setup)
                         setup->bundle.address));
     }
     return setup->host.needs_admission;
+}
+
+/* Each agent hears of it within a second. A standby that refuses this host could not be the source of its copy. */
+static void await_standbys(const struct setup *setup)
+{
+    json_t *cluster = NULL, *node;
+    uint64_t start_ms = clock_now_ms();
+    size_t i;
+    (void)api_ask(setup->data, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster, NULL);
+    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
+    {
+        struct setup other = *setup;
+        bool is_due = is_set(node, "streaming") && strcmp(text_of(node, "site"), setup->host.site) == 0;
+        other.primary_host = text_of(node, "host");
+        other.primary_port = (int)number_of(node, "port");
+        while (is_due) {
+            is_due =
+                survey_login(&other, SERVER_CA_FILE, NULL) != ERR_OK && pause_within(start_ms, STANDBYS_MS);
+        }
+    }
 }
 
 static int run_admit(struct setup *setup, struct error *err)
@@ -46,6 +66,9 @@ static int run_admit(struct setup *setup, struct error *err)
     do {
         rv = survey_login(setup, SERVER_CA_FILE, err);
     } while (rv != ERR_OK && pause_within(start_ms, PATIENCE_MS));
+    if (rv == ERR_OK) {
+        await_standbys(setup);
+    }
     return rv;
 }
 
