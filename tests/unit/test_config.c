@@ -95,6 +95,15 @@ static void test_config_reads_hooks(void **state)
     assert_string_equal(hook->env[1], "EMPTY=");
     assert_true(config.hooks[1].required);
     assert_int_equal(config.hooks[1].run_on, RUN_ON_LEADER);
+    assert_true(hook_runs_here(hook, false) && !hook_runs_here(&config.hooks[1], false));
+
+    assert_int_equal(load(LEAST "witness: true\n"
+                                "hooks:\n"
+                                "  - {name: pooler, command: /bin/true, events: [switch], run_on: every}\n"
+                                "  - {name: vip, command: /bin/true, events: [switch]}\n",
+                          &config, &err),
+                     ERR_OK);
+    assert_true(!hook_runs_here(&config.hooks[0], true) && hook_runs_here(&config.hooks[1], true));
 }
 
 /* Text of the file, and what follows its name in the message. */
