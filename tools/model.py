@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Has spin go through tests/model/failover.pml: the protocol as it is has to hold within each bound, and has to fail
+"""Has spin go through the models in tests/model: the protocol as it is has to hold within each bound, and has to fail
 with any one rule left out. One line of TAP for each, with the number of states and the seconds of one processor.
 """
 import argparse
@@ -12,7 +12,9 @@ import sys
 import tempfile
 
 SOURCE = pathlib.Path(__file__).resolve().parent.parent / "tests/model/failover.pml"
+TAKEOVER = SOURCE.with_name("takeover.pml")
 # How many numbers are given out (two for each recovery), and how many records written without a promotion.
+# A bound whose name begins with "takeover" is one of takeover.pml, where a recovery takes one number.
 BOUNDS = {
     "plain": {"numbers": 5, "writes": 2},
     "changes": {"numbers": 5, "writes": 2, "changes": 1},
@@ -20,6 +22,12 @@ BOUNDS = {
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
     "sites": {"numbers": 5, "writes": 2, "changes": 1, "sites": 1},
+    "takeover": {"nodes": 4, "numbers": 3, "writes": 2},
+    "takeover-never": {"nodes": 3, "numbers": 3, "writes": 3, "never": 1},
+    "takeover-late": {"nodes": 3, "numbers": 3, "writes": 2, "late": 1},
+    "takeover-changed": {"nodes": 3, "numbers": 3, "writes": 2, "changed": 1},
+    "takeover-degrade": {"nodes": 3, "numbers": 3, "writes": 2, "degrade": 1},
+    "takeover-rival": {"nodes": 3, "numbers": 1, "writes": 2, "rival": 1},
 }
 # 2.1 GB, and five minutes of one processor for all.
 LARGE = {
@@ -28,14 +36,19 @@ LARGE = {
     "late": {"numbers": 5, "writes": 2, "late": 1, "changes": 1},
     "partial": {"numbers": 6, "writes": 3, "partial": 1},
     "forced": {"numbers": 7, "writes": 3, "forced": 1},
+    "takeover": {"nodes": 4, "numbers": 4, "writes": 3},
 }
-MUTANT = re.compile(r"#define (R\d+_\w+) +(\d+) /\* (\w+): (.*) \*/")
+MUTANT = re.compile(r"#define (R\d+_\w+) +(\d+) /\* ([\w-]+): (.*) \*/")
 STEP = re.compile(r" *\d+:\s+proc +(\d+) \(Node\) .*\[D_STEP(\d+)\]")
 
 
-def build(directory, large):
+def model_of(bound):
+    return TAKEOVER if bound.startswith("takeover") else SOURCE
+
+
+def build(directory, large, model=SOURCE):
     """The checker spin makes of the model. A large search keeps two bits of each state, not the state."""
-    subprocess.run(["spin", "-a", SOURCE], cwd=directory, check=True)
+    subprocess.run(["spin", "-a", model], cwd=directory, check=True)
     size = ["-DBITSTATE"] if large else []
     subprocess.run(["gcc", "-O2", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=8000", *size, "-o", "pan", "pan.c"],
                    cwd=directory, check=True)
@@ -54,11 +67,11 @@ def search(directory, bound, without, *options):
     return int(errors[1]) if ended else None, cost, environment
 
 
-def explain(directory, environment):
+def explain(directory, model, environment):
     """The steps to the violation, as lines of the model."""
-    source = SOURCE.read_text().splitlines()
+    source = model.read_text().splitlines()
     # It would look for its own trail beside the model.
-    trail = subprocess.run(["./pan", "-r", f"{SOURCE.name}.trail"], cwd=directory, env=environment, text=True,
+    trail = subprocess.run(["./pan", "-r", f"{model.name}.trail"], cwd=directory, env=environment, text=True,
                            stdout=subprocess.PIPE).stdout
     for node, line in STEP.findall(trail):
         print(f"# node {int(node) - 1}, line {line}: {source[int(line) - 1].strip()}")
@@ -72,11 +85,16 @@ def main():
     bounds, failed = LARGE if arguments.large else BOUNDS, False
     rows = [("the protocol", "0", name, name) for name in bounds]
     rows += [] if arguments.large else [(f"without {rule}", number, bound, what)
-                                        for rule, number, bound, what in MUTANT.findall(SOURCE.read_text())]
+                                        for model in (SOURCE, TAKEOVER)
+                                        for rule, number, bound, what in MUTANT.findall(model.read_text())]
     rows = [row for row in rows if not arguments.names or row[2] in arguments.names]
+    rows.sort(key=lambda row: model_of(row[2]))
     with tempfile.TemporaryDirectory() as directory:
-        build(directory, arguments.large)
+        built = None
         for name, without, bound, what in rows:
+            if model_of(bound) != built:
+                built = model_of(bound)
+                build(directory, arguments.large, built)
             errors, cost, environment = search(directory, bounds[bound], without,
                                                *(["-w34", "-k2"] if arguments.large else []))
             good = errors == (without != "0")
@@ -84,7 +102,7 @@ def main():
             print(f"{'ok' if good else 'not ok'} - {name} ({what}): "
                   f"{'violated' if errors else 'holds' if errors == 0 else 'search broke off'}, {cost}", flush=True)
             if errors and without == "0":
-                explain(directory, environment)
+                explain(directory, built, environment)
     sys.exit(failed)
 
 
