@@ -46,4 +46,8 @@ bool apply_promoted(struct record *record, const struct entry *entry);
 bool apply_proven(struct record *record, const struct entry *entry);
 bool apply_closed(struct record *record, const struct entry *entry);
 
+/* --- record_takeover.c */
+
+bool apply_takeover(struct record *record, const struct entry *entry);
+
 #endif

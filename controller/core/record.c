@@ -15,6 +15,12 @@ void record_init(struct record *record)
     record->primary = NO_NODE;
 }
 
+/* Nobody has decided it on a version of the record: it fits any (R16). */
+static bool is_takeover(const struct entry *entry)
+{
+    return entry->kind == ENTRY_BEGIN && entry->spec.settings.take_over[0] != '\0';
+}
+
 static bool apply(struct record *record, const struct entry *entry)
 {
     enum step step = record->recovery.step;
@@ -27,7 +33,7 @@ static bool apply(struct record *record, const struct entry *entry)
     case ENTRY_TIMELINE: return apply_timeline(record, entry);
     case ENTRY_RULE: return apply_rule(record, entry);
     case ENTRY_PROVEN: return apply_proven(record, entry);
-    case ENTRY_BEGIN: return apply_begin(record, entry);
+    case ENTRY_BEGIN: return is_takeover(entry) ? apply_takeover(record, entry) : apply_begin(record, entry);
     case ENTRY_AGAIN: return apply_again(record, entry);
     case ENTRY_FROZEN: return (step == STEP_BEGUN || step == STEP_REVOKED) && apply_frozen(record, entry);
     case ENTRY_REVOKED: return step == STEP_BEGUN && apply_revoked(record, entry);
@@ -75,7 +81,8 @@ bool record_apply(struct record *record, const struct entry *entry)
 {
     const struct rule *newest = record_newest_rule(record);
     const struct rule before = newest == NULL ? entry->rule : *newest;
-    if ((entry->version != record->version && !MUTANT("r1-decided-on-the-past")) || !apply(record, entry)) {
+    bool is_outdated = entry->version != record->version && !is_takeover(entry);
+    if ((is_outdated && !MUTANT("r1-decided-on-the-past")) || !apply(record, entry)) {
         return false;
     }
     record->version++;

@@ -2,7 +2,7 @@
  *
  * Every controller holds the same record: it is the sum of the committed entries. record_apply() is pure and
  * total. An entry was decided on one version of the record and is passed over on any other, so an entry of a
- * deposed leader that commits late cannot act on a state its author never saw. Rules R1–R15:
+ * deposed leader that commits late cannot act on a state its author never saw. Rules R1–R16:
  * docs/protocol.md. */
 #ifndef CORE_RECORD_H
 #define CORE_RECORD_H
@@ -252,7 +252,7 @@ struct entry {
     unsigned n_hooks;
     struct hook_result hooks[8];
     struct recovery recovery; /* ENTRY_BEGIN */
-    struct spec spec;         /* ENTRY_SPEC */
+    struct spec spec;         /* ENTRY_SPEC. In an ENTRY_BEGIN, settings.take_over makes it a takeover. */
     struct restart restart;
     struct scheduled_switchover schedule; /* Also in the ENTRY_BEGIN that carries it out. */
 };
