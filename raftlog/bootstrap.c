@@ -66,6 +66,13 @@ static void recover(const struct raftlog_options *options, struct vote *vote, st
     vote->term++;
     vote->vote = vote->id;
     put_group(history, &group, vote->term);
+    if (options->first_command != NULL) {
+        struct history_entry entry = {.term = vote->term,
+                                      .type = HISTORY_COMMAND,
+                                      .length = (uint32_t)strlen(options->first_command),
+                                      .bytes = (unsigned char *)options->first_command};
+        (void)history_put(history, history_last(history) + 1, &entry);
+    }
 }
 
 static int draw_id(struct vote *vote, struct error *err)

@@ -56,6 +56,7 @@ struct raftlog_options {
     unsigned n_members;
     bool bootstrap;               /* Refused where there is a record already. */
     bool recover;                 /* Go on as a group of one. All others must be emptied before they start. */
+    char *first_command;          /* With recover: text that is appended in the same write. May be NULL. */
     uint64_t election_timeout_ms; /* 0: 500 */
     uint64_t heartbeat_ms;        /* 0: 100 */
     uint64_t snapshot_entries;    /* Entries between two snapshots; 0: 4096 */

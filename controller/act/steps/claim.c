@@ -23,9 +23,6 @@ const char *const setting_names[] = {
 #undef X
         NULL};
 
-/* "pgregent" in ASCII. Held as long as the claimed session lives; the same for all groups. */
-#define LOCK_KEY "x'7067726567656e74'::bigint"
-
 static void on_end(struct pg_session *session, void *data, const struct error *err)
 {
     (void)session;
@@ -186,6 +183,14 @@ static void check_stamp(struct action *action)
     }
 }
 
+/* The group from which this one has taken over (R16), which may still be at work; "" if there is none. */
+static const char *find_former_group(const struct action *action)
+{
+    const char *former = action->record.settings.take_over;
+    bool is_id = former[strspn(former, "0123456789abcdef")] == '\0'; /* It goes into SQL. */
+    return is_id && group_succeeds(action->executor->options.group, former) ? former : "";
+}
+
 void run_claim(struct action *action, int step)
 {
     enum { START, END_OTHERS, SEEN, READ, CHECK };
@@ -207,15 +212,15 @@ void run_claim(struct action *action, int step)
             action_go(action, READ);
             return;
         }
-        /* CASE, because AND may be evaluated in any order. */
-        action_ask(
-            action, server->session, SEEN,
-            "SELECT coalesce(bool_or(term > %1$" PRIu64 "), false), count(term),"
-            " count(CASE WHEN term <= %1$" PRIu64 " THEN pg_terminate_backend(pid) END),"
-            " CASE WHEN count(term) = 0 THEN pg_try_advisory_lock(" LOCK_KEY ") END"
-            " FROM (SELECT pid, substring(application_name FROM '^pgregent/%2$s/([0-9]+)$')::numeric AS term"
-            " FROM pg_stat_activity WHERE pid <> pg_backend_pid()) AS session",
-            action->executor->term, action->executor->options.group);
+        /* CASE, because AND may be evaluated in any order. A group that was taken over counts as older. */
+        action_ask(action, server->session, SEEN,
+                   "SELECT coalesce(bool_or(term > %1$" PRIu64 "), false), count(term),"
+                   " count(CASE WHEN term <= %1$" PRIu64 " THEN pg_terminate_backend(pid) END),"
+                   " CASE WHEN count(term) = 0 THEN pg_try_advisory_lock(" CLAIM_LOCK_KEY ") END"
+                   " FROM (SELECT pid, CASE WHEN application_name ~ '^pgregent/%3$s/[0-9]+$' THEN 0"
+                   " ELSE substring(application_name FROM '^pgregent/%2$s/([0-9]+)$')::numeric END AS term"
+                   " FROM pg_stat_activity WHERE pid <> pg_backend_pid()) AS session",
+                   action->executor->term, action->executor->options.group, find_former_group(action));
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {

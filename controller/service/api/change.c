@@ -392,6 +392,22 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     exchange_request(exchange, &request, on_applied);
 }
 
+/* A host of the lost site may return at any time, with the former group's stamp (R16). */
+static void keep_former_group(const struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    const struct core *core = source->cluster(source->data, exchange->cluster);
+    char *take_over = exchange->spec->settings.take_over;
+    struct raftlog_status raft;
+    if (*take_over != '\0' || core == NULL || *core->record.settings.take_over == '\0') {
+        return;
+    }
+    source->raft(source->data, &raft);
+    if (group_succeeds(raft.group, core->record.settings.take_over)) {
+        (void)memcpy(take_over, core->record.settings.take_over, NAME_SIZE);
+    }
+}
+
 /* From the body of the call to exchange->spec; false: answered that it is wrong. */
 static bool take_specification(struct exchange *exchange)
 {
@@ -410,6 +426,7 @@ static bool take_specification(struct exchange *exchange)
     }
     (void)snprintf(exchange->cluster, NAME_SIZE, "%s", exchange->spec->settings.cluster);
     (void)argument(exchange, "take_over", exchange->spec->settings.take_over, NAME_SIZE);
+    keep_former_group(exchange);
     return section_take(exchange, *name == '\0' ? "specification" : name);
 }
 

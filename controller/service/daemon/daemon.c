@@ -408,6 +408,7 @@ static int open_log(struct daemon *daemon, bool bootstrap, bool recover, struct 
                                       .n_members = config->n_controllers,
                                       .bootstrap = bootstrap,
                                       .recover = recover,
+                                      .first_command = daemon->takeover_entry,
                                       .election_timeout_ms = config->election_timeout_ms,
                                       .heartbeat_ms = config->heartbeat_ms,
                                       .listen = config->peer_listen,

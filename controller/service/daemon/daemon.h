@@ -30,6 +30,7 @@ struct daemon {
     uv_loop_t *loop;
     const char *config_path;
     struct config config;
+    char *takeover_entry; /* For --recover (takeover.h); may be NULL. */
     struct membership membership;
     struct clusters clusters;
     struct proposals proposals;
@@ -59,7 +60,7 @@ struct daemon {
     struct error open_error;     /* Why the Raft log stopped before the daemon had started. */
 };
 
-/* Connect the parts that the Raft log needs while it opens. @daemon is zeroed but for config_path and config. */
+/* Connect the parts that the Raft log needs while it opens. @daemon is zeroed but for its first members. */
 void daemon_init(struct daemon *daemon, uv_loop_t *loop);
 
 /* The step of daemon_start() that connects the parts which need the executor. Tests call it without a log. */

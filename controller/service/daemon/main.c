@@ -9,6 +9,7 @@
 
 #include "base/resolve.h"
 #include "controller/service/daemon/daemon.h"
+#include "controller/service/daemon/takeover.h"
 #include "raftlog/library.h"
 
 static const char usage[] =
@@ -20,6 +21,9 @@ static const char usage[] =
     "  --recover        turn this controller into a group of one and exit; use it\n"
     "                   only when the majority is lost for good, and empty the\n"
     "                   data_dir of every other controller\n"
+    "  --take-over ID   with --recover, for \"pgregent site takeover\": begin a\n"
+    "                   failover in the cluster GROUP/CLUSTER of the former group\n"
+    "  --keep-primary   with --take-over: go on with the recorded primary\n"
     "  --check-config   check the configuration and certificates, then exit\n"
     "  --journal FILE   record every event and command in FILE for later replay\n"
     "  --version        print the version and exit\n"
@@ -30,7 +34,8 @@ static const char usage[] =
 struct options {
     const char *config_path;
     const char *journal_path;
-    int bootstrap, recover, check_only;
+    const char *take_over;
+    int bootstrap, recover, keeps_primary, check_only;
 };
 
 static void on_signal(uv_signal_t *handle, int number)
@@ -58,6 +63,8 @@ static int parse(int argc, char **argv, struct options *ret_options)
     const struct option longs[] = {{"config", required_argument, NULL, 'c'},
                                    {"bootstrap", no_argument, &ret_options->bootstrap, 1},
                                    {"recover", no_argument, &ret_options->recover, 1},
+                                   {"take-over", required_argument, NULL, 't'},
+                                   {"keep-primary", no_argument, &ret_options->keeps_primary, 1},
                                    {"check-config", no_argument, &ret_options->check_only, 1},
                                    {"journal", required_argument, NULL, 'j'},
                                    {"help", no_argument, NULL, 'h'},
@@ -68,6 +75,8 @@ static int parse(int argc, char **argv, struct options *ret_options)
             ret_options->config_path = optarg;
         } else if (c == 'j') {
             ret_options->journal_path = optarg;
+        } else if (c == 't') {
+            ret_options->take_over = optarg;
         } else if (c == 'h') {
             (void)fputs(usage, stdout);
             exit(0);
@@ -78,7 +87,8 @@ static int parse(int argc, char **argv, struct options *ret_options)
             return 2;
         }
     }
-    if (optind < argc || (ret_options->bootstrap && ret_options->recover)) {
+    if (optind < argc || (ret_options->bootstrap && ret_options->recover) ||
+        (ret_options->take_over != NULL ? !ret_options->recover : ret_options->keeps_primary)) {
         (void)fputs(usage, stderr);
         return 2;
     }
@@ -105,7 +115,9 @@ int main(int argc, char **argv)
         ((options.check_only || options.bootstrap) &&
          config_check(config, options.check_only ? print_warning : NULL, &err) != ERR_OK) ||
         raftlog_check_certificates(config->name, config->tls_ca, config->tls_cert, config->tls_key, &err) !=
-            ERR_OK) {
+            ERR_OK ||
+        (options.take_over != NULL && takeover_compose(config, options.take_over, options.keeps_primary != 0,
+                                                       &daemon.takeover_entry, &err) != ERR_OK)) {
         (void)fprintf(stderr, "pgregentd: %s\n", err.message);
         return 2;
     }
