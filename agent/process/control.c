@@ -110,6 +110,11 @@ static bool on_request(void *data, json_t *request)
         fail(client, AGENT_REFUSED,
              PROBLEM(.code = REASON_WRONG_SERVER, .message = "the request is for another node or cluster",
                      .detail = "Nothing was changed."));
+    } else if (health_routing()->local.is_taken_over) {
+        fail(client, AGENT_REFUSED,
+             PROBLEM(.code = "taken_over", .message = "another group of controllers has taken this node over",
+                     .hint =
+                         "Run \"pgregent join\" on each host, with a token from the host that took over."));
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));

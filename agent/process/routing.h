@@ -23,7 +23,8 @@ enum {
 
 /* The local server, as last seen. */
 struct sample {
-    bool is_running; /* It answered. Otherwise only @epoch is valid. */
+    bool is_running;    /* It answered. Otherwise only @epoch and @is_taken_over are valid. */
+    bool is_taken_over; /* Its stamp is from a successor of this agent's group (R16). */
     bool is_standby;
     bool is_fenced;
     bool is_unlisted; /* It has the synchronous_standby_names of a standby, so pgregent did not promote it. */

@@ -150,6 +150,7 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
         .reloaded_us = strtoull(PQgetvalue(result, 0, RELOADED), NULL, 10),
         .has_pending_restart = has_pending_restart,
     };
+    sampler->sample->is_taken_over = group_succeeds(stamp.group, sampler->config->group);
     (void)text_format(sampler->sample->start_time, TIME_SIZE, "%s", PQgetvalue(result, 0, START_TIME));
     (void)text_format(sampler->sample->replay_time, TIME_SIZE, "%s", PQgetvalue(result, 0, REPLAY_TIME));
     read_standbys(sampler, result);
@@ -177,7 +178,9 @@ static void fail(struct sampler *sampler, const struct error *err)
             err->message);
     }
     close_session(sampler);
-    *sampler->sample = (struct sample){.epoch = settings_read_stamp(sampler->config->data_dir).epoch};
+    const struct stamp stamp = settings_read_stamp(sampler->config->data_dir);
+    *sampler->sample = (struct sample){.epoch = stamp.epoch,
+                                       .is_taken_over = group_succeeds(stamp.group, sampler->config->group)};
     sampler->is_busy = false;
     sampler->on_sample();
 }

@@ -217,7 +217,9 @@ void node_verify_programs(struct job *job)
 
 bool node_was_placed_since(const struct job *job)
 {
-    return *job->stamp_text != '\0' && settings_read_stamp(job->data).rule_number > job->stamp.rule_number;
+    const struct stamp stamp = settings_read_stamp(job->data);
+    return (*job->stamp_text != '\0' && stamp.rule_number > job->stamp.rule_number) ||
+           group_succeeds(stamp.group, job->config->group);
 }
 
 bool node_has_newer_orders(const struct job *job)

@@ -103,6 +103,15 @@ static void test_a_route_to_the_old_primary_closes_until_it_is_corrected(void **
     assert_int_equal(after(100), GUARD_OPEN);
 }
 
+static void test_a_takeover_closes_it_whatever_the_former_leader_says(void **state)
+{
+    (void)state;
+    assert_int_equal(after(1000), GUARD_OPEN);
+    routing.local.is_taken_over = true;
+    assert_int_equal(after(100), GUARD_MISROUTED);
+    assert_int_equal(after(5000), GUARD_MISROUTED);
+}
+
 static void test_the_new_primarys_agent_is_evidence_enough(void **state)
 {
     (void)state;
@@ -273,6 +282,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_a_route_to_the_old_primary_closes_until_it_is_corrected, as_primary),
+        cmocka_unit_test_setup(test_a_takeover_closes_it_whatever_the_former_leader_says, as_primary),
         cmocka_unit_test_setup(test_the_new_primarys_agent_is_evidence_enough, as_primary),
         cmocka_unit_test_setup(test_a_running_hook_gets_more_time, as_standby),
         cmocka_unit_test_setup(test_an_isolated_primary_closes_within_five_seconds_and_opens_again,
