@@ -11,6 +11,7 @@
 #include "base/passfile.h"
 #include "setup/install_paths.h"
 #include "setup/setup.h"
+#include "setup/succession.h"
 
 #define SERVER_CA_DIR CA_DIR "/server"
 
@@ -83,6 +84,11 @@ int credentials_issue(struct bundle *bundle, struct error *err)
     bundle->files = keep_json(json_object());
     int rv = take_file(bundle, "ca.crt", CA_DIR "/ca.crt", err);
     rv = rv == ERR_OK ? take_file(bundle, "server-ca.crt", SERVER_CA_DIR "/ca.crt", err) : rv;
+    if (rv == ERR_OK) {
+        (void)json_object_set_new(bundle->files, "server-ca.crt",
+                                  json_sprintf("%s%s", bundle_file(bundle, "server-ca.crt"),
+                                               file_text(SERVER_CA_DIR "/" FORMER_SERVER_CAS)));
+    }
     for (const char *const *pair = bundle_pairs; rv == ERR_OK && *pair != NULL; pair++) {
         rv = issue_pair(bundle, *pair, err);
     }

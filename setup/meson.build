@@ -3,11 +3,12 @@ configure_file(output: 'install_paths.h', configuration: paths_header)
 setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c', 'console.c',
   'credentials.c', 'exchange.c', 'exposure.c',
   'layout.c', 'major_upgrade.c', 'network.c', 'patroni.c',
+  'succession_forecast.c', 'succession_host.c', 'succession_servers.c',
   'pem.c', 'renewal_ca.c', 'renewal_host.c',
   'leave_host.c', 'leave_pooler.c', 'leave_server.c', 'undo.c',
   'plan.c', 'pooler.c', 'pooler_ini.c', 'pooler_limits.c', 'pooler_lists.c',
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'hba.c', 'login.c', 'server_tls.c', 'takeover_logins.c', 'witness.c',
-  include_directories: root, dependencies: [admission_dep, declaration_dep, keys_dep, pg_dep])
-setup_dep = declare_dependency(link_with: setup, dependencies: [admission_dep, declaration_dep, keys_dep, pg_dep])
+  include_directories: root, dependencies: [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep])
+setup_dep = declare_dependency(link_with: setup, dependencies: [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep])

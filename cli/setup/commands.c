@@ -36,7 +36,8 @@ const struct command setup_commands[] = {
          "see it. A running standby keeps its data, and an unused cluster is moved aside for a copy of the\n"
          "primary. The first three hosts also get a controller and PgBouncer, and so does one that evens out the\n"
          "controllers of the sites. It first shows its plan, and asks.\n"
-         "To continue after an interruption, or to add pools for new databases, run it again without a token.",
+         "To continue after an interruption, or to add pools for new databases, run it again without a token.\n"
+         "After \"pgregent site takeover\", run it with the new token on each other host, which keeps its data.",
      .takes_any_text = true},
     {.name = "leave",
      .arguments = "",
@@ -61,6 +62,18 @@ const struct command setup_commands[] = {
          "Run it as root on the host that has the CA, where you ran \"pgregent init\". A token serves any number of\n"
          "hosts, on port 7434, until it expires or is replaced. A token or a bundle gives full access to the\n"
          "cluster and its data."},
+    {.name = "site takeover",
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .options = OPTIONS(USE_AS(ACCEPT_DATA_LOSS, "take over even if acknowledged commits may be lost"),
+                        USE_AS(TO, "with --accept-data-loss: the new primary, if the failover needs force"),
+                        USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan and what may be lost"), USE(YES)),
+     .run = run_site_takeover,
+     .summary = "go on in this site when the majority of the controllers is lost",
+     .more =
+         "Run it as root on one host that has a controller. That becomes a new group, locks the old controllers out,\n"
+         "fails over, and prints a token for \"pgregent join\" on all other hosts. It first says whether commits may\n"
+         "be lost, shows its plan, and asks. To continue after an interruption, run it again."},
     {.name = "rotate certificates",
      .arguments = "[CLUSTER]",
      .most = 1,

@@ -229,7 +229,7 @@ static int fetch_bundle(const struct cli *cli, const struct token *token, const 
 }
 
 /* The text of an argument is never shown: it may be a token with a typing error. */
-static int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *err)
+int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *err)
 {
     char line[TOKEN_LINE_SIZE] = "";
     const char *given = cli->n_arguments == 1 ? cli->arguments[0] : line, *text = NULL;
@@ -455,7 +455,7 @@ static int finish(struct cli *cli, struct setup *setup, uint64_t lifetime_ms, js
     return setup_save(setup, err);
 }
 
-static int run_setup(struct cli *cli, bool is_init)
+int run_setup(struct cli *cli, bool is_init)
 {
     struct setup setup;
     struct error err = {0};
@@ -510,9 +510,4 @@ static int run_setup(struct cli *cli, bool is_init)
 int run_init(struct cli *cli)
 {
     return run_setup(cli, true);
-}
-
-int run_join(struct cli *cli)
-{
-    return run_setup(cli, false);
 }

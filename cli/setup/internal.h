@@ -9,6 +9,7 @@ int run_init(struct cli *cli);
 int run_join(struct cli *cli);
 int run_leave(struct cli *cli);
 int run_invite(struct cli *cli);
+int run_site_takeover(struct cli *cli);
 int run_rotate_certificates(struct cli *cli);
 int run_node_add(struct cli *cli);
 int run_node_remove(struct cli *cli);
@@ -16,6 +17,10 @@ int run_node_remove(struct cli *cli);
 /* --- host.c */
 
 int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *err);
+/* init, or an ordinary join. */
+int run_setup(struct cli *cli, bool is_init);
+/* From the token or bundle in the argument, or else from a token on standard input. */
+int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *err);
 
 /* --- plan.c */
 
@@ -108,6 +113,12 @@ extern const struct step copy_step;
 extern const struct step import_step;
 /* For the standby that has the cluster adopted: sets host.imported from the bundle. */
 int import_inherit(struct setup *setup, struct error *err);
+
+/* --- site_takeover.c, regroup.c */
+
+#define REGROUP_KEY "regroup" /* In setup->done, while the host moves to the group that has taken over. */
+/* Drops what an unfinished takeover has decided and done. */
+void site_takeover_forget(struct setup *setup);
 
 /* --- invite.c */
 

@@ -8,3 +8,5 @@ test('setup_undo', executable('test_undo', 'test_undo.c', dependencies: [setup_d
 test('setup_logins', executable('test_logins', 'test_logins.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_admission', executable('test_admission', 'test_admission.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_sites', executable('test_sites', 'test_sites.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_succession', executable('test_succession', 'test_succession.c', dependencies: [setup_dep, cmocka]),
+  suite: 'unit')

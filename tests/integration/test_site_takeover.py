@@ -1,0 +1,101 @@
+"""Real hosts in only two sites. The east has the majority of the controllers, and is cut off while it keeps running."""
+import json
+import signal
+
+import pytest
+import yaml
+
+from lab.hosts import Lab, wait_for
+from lab.installation import TOKEN, Installation
+
+pytestmark = [pytest.mark.on_request, pytest.mark.newest]
+
+HOSTS = {"db1": "", "db2": "", "db3": "", "db4": "--no-controller"}
+TAKEOVER = "pgregent site takeover --yes"
+REFUSED = 3
+
+
+def refusal(machine, command=TAKEOVER):
+    output = machine.run(f"{command} --json 2>/dev/null", expect=REFUSED)
+    return json.loads(output)["reason_code"]
+
+
+def protect(installation, machine):
+    """Returns the primary, once its commits wait for the other site at any price."""
+    specification = yaml.safe_load(machine.run("pgregent spec"))
+    specification.setdefault("durability", {}).update(site="other", on_shortage="block")
+    machine.run("cat >main.yaml; pgregent apply -f main.yaml", yaml.safe_dump(specification))
+
+    def find():
+        primary = installation.wait_healthy(can_fail_over=True)
+        distant = {each.name for each in installation.machines if each.host.site is not primary.host.site}
+        rule = machine.status()["rule"]
+        return set(rule["names"]) == distant and rule["in_force"] == 1 and primary
+
+    return wait_for(find, "commits wait for the other site", 60, every=0.5)
+
+
+def wait_without_majority(machine):
+    def has_noticed():
+        status = machine.status()
+        return status["leader"] is None and sum(node["health"] == "down" for node in status["nodes"]) == 2
+
+    wait_for(has_noticed, f"{machine.name} has lost the other site", every=0.5)
+
+
+def bring_back(installation, machines, output):
+    """Their poolers close before anybody logs in there. Returns the repairs that their agents have done."""
+    for machine in set(machines) & set(installation.poolers):
+        wait_for(lambda at=machine: at.run("systemctl is-active pgbouncer", expect=None).strip() != "active",
+                 f"the pooler of {machine.name} is closed", 60, every=0.5)
+    for machine in machines:
+        print(machine.run("pgregent join", f"{TOKEN.search(output)[1]}\ny\n"))
+    installation.wait_healthy(can_fail_over=True)
+    return {hook["event"] for hook in installation.history()[-1]["hooks"] if hook["event"] in ("rejoin", "reclone")}
+
+
+@pytest.mark.timeout(900)
+def test_the_west_takes_over_twice_and_loses_nothing():
+    with Lab() as lab:
+        east = lab.add_site("east", "db1", "db2", "app-east")
+        lab.add_site("west", "db3", "db4", "app-west")
+        installation = Installation(lab, hosts=HOSTS)
+        db1, db2, db3, db4 = installation.machines
+        assert protect(installation, db1) is db1
+        in_east = installation.client(host=lab.host("app-east", "10.0.3.2"))
+        in_west = installation.client(host=lab.host("app-west", "10.0.3.2"), first=db3)
+        assert refusal(db3) == "takeover_needless"
+
+        with east.cut_off():  # The primary is there, and so is the CA.
+            wait_without_majority(db3)
+            assert refusal(db4) == "takeover_impossible"
+            assert not json.loads(db3.run("pgregent site takeover --dry-run --json"))["may_lose_commits"]
+            print(db3.run(f"PGREGENT_FAILPOINT=setup.takeover.stamps:crash {TAKEOVER}; exit",
+                          expect=128 + signal.SIGKILL))
+            for step in ("identity", "group"):
+                db3.run(f"PGREGENT_FAILPOINT=setup.takeover.{step}:crash {TAKEOVER}; exit", expect=128 + signal.SIGKILL)
+            output = db3.run(TAKEOVER)
+            assert "no acknowledged commit was lost" in output
+            assert in_west.wait_write(other_than=db1.address).server in (db3.address, db4.address)
+            assert refusal(db3) == "takeover_needless"
+            print(output, db3.run("pgregent status", expect=None))
+        wait_for(lambda: refusal(db2) == "taken_over", "the east sees the new stamps", every=0.5)
+        in_east.wait_write(other_than=db1.address)
+        assert bring_back(installation, [db4, db1, db2], output) == {"rejoin"}
+
+        primary = protect(installation, db3)
+        with east.cut_off():  # The primary is in the west now, and the east promotes one of its own.
+            wait_without_majority(db3)
+            wait_for(lambda: db1.status()["recovery"]["step"] == "promoted", "the east has promoted", 60, every=0.5)
+            output = db3.run(TAKEOVER)
+            print(output)
+            assert f"{primary.name} is the primary of main; no acknowledged commit was lost" in output
+            in_west.wait_write(primary.address)
+        bring_back(installation, [db4, db1, db2], output)
+
+        installation.make_primary(db1)
+        for client in (in_east, in_west):
+            client.wait_write(db1.address)
+        db3.run("pgregent rotate certificates; pgregent check")
+        verdict = installation.verdict()
+        assert verdict.sound, verdict
