@@ -35,7 +35,7 @@ static void report_no_leader(struct report *report, unsigned n_voters, unsigned 
                     .detail = detail,
                     .hint = PHRASE("Bring back %s: start the host or pgregentd, or repair the network. "
                                    "If a majority is lost for "
-                                   "good, use \"pgregentd --recover\".",
+                                   "good, run \"pgregent site takeover --dry-run\".",
                                    down)));
     }
     list_as_warning(report);

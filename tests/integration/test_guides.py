@@ -207,26 +207,23 @@ def test_loss_of_two_hosts_with_the_primary(lab):
     db1, db2, db3 = site.machines
     switch_over(site, db2)
     client = site.client()
-    recover, force, remove, invite, join, refresh, readopt = repair("The majority is lost for good")
+    _, take_over, remove, join, readopt = repair("The majority is lost for good")
     db2.run("systemctl stop pgregentd")
     db3.power_off()
     client.wait_write()  # So db1 has every commit, though no controller can know that.
     db2.power_off()
 
     wait_for(lambda: "no quorum" in db1.run("pgregent status", expect=None), "db1 has lost its quorum", every=0.5)
-    db1.run(recover)
-    wait_for(lambda: "failover is blocked" in db1.run("pgregent status", expect=None), "db1 leads", every=0.5)
-    db1.run(f"{force.strip()} --yes")  # It asks only on a terminal.
-    db1.run(remove)
+    assert "--accept-data-loss" in db1.run("pgregent site takeover --yes", expect=3)
+    token = TOKEN.search(db1.run(take_over, typed="y\n"))[1]
     client.wait_write(db1.address)
-    token = TOKEN.search(db1.run(invite))[1]
+    db1.run(remove)
     site.machines[1:] = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}", NEWEST) for number in (4, 5)]
     for machine in site.machines[1:]:
         machine.run("dpkg --install pgregent_*.deb")
         output = machine.run(join, typed=f"{token}\ny\n")
     assert "can fail over now: yes" in output
-    db1.run(refresh)
-    assert "10.0.0.15" in db1.path("/etc/pgregent/cli.yaml").read_text()
+    wait_for(lambda: "10.0.0.15" in db1.path("/etc/pgregent/cli.yaml").read_text(), "db1 knows the new controllers")
     assert "former primary" in db1.run("pgregent status")
     db1.run(readopt)
 
