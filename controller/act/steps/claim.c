@@ -142,8 +142,28 @@ static void refuse_another(struct action *action, const char *why)
                                         stamp->rule_number, own, sizeof own))));
 }
 
+/* The group from which this one has taken over (R16), which may still be at work; "" if there is none. */
+static const char *find_former_group(const struct action *action)
+{
+    const char *former = action->record.settings.take_over;
+    bool is_id = former[strspn(former, "0123456789abcdef")] == '\0'; /* It goes into SQL. */
+    return is_id && group_succeeds(action->executor->options.group, former) ? former : "";
+}
+
+/* Also a node that gets no further command is then closed to the former group, and its agent learns of the takeover. */
+static void replace_group(struct action *action, int next)
+{
+    const struct stamp *stamp = &action->notes->stamp;
+    uint32_t owner =
+        has_stamp_of_another(action) ? record_find(&action->record, stamp->node) : action->command.node;
+    char text[STAMP_SIZE];
+    action_ask(action, action->server->session, next, "ALTER SYSTEM SET pgregent.stamp = '%s'",
+               stamp_format(action->executor->options.group, &action->record, owner, stamp->epoch,
+                            stamp->rule_number, text, sizeof text));
+}
+
 /* Refuses what a higher epoch, another group or another cluster has left its stamp on. */
-static void check_stamp(struct action *action)
+static void check_stamp(struct action *action, int replaced)
 {
     const struct setting_value *setting = &action->notes->settings[SETTING_STAMP];
     const struct command *command = &action->command;
@@ -178,22 +198,16 @@ static void check_stamp(struct action *action)
                             "forget`, then apply the specification again."));
     } else if (is_another_server(action)) {
         refuse_another(action, ": both addresses lead to one server");
+    } else if (stamp->epoch != 0 && strcmp(stamp->group, find_former_group(action)) == 0) {
+        replace_group(action, replaced);
     } else {
         action_return(action);
     }
 }
 
-/* The group from which this one has taken over (R16), which may still be at work; "" if there is none. */
-static const char *find_former_group(const struct action *action)
-{
-    const char *former = action->record.settings.take_over;
-    bool is_id = former[strspn(former, "0123456789abcdef")] == '\0'; /* It goes into SQL. */
-    return is_id && group_succeeds(action->executor->options.group, former) ? former : "";
-}
-
 void run_claim(struct action *action, int step)
 {
-    enum { START, END_OTHERS, SEEN, READ, CHECK };
+    enum { START, END_OTHERS, SEEN, READ, CHECK, RELOAD };
     struct server *server = action->server;
     switch (step) {
     case START:
@@ -243,9 +257,10 @@ void run_claim(struct action *action, int step)
                         .message = PHRASE("it cannot reload its configuration until you fix this error: %s",
                                           find_damage(action))));
         } else {
-            check_stamp(action);
+            check_stamp(action, RELOAD);
         }
         return;
+    case RELOAD: action_ask(action, server->session, READ, "SELECT pg_reload_conf()"); return;
     default: return;
     }
 }
