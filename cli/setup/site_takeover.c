@@ -184,7 +184,10 @@ static int survey(struct cli *cli, struct setup *setup, struct error *err)
         rv = rv == ERR_OK ? succession_check_stamp(server, former, group, err) : rv;
         has_begun |= strcmp(text_of(server, "group"), group) == 0;
     }
-    rv = rv == ERR_OK && !has_begun ? check_majority(cli, setup, controllers, err) : rv;
+    bool has_rival = rv != ERR_OK && strcmp(err->reason_code, "taken_over") == 0;
+    if (!has_begun && !has_rival && check_majority(cli, setup, controllers, err) != ERR_OK) {
+        return ERR_REFUSED;
+    }
     if (rv == ERR_OK && json_object_size(servers) == 0) {
         rv = error_report(err, ERR_REFUSED,
                           PROBLEM(.code = "no_candidate", .message = "no server answers",
@@ -197,11 +200,12 @@ static int survey(struct cli *cli, struct setup *setup, struct error *err)
     const struct forecast forecast = succession_forecast(cluster, spec, servers);
     bool blocks = strcmp(text_of(json_object_get(spec, "durability"), "on_shortage"), "block") == 0;
     (void)json_object_set_new(setup->done, TAKEOVER_KEY,
-                              json_pack("{s:s, s:s, s:O, s:O, s:s, s:b, s:s*, s:b, s:b}", "former", former,
-                                        "group", group, "servers", servers, "doubts", forecast.doubts,
+                              json_pack("{s:s, s:s, s:O, s:O, s:s, s:b, s:s*, s:b, s:b, s:I}", "former",
+                                        former, "group", group, "servers", servers, "doubts", forecast.doubts,
                                         "silent", forecast.silent, "keeps_primary", forecast.keeps_primary,
                                         "to", forecast.to, "blocks", blocks, "is_paused",
-                                        json_is_object(json_object_get(cluster, "pause"))));
+                                        json_is_object(json_object_get(cluster, "pause")), "epoch",
+                                        (json_int_t)number_of(cluster, "epoch")));
     return ERR_OK;
 }
 
@@ -329,7 +333,9 @@ static int run_failover_step(struct setup *setup, struct error *err)
     for (;;) {
         json_t *cluster;
         int rv = api_read(setup->data, cluster_target(setup, ""), &cluster, err);
-        if (rv != ERR_OK || number_of(cluster, "epoch") == number_of(cluster, "committed_epoch")) {
+        const int64_t epoch = number_of(cluster, "committed_epoch");
+        if (rv != ERR_OK ||
+            (epoch == number_of(cluster, "epoch") && epoch > number_of(decisions(setup), "epoch"))) {
             return rv;
         }
         const char *step = text_of(json_object_get(cluster, "recovery"), "step");
