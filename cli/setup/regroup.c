@@ -41,11 +41,24 @@ static int run_launch(struct setup *setup, struct error *err)
     return succession_launch(setup, err);
 }
 
+static bool plan_return(struct setup *setup)
+{
+    plan_add(setup, "Wait until %s is in service, and add it to cluster %s if it is missing there.",
+             setup->bundle.name, setup->bundle.cluster);
+    return true;
+}
+
+static int run_return(struct setup *setup, struct error *err)
+{
+    return node_step.run(setup, err);
+}
+
 static const struct step move_step = {REGROUP_KEY ".move", plan_move, run_move, false};
 static const struct step launch_step = {REGROUP_KEY ".launch", plan_launch, run_launch, false};
+static const struct step return_step = {REGROUP_KEY ".return", plan_return, run_return, false};
 
-static const struct step *const steps[] = {&move_step, &launch_step,    &member_step,
-                                           &node_step, &endpoints_step, &routes_step};
+static const struct step *const steps[] = {&move_step,   &launch_step,    &member_step,
+                                           &return_step, &endpoints_step, &routes_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 /* ERR_NOT_FOUND: the host stays in its group. An ordinary run does without a token, which may have expired. */
@@ -80,7 +93,7 @@ static int accept_invitation(struct cli *cli, struct setup *setup, struct error 
     }
     setup->bundle.files = bundle.files;
     setup->bundle.endpoints = bundle.endpoints;
-    setup->host.is_founder = false;
+    setup->host.is_founder = setup->host.defers_adoption = false;
     site_takeover_forget(setup); /* Another host was faster. */
     for (size_t i = 0; i < STEPS_NR; i++) {
         (void)json_object_del(setup->done, steps[i]->name);
@@ -110,7 +123,7 @@ static int regroup(struct cli *cli, struct setup *setup)
     int ends[STEPS_NR];
     api_use_installed(cli, setup);
     for (size_t i = 0; i < STEPS_NR; i++) {
-        bool applies = !setup->host.is_witness || (steps[i] != &node_step && steps[i] != &routes_step);
+        bool applies = !setup->host.is_witness || (steps[i] != &return_step && steps[i] != &routes_step);
         ends[i] = applies && plan_step(setup, steps[i]) ? (int)json_array_size(setup->plan) : -1;
     }
     json_t *answer = plan_describe(setup);
