@@ -34,7 +34,7 @@ static bool is_admitted(const char *name, const json_t *host)
 
 json_t *admission_list(const json_t *memo)
 {
-    json_t *list = json_array(), *hosts = (json_t *)(uintptr_t)memo, *host;
+    json_t *list = json_array(), *hosts = json_deep_copy(memo), *host;
     const char *name;
     json_object_foreach(hosts, name, host)
     {
@@ -43,6 +43,7 @@ json_t *admission_list(const json_t *memo)
                                                     json_is_true(json_object_get(host, "witness")),
                                                     "admitted", is_admitted(name, host)));
     }
+    json_decref(hosts);
     return list;
 }
 

@@ -26,7 +26,7 @@ void verb_admit(struct job *job)
     char *old = file_load(path);
     job_require(job, old != NULL, "read", path);
     char *text = admission_apply(old, json_object_get(job->arguments, "hosts"));
-    bool differs = strcmp(old, text) != 0;
+    bool differs = old != NULL && strcmp(old, text) != 0;
     free(old);
     bool is_written = !differs || (file_replace(reload_path, "", false) && declared_replace(path, text));
     free(text);

@@ -40,7 +40,7 @@ static int start(void **state)
     core.record.primary = 0;
     core.record.settings.probe_interval_ms = STEP_MS;
     core.n_controllers = members.n = WITNESS;
-    for (unsigned i = 0; i < members.n; i++) {
+    for (unsigned i = 0; i < WITNESS; i++) {
         core.controllers[i] = members.list[i].id = i + 1;
         reached[i + 1] = NODE_BIT(0) | NODE_BIT(1);
         members.placements[i].is_witness = i + 1 == WITNESS;
