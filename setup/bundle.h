@@ -21,7 +21,7 @@ struct bundle {
     /* How pg_hba.conf checks the roles that come through PgBouncer; "" if there is no PgBouncer. */
     const char *client_method;
     int guards_pooler; /* The hook for PgBouncer has `guarded: true` on the host that wrote the bundle. */
-    int verifies; /* Every server's certificate is from server-ca.crt. */
+    int verifies;      /* Every server's certificate is from server-ca.crt. */
     const char *controller_password, *replication_password;
     const char *pooler_password; /* Only release 0.2.0 uses it, and refuses a bundle without it. */
 

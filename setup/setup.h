@@ -59,7 +59,7 @@ struct host {
     const char *site;    /* "": none. */
     int needs_admission; /* It is outside the network of `init`, so it cannot log in before the step "admit". */
     int commits_elsewhere; /* The first specification has `durability.site: other`. */
-    const char *owner; /* Of the data directory. */
+    const char *owner;     /* Of the data directory. */
     const char *data_dir, *config_file, *hba_file, *ident_file, *bin_dir;
     const char *service; /* The systemd unit; "": pg_ctl. */
     int port;

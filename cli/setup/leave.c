@@ -203,12 +203,13 @@ static int check_standby(struct cli *cli, struct setup *setup, const json_t *clu
                     .message = "commits rely on this standby, since another is out of service",
                     .hint = "Repair or remove that one first, or pass --force."));
     }
-    plan_warn(setup, PROBLEM(.code = "commits_will_stall",
-                             .message = text_printf("Commits will wait for %s.",
-                                                    commits_in_another_site(cluster) ? "local standbys, or for none"
-                                                    : n_able == 0                    ? "no standby"
-                                                                                     : "fewer standbys"),
-                             .detail = "That takes durability.degrade_after, and so does this command."));
+    plan_warn(setup,
+              PROBLEM(.code = "commits_will_stall",
+                      .message = text_printf("Commits will wait for %s.", commits_in_another_site(cluster)
+                                                                              ? "local standbys, or for none"
+                                                                          : n_able == 0 ? "no standby"
+                                                                                        : "fewer standbys"),
+                      .detail = "That takes durability.degrade_after, and so does this command."));
     return ERR_OK;
 }
 
