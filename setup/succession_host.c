@@ -134,6 +134,7 @@ int succession_install(struct setup *setup, struct error *err)
 
 int succession_recover(const struct setup *setup, const char *former, bool keeps_primary, struct error *err)
 {
+    const char *program = PGREGENT_SBINDIR "/pgregentd";
     struct account user;
     if (!account_find(CONTROLLER_USER, &user)) {
         return error_report(
@@ -142,7 +143,7 @@ int succession_recover(const struct setup *setup, const char *former, bool keeps
     }
     int rv = SYSTEMCTL(err, "stop", "pgregentd"); /* The host may have booted since the last run. */
     return rv == ERR_OK ? account_run(&user,
-                                      ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--recover", "--take-over",
+                                      ARGUMENTS(program, "--recover", "--take-over",
                                                 text_printf("%s/%s", former, setup->bundle.cluster),
                                                 keeps_primary ? "--keep-primary" : NULL),
                                       NULL, err)

@@ -172,7 +172,7 @@ static int survey(struct cli *cli, struct setup *setup, struct error *err)
     const char *former = succession_group_of(file_text(TLS_DIR "/ca.crt")), *name;
     const char *group =
         decisions(setup) != NULL ? text_printf("%s", decided(setup, "group")) : succession_draw_group(former);
-    json_t *controllers, *cluster, *spec, *server;
+    json_t *controllers = NULL, *cluster = NULL, *spec = NULL, *server;
     bool has_begun = false;
     int rv = read_cluster(cli, setup, &controllers, &cluster, &spec, err);
     if (rv != ERR_OK) {

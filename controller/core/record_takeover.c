@@ -44,7 +44,7 @@ static struct rule compose_widest(struct record *record, uint32_t primary)
 /* They have the present epoch, so no earlier freeze counts against them. The newest is the settled primary's. */
 static void widen_rules(struct record *record)
 {
-    struct rule rules[NODES_MAX];
+    struct rule rules[NODES_MAX] = {0};
     unsigned n_rules = 0;
     for (uint32_t i = 1; i <= NODES_MAX; i++) {
         uint32_t node = (record->primary + i) % NODES_MAX;
