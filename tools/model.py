@@ -29,7 +29,7 @@ BOUNDS = {
     "takeover-degrade": {"nodes": 3, "numbers": 3, "writes": 2, "degrade": 1},
     "takeover-rival": {"nodes": 3, "numbers": 1, "writes": 2, "rival": 1},
 }
-# 2.1 GB, and five minutes of one processor for all.
+# 2.1 GB, and seven minutes of one processor for all.
 LARGE = {
     "plain": {"numbers": 7, "writes": 3},
     "changes": {"numbers": 6, "writes": 3, "changes": 1},

@@ -48,6 +48,7 @@ c_decl {
 #define TIMELINE(x)  COUNT(HEAD((x) ^ (x) << 3, LENGTH(x)))
 #define POSITION(x)  (TIMELINE(x) * 8 + LENGTH(x))
 #define EXTENDS(x, y) (HEAD(x, LENGTH(y)) == (y))
+#define HAS_DIGIT(x, d) (((x) & 7) == (d) || ((x) >> 3 & 7) == (d) || ((x) >> 6 & 7) == (d) || ((x) >> 9 & 7) == (d))
 #define ADD(x, by)   x = x | (by) << 3 * LENGTH(x)
 
 /* The nodes. */
@@ -59,7 +60,9 @@ byte place[N] = 1;                /* and its rule (R10). */
 
 /* The old group. */
 byte number = 1, leads;
-byte settled;       /* The last primary that has obtained an acknowledgement. */
+byte began[N] = 1;     /* The first rule of a primary's timeline (R10). */
+byte settled;          /* The last primary whose own timeline was acknowledged (R7), */
+byte settled_timeline = 1, settled_rule = 1; /* that timeline, and its first rule. */
 short known_acked = 1; /* The commits of its own primaries. */
 bit is_weak;        /* A rule from before the policy is still in force. */
 mtype = { NOTHING, FOLLOW, CLONE };
@@ -93,7 +96,10 @@ byte p, s; bit refused; /* Within one step. */
 inline acknowledge(by, length) {
     assert(EXTENDS(wal[by], acked));
     if :: length > LENGTH(acked) -> acked = HEAD(wal[by], length) :: else fi;
-    if :: by != chosen -> known_acked = acked; settled = (WRITER(acked) == WRITER(wal[by]) -> by : settled) :: else fi
+    if :: by != chosen -> known_acked = acked :: else fi;
+    if :: by != chosen && WRITER(acked) == WRITER(wal[by]) ->
+        settled = by; settled_timeline = TIMELINE(wal[by]); settled_rule = began[by]
+    :: else fi
 }
 
 /* R8, for another group: its session is ended, and the stamp is replaced. */
@@ -104,7 +110,7 @@ inline claim(node) {
 
 inline carry_out(what, node) {
     assert(!IS_FROZEN(node) && node != chosen); /* I7 */
-    if :: what == CLONE -> wal[node] = wal[leads]; primary[node] = false :: else fi;
+    if :: what == CLONE -> wal[node] = wal[leads]; primary[node] = false; began[node] = 1 :: else fi;
     upstream[node] = leads; name[node] = number; place[node] = number; group[node] = OLD
 }
 
@@ -137,7 +143,9 @@ proctype Node(byte me) {
         for (s : 0 .. N - 1) {
             refused = refused || ATTACHED(s) && upstream[s] != me && (OURS(s) != OURS(upstream[s]) || IS_LAX)
         }
-        if :: !refused -> number++; leads = me; name[me] = number; place[me] = number;
+        if :: !refused -> number++; name[me] = number; place[me] = number;
+            /* A timeline that another choice has removed enters the history anew. */
+            began[me] = (primary[me] && HAS_DIGIT(wal[leads], WRITER(wal[me])) -> began[me] : number); leads = me;
             if :: !primary[me] -> primary[me] = true; ADD(wal[me], number) :: else fi;
             if :: !EXTENDS(wal[me], known_acked) -> acked = 1; known_acked = 1 :: else fi /* R14: that loss is accepted. */
         :: else fi;
@@ -148,7 +156,7 @@ proctype Node(byte me) {
 
     /* Our controller hears of it for the last time. */
     :: d_step { !is_copied && me == settled -> is_copied = true; copy_is_weak = is_weak; copy_primary = me;
-        copy_timeline = TIMELINE(known_acked); copy_rule = WRITER(known_acked); copy_number = number }
+        copy_timeline = settled_timeline; copy_rule = settled_rule; copy_number = number }
     /* The command stamps the nodes. Another host may run it too, and then must not get as far as forcing a failover. */
     :: d_step { is_copied && IN_COPY(me) && OPTION(rival) && group[me] == OLD -> claim(me) }
     :: d_step { OPTION(rival) && OURS(me) && group[me] == OLD -> group[me] = RIVAL }
