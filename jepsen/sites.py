@@ -28,8 +28,11 @@ class SiteWorld(World):
         self.heal()
 
     def is_whole(self) -> bool:
-        """A site has returned only once its controller has."""
-        return bool(super().is_whole()) and all(each["up"] for each in self.group.status()["controllers"])
+        """A site has returned only once its controller has, and `status` says that the next loss would be survived."""
+        status = self.group.status()
+        survived = {site["name"] for site in status["sites"] if site["loss_survived"]}
+        return (bool(super().is_whole()) and all(each["up"] for each in status["controllers"]) and
+                (survived == set(LAYOUT) or not self.group.commits_in_other_site))
 
     def heal(self, patience: float = 60, wholly: bool = True) -> float:
         seconds: float = super().heal(patience, wholly)
