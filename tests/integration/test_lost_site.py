@@ -2,7 +2,6 @@
 import time
 
 import pytest
-import yaml
 
 from lab.hosts import Lab, wait_for
 from lab.installation import Installation
@@ -10,22 +9,17 @@ from lab.wires import Switch
 
 pytestmark = [pytest.mark.on_request, pytest.mark.newest]
 
-HOSTS = {"db1": "", "db3": "", "witness": "--witness", "db2": "", "db4": ""}  # The first three get the controllers.
-
-
-def commit_in_other_site(machine):
-    specification = yaml.safe_load(machine.run("pgregent spec"))
-    specification.setdefault("durability", {})["site"] = "other"
-    machine.run("cat >main.yaml; pgregent apply -f main.yaml", yaml.safe_dump(specification))
+HOSTS = {"db1": "--durability-site other", "db2": "", "db3": "", "db4": "", "witness": "--witness"}
 
 
 def wait_protected(installation):
-    """Returns the primary, once commits wait for the standbys of the other site and no others."""
+    """Returns the primary, once commits wait only for the other site and the loss of each would be survived."""
     def find():
         primary = installation.wait_healthy(can_fail_over=True)
         distant = {each.name for each in installation.machines if each.host.site is not primary.host.site}
-        rule = primary.status()["rule"]
-        return set(rule["names"]) == distant and rule["in_force"] == 1 and primary
+        status = primary.status()
+        return (set(status["rule"]["names"]) == distant and status["rule"]["in_force"] == 1 and
+                [site["loss_survived"] for site in status["sites"]] == [True] * 3 and primary)
 
     return wait_for(find, "commits wait for the other site", every=0.5)
 
@@ -36,7 +30,6 @@ def test_primary_site_is_cut_off_and_then_the_other_is_lost():
         east, west = lab.add_site("east", "db1", "db2", "app-east"), lab.add_site("west", "db3", "db4", "app-west")
         lab.add_site("north", "witness")
         installation = Installation(lab, hosts=HOSTS)
-        commit_in_other_site(installation.machines[0])
         clients = {site: installation.client(host=lab.host(f"app-{site.name}", "10.0.3.2")) for site in (east, west)}
         for lost, survivor, cause in ((east, west, east.cut_off()), (west, east, installation.without_site(west))):
             old = wait_protected(installation)
