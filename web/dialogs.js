@@ -86,9 +86,10 @@ function describeCandidate(node) {
  */
 function switchover(cluster) {
   const path = `${clusterPath(cluster.cluster)}/switchover`;
-  const home = cluster.nodes.find((node) => node.name === cluster.primary)?.site;
+  const primary = cluster.nodes.find((node) => node.name === cluster.primary);
+  const home = primary && cluster.rule && cluster.rule.site === "other" ? primary.site : null;
   /** @param {ClusterNode} node */
-  const isPreferred = (node) => Number(cluster.rule?.site === "other" ? node.site === home : node.sync);
+  const isPreferred = (node) => Number(home ? node.site === home : node.sync);
   const standbys = cluster.nodes.filter((node) => node.name !== cluster.primary)
     .sort((a, b) => Number(b.streaming) - Number(a.streaming) || isPreferred(b) - isPreferred(a));
   const target = /** @type {HTMLSelectElement} */ (tag("select", { id: "target", required: true },
