@@ -184,7 +184,8 @@ uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodese
 {
     const nodeset unfit = fitness_unfit(core), misplaced = find_misplaced(core, followers);
     const nodeset failed = cooldown_nodes(core);
-    const nodeset avoided[] = {unfit | misplaced | failed, unfit | misplaced, unfit | failed, unfit, misplaced, 0};
+    const nodeset avoided[] = {
+        unfit | misplaced | failed, unfit | misplaced, unfit | failed, unfit, misplaced, 0};
     uint32_t found = NO_NODE;
     for (size_t i = 0; found == NO_NODE && i < sizeof avoided / sizeof avoided[0]; i++) {
         found = find_likely(core, excluded | avoided[i]);

@@ -46,8 +46,9 @@ static bool explain_degraded(struct core *core, const char *absent)
         return wait_because(
             core, .code = "replication_degraded", .subject = primary,
             .message = PHRASE("commits on %s rely on a standby in its own site: %s", primary, absent),
-            .hint = PHRASE("Restore a standby in another site; \"pgregent status %s\" shows why each is missing.",
-                           core->cluster));
+            .hint =
+                PHRASE("Restore a standby in another site; \"pgregent status %s\" shows why each is missing.",
+                       core->cluster));
     }
     return wait_because(core, .code = "replication_degraded", .subject = primary,
                         .message = PHRASE("commits on %s wait for %u of %u standbys: %s", primary, acks,
@@ -82,12 +83,11 @@ bool shortfall_explain_shortage(struct core *core, nodeset eligible)
         return explain_degraded(core, absent);
     }
     const char *primary = view_name(core, record_acting_primary(&core->record));
-    return wait_because(
-        core, .code = "commits_waiting", .subject = primary,
-        .message = PHRASE("commits on %s are waiting for %u synchronous standby%s%s: %s", primary,
-                          settings->acks, settings->acks == 1 ? "" : "s",
-                          is_degraded ? "" : settings_elsewhere(settings), absent),
-        .hint = advise_on_shortage(core));
+    return wait_because(core, .code = "commits_waiting", .subject = primary,
+                        .message = PHRASE("commits on %s are waiting for %u synchronous standby%s%s: %s",
+                                          primary, settings->acks, settings->acks == 1 ? "" : "s",
+                                          is_degraded ? "" : settings_elsewhere(settings), absent),
+                        .hint = advise_on_shortage(core));
 }
 
 /* What a controller that calls @node down or hung says about it. */

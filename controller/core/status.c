@@ -214,10 +214,9 @@ static enum commits_after foresee_commits(const struct core *core, uint32_t prim
                                   .hint = "Add a standby, or set durability.on_shortage to degrade."));
         return COMMITS_STOP;
     }
-    (void)reason_keep(
-        ret_why,
-        PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = name,
-                .message = PHRASE("commits on %s would go on with too few standbys%s", name, where)));
+    (void)reason_keep(ret_why, PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = name,
+                                       .message = PHRASE("commits on %s would go on with too few standbys%s",
+                                                         name, where)));
     return COMMITS_DEGRADED;
 }
 

@@ -331,7 +331,8 @@ static bool change_rule(struct core *core, struct commands *out)
         if (degrade) {
             acks = nodeset_count(eligible);
         } else if (restore) {
-            eligible = able_standbys(core) & (MUTANT("r13-restore-lists-local") ? ~(nodeset)0 : find_pool(core));
+            eligible =
+                able_standbys(core) & (MUTANT("r13-restore-lists-local") ? ~(nodeset)0 : find_pool(core));
         } else if (broken != 0) { /* It can only be mended when no rule names it. */
             eligible |= listed & ~broken;
         } else if (ahead != NO_NODE) {

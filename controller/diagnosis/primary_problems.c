@@ -146,9 +146,11 @@ static void report_fallback(struct report *report, const char *primary)
         report->problems, REPORT_WARNING, primary,
         PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = primary,
                 .message = PHRASE("degraded: commits on %s rely on a standby in its own site", primary),
-                .detail = PHRASE("This began at %s. If that site is lost, acknowledged commits may be lost with it.",
-                                 report_time(report->record->short_since_ms, since)),
-                .hint = "Bring back a standby in another site. pgregent makes it synchronous when it has caught up."));
+                .detail = PHRASE(
+                    "This began at %s. If that site is lost, acknowledged commits may be lost with it.",
+                    report_time(report->record->short_since_ms, since)),
+                .hint =
+                    "Bring back a standby in another site. pgregent makes it synchronous when it has caught up."));
     list_as_warning(report);
 }
 

@@ -439,7 +439,8 @@ static const char *unrest(const struct world *world)
     const struct server *primary = &world->servers[record->primary];
     bool degrades = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && possible < record->settings.acks;
     /* Nobody can give that one a slot. Commits wait for it, but the rules before stay on record (R9). */
-    bool is_provable = rule->acks < 2 || nodeset_count(with_slot & (rule_members(rule) | ~local)) >= rule->acks;
+    bool is_provable =
+        rule->acks < 2 || nodeset_count(with_slot & (rule_members(rule) | ~local)) >= rule->acks;
     const unsigned n_local = nodeset_count(rule_members(rule) & local);
     const unsigned n_needed = remote < rule->acks ? rule->acks - remote : 0;
     if (local != 0 && (n_local < n_needed || (n_local > n_needed && remote > 0))) {

@@ -202,7 +202,8 @@ static void go_on_without(struct world *world, unsigned site)
     pass_under_load(world, SITE_AWAY);
     const bool is_replaced = record->epoch > epoch && record->recovery.step >= STEP_PROMOTED;
     if (outlook.primary != NO_NODE && (is_replaced != loses_primary || record->epoch > epoch + 1)) {
-        check_failed(world, "L5: the loss of a site %s", is_replaced ? "costs a needless failover" : "does not fail over");
+        check_failed(world, "L5: the loss of a site %s",
+                     is_replaced ? "costs a needless failover" : "does not fail over");
     }
     if (outlook.commits != COMMITS_STOP && calm_expect_peace(world) &&
         (record->short_since_ms != 0) != (outlook.commits == COMMITS_DEGRADED)) {

@@ -102,9 +102,11 @@ void site_check_entry(struct world *world, const struct entry *entry)
     if (!is_strict(&record->settings)) {
         world->lenient_rule_number = record->rule_number;
     }
-    bool must_be_remote = entry->kind == ENTRY_CHOSEN || (entry->kind == ENTRY_RULE && is_strict(&record->settings));
+    bool must_be_remote =
+        entry->kind == ENTRY_CHOSEN || (entry->kind == ENTRY_RULE && is_strict(&record->settings));
     if (must_be_remote && (rule_members(&entry->rule) & site_shunned(world, entry->rule.primary)) != 0) {
-        check_failed(world, "R13: commits on pg%u are to wait for a standby in its own site", entry->rule.primary + 1);
+        check_failed(world, "R13: commits on pg%u are to wait for a standby in its own site",
+                     entry->rule.primary + 1);
     }
 }
 
@@ -115,7 +117,8 @@ static bool is_admitted(const struct world *world, unsigned at)
     const struct record *record = &world->truth;
     bool is_found = false;
     for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
-        is_found |= rule->primary == at && nodeset_count(rule_members(rule) & site_shunned(world, at)) >= rule->acks &&
+        is_found |= rule->primary == at &&
+                    nodeset_count(rule_members(rule) & site_shunned(world, at)) >= rule->acks &&
                     (rule->acks == 0 || rule->number <= world->lenient_rule_number);
     }
     return is_found && (record->n_rules > 1 || record->short_since_ms != 0);
@@ -138,7 +141,8 @@ void site_check_commit(struct world *world, unsigned at, unsigned end)
         }
     }
     if (!is_admitted(world, at)) {
-        check_failed(world, "I9: pg%u acknowledges a commit that no other site has, and the record does not say so",
+        check_failed(world,
+                     "I9: pg%u acknowledges a commit that no other site has, and the record does not say so",
                      at + 1);
     }
 }

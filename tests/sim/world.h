@@ -72,8 +72,8 @@ struct options {
     uint32_t aside;     /* sync: false */
     uint32_t cascade;   /* With both of these: replicate_from the server before it. */
     uint32_t moved;     /* Under another address. */
-    uint32_t sites;     /* Whole sites fail (sites.c). A server is in the site east, unless it is in one of these two: */
-    uint32_t west;
+    uint32_t sites;     /* Whole sites fail (sites.c). */
+    uint32_t west;      /* One bit for each server there. Those in neither of these two are in east. */
     uint32_t north;     /* Without a server it is a witness's. */
     uint32_t other;     /* durability.site: other */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
@@ -431,7 +431,8 @@ static inline bool world_can_lose(const struct world *world, unsigned count)
 {
     const struct options *options = &world->options;
     const unsigned standbys = options->other != 0 ? site_fewest_remote(options) : options->servers - 1;
-    return options->block != 0 && options->acks > 0 ? standbys >= count + options->acks : options->servers > count;
+    return options->block != 0 && options->acks > 0 ? standbys >= count + options->acks
+                                                    : options->servers > count;
 }
 
 /* "pg2 does this": a line of --verbose. */

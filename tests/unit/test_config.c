@@ -465,7 +465,8 @@ static void test_commits_in_another_site_need_sites_and_standbys(void **state)
     assert_int_equal(spec_parse(without_site, strlen(without_site), "c.yaml", &spec, &err), ERR_INVALID);
     assert_string_equal(err.message, "c.yaml: durability.site is other, so b needs a site");
 
-    parse(SITES "- {name: b, host: b, site: west}\n- {name: c, host: c, promote: never, sync: false}\n", &spec);
+    parse(SITES "- {name: b, host: b, site: west}\n- {name: c, host: c, promote: never, sync: false}\n",
+          &spec);
     assert_int_equal(spec_check(&spec, &err), ERR_OK);
 
     parse(SITES "- {name: b, host: b, site: east}\n- {name: c, host: c, site: west, sync: false}\n", &spec);

@@ -39,13 +39,12 @@ static void report_impaired(const struct fitness *fitness, const char *name, con
         return;
     }
     (void)snprintf(message, sizeof message, "%s would hold up a failover: %s", name, fitness->obstacle);
-    problem_list_add(
-        report->problems, REPORT_WARNING, name,
-        PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name, .message = message,
-                .detail = consequence,
-                .hint = fitness->cannot_freeze
-                            ? "Fix that. Its PostgreSQL log or \"pgregent check\" may say more."
-                            : "End what holds up its replay, or let it catch up."));
+    problem_list_add(report->problems, REPORT_WARNING, name,
+                     PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name, .message = message,
+                             .detail = consequence,
+                             .hint = fitness->cannot_freeze
+                                         ? "Fix that. Its PostgreSQL log or \"pgregent check\" may say more."
+                                         : "End what holds up its replay, or let it catch up."));
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)
@@ -65,9 +64,10 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
         report_missing_data(core, slot, &status.latest->observation, report);
     } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || is_awaited)) {
         report_impaired(fitness, spec->name,
-                        status.synchronous ? "It is still synchronous, because too few other standbys are sound."
-                        : is_awaited       ? "It is out of the synchronous set until it recovers."
-                                           : "A failover prefers other standbys until it recovers.",
+                        status.synchronous
+                            ? "It is still synchronous, because too few other standbys are sound."
+                        : is_awaited ? "It is out of the synchronous set until it recovers."
+                                     : "A failover prefers other standbys until it recovers.",
                         report);
     }
 }

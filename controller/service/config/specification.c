@@ -362,10 +362,11 @@ static int check_other_sites(const struct spec *spec, struct error *err)
             remote += other->sync && strcmp(other->site, node->site) != 0;
         }
         if (node->promote != PROMOTE_NEVER && remote < s->acks) {
-            return error_set(err, ERR_REFUSED,
-                             "%s could not commit in another site: acks is %u, but %s would have %u synchronous "
-                             "standbys outside %s; add a node there or set durability.site to any",
-                             s->cluster, s->acks, node->name, remote, node->site);
+            return error_set(
+                err, ERR_REFUSED,
+                "%s could not commit in another site: acks is %u, but %s would have %u synchronous "
+                "standbys outside %s; add a node there or set durability.site to any",
+                s->cluster, s->acks, node->name, remote, node->site);
         }
     }
     return ERR_OK;

@@ -262,7 +262,8 @@ static void tell_rule(struct story *story, const struct core *core, const struct
     } else if (is_fallback) {
         warn(core, "replication.degraded", entry->rule.primary,
              PROBLEM(.code = "replication_degraded", .subject = primary,
-                     .message = TEXT("commits on %s now rely on a standby in its own site: %s", primary, why)));
+                     .message =
+                         TEXT("commits on %s now rely on a standby in its own site: %s", primary, why)));
     }
 }
 
