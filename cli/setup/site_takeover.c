@@ -17,7 +17,7 @@
 
 enum {
     FORMAT_NEEDED = 3,
-    ANSWER_MS = 3000,    /* For a controller of the other site. */
+    ANSWER_MS = 2000,    /* For a controller of the other site. */
     PROOF_MS = 3000,     /* The controller may prove what the forecast doubts. */
     SURPRISE_MS = 15000, /* Or fail to prove what it has promised. */
     FAILOVER_MS = 120000,
@@ -104,17 +104,33 @@ static int check_majority(struct cli *cli, const struct setup *setup, const json
                                       .hint = "Run \"pgregent status\"."));
 }
 
+/* The status gives the verdict of a majority, and there is none. */
+static bool is_seen_down(const json_t *explanation, const char *controller, const char *node)
+{
+    const json_t *opinion;
+    size_t i;
+    json_array_foreach(json_object_get(explanation, "evidence"), i, opinion)
+    {
+        if (strcmp(text_of(opinion, "controller"), controller) == 0 &&
+            strcmp(text_of(opinion, "node"), node) == 0) {
+            return strcmp(text_of(opinion, "health"), "down") == 0;
+        }
+    }
+    return false;
+}
+
 /* By name. Those that do not answer are left out. */
 static json_t *inspect_servers(struct setup *setup, const json_t *cluster)
 {
-    json_t *servers = keep_json(json_object()), *server;
+    json_t *servers = keep_json(json_object()), *server, *explanation;
     const json_t *node;
     struct error why;
     size_t i;
+    (void)api_ask(setup->data, cluster_target(setup, "/explain"), NULL, &explanation, NULL);
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
         const char *name = text_of(node, "name");
-        if (strcmp(text_of(node, "health"), "down") == 0) {
+        if (is_seen_down(explanation, setup->bundle.name, name)) {
             continue;
         }
         if (succession_inspect(setup, node, &server, &why) == ERR_OK) {

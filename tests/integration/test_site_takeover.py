@@ -37,8 +37,8 @@ def protect(installation, machine):
 
 def wait_without_majority(machine):
     def has_noticed():
-        status = machine.status()
-        return status["leader"] is None and sum(node["health"] == "down" for node in status["nodes"]) == 2
+        status = json.loads(machine.run("pgregent status main --json 2>/dev/null", expect=None))
+        return {"site_down", "no_quorum"} <= {problem["reason_code"] for problem in status["problems"]}
 
     wait_for(has_noticed, f"{machine.name} has lost the other site", every=0.5)
 
