@@ -196,6 +196,14 @@ MUTANTS = [
            run="build/mutants/tests/unit/test_detector"),
     Mutant("r15-any-group", "the nodes of another group of controllers are taken over",
            run="python3 -m pytest tests/integration/executor -k r8_another"),
+    Mutant("r16-rules-dropped", "in a takeover, the policy replaces a rule in force that is weaker",
+           run="build/mutants/tests/unit/test_core_takeover"),
+    Mutant("r16-one-primary", "a takeover silences only the recorded primary",
+           run="build/mutants/tests/unit/test_core_takeover"),
+    Mutant("r16-no-leap", "the new group numbers its rules on from its record",
+           run="build/mutants/tests/unit/test_core_takeover"),
+    Mutant("r16-timeline-kept", "a takeover keeps the timeline of an unfinished failover",
+           run="build/mutants/tests/unit/test_core_takeover"),
 ]
 
 

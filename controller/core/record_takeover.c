@@ -34,7 +34,7 @@ static struct rule compose_widest(struct record *record, uint32_t primary)
         }
     }
     for (unsigned i = 0; i < record->n_rules; i++) {
-        if (record->rules[i].primary == primary) {
+        if (record->rules[i].primary == primary && !MUTANT("r16-rules-dropped")) {
             rule_mix(&rule, &record->rules[i]);
         }
     }
@@ -48,7 +48,7 @@ static void widen_rules(struct record *record)
     unsigned n_rules = 0;
     for (uint32_t i = 1; i <= NODES_MAX; i++) {
         uint32_t node = (record->primary + i) % NODES_MAX;
-        if (may_be_primary(record, node)) {
+        if (may_be_primary(record, node) && (node == record->primary || !MUTANT("r16-one-primary"))) {
             rules[n_rules++] = compose_widest(record, node);
         }
     }
@@ -65,13 +65,13 @@ bool apply_takeover(struct record *record, const struct entry *entry)
     }
     (void)memcpy(record->settings.take_over, former, NAME_SIZE);
     record->epoch += EPOCH_LEAP;
-    record->rule_number += RULE_LEAP;
+    record->rule_number += MUTANT("r16-no-leap") ? 0 : RULE_LEAP;
     record->chosen_rule_number = record->rule_number;
     if (record_is_unsettled(
             record)) { /* Its timelines may have been abandoned since, and their numbers reused. */
         record->recovery.step = STEP_NONE;
         record->recovery.candidate = NO_NODE;
-        history_truncate(record, record->timeline);
+        history_truncate(record, record->timeline + MUTANT("r16-timeline-kept"));
     }
     widen_rules(record);
     record->settings.on_shortage = ON_SHORTAGE_DEGRADE; /* The standbys that it would wait for are lost. */
