@@ -11,7 +11,7 @@ import pytest
 from lab import guides
 from lab.hosts import Lab
 from lab.installation import TOKEN, Installation
-from lab.machines import Machine, wait_without_drift
+from lab.machines import Machine
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.newest, pytest.mark.on_request]
@@ -52,26 +52,35 @@ def read_password(machine: Machine) -> str:
     return machine.run("grep -v '^#' /etc/pgregent/pgpass | head -1")
 
 
+def run_as_leader(witness: Machine, command: str) -> str:
+    witness.run("pgregent controller transfer witness", expect=None)  # Refused if it leads already.
+    assert witness.status()["leader"] == "witness"
+    return witness.run(command)
+
+
 def wait_for_leader_beside_a_server(hosts: Installation) -> None:
     wait_for(lambda: hosts.machines[0].status()["leader"] in ("db1", "db2"), "the witness has handed on", 60, every=1)
 
 
 def test_the_guide_needs_no_edits(hosts):
     (db1, db2), (witness,) = hosts.machines, hosts.witnesses
-    assert not witness.path("/etc/postgresql").exists()
+    assert not list(witness.path("/usr/lib/postgresql").glob("*/bin/postgres"))
     assert {name: (it["site"], it["witness"]) for name, it in list_controllers(witness).items()} == {
         "db1": ("east", False), "db2": ("west", False), "witness": ("north", True)}
     assert list_admitted(db1) == list_admitted(db2) == alone(db2, witness)
     assert 'PGBOUNCER_SITE: "west"' in db2.run("cat /etc/pgregent/pgregent.yaml")
     assert "@witness" not in witness.run("pgregent check && pgregent status --output json")
     assert "nothing to do" in witness.run("pgregent join --witness")
-    wait_without_drift(db1)
+    drift = json.loads(db1.run("pgregent config diff main --json 2>/dev/null"))["drift"]
+    assert (drift["compared"], drift["differences"]) == (["db2"], [])
 
 
-def test_the_witness_can_lead_a_switchover_and_then_hands_on(hosts):
+def test_the_witness_can_lead_a_switchover_and_a_restart_and_then_hands_on(hosts):
     db2, (witness,) = hosts.machines[1], hosts.witnesses
     client = hosts.client()
-    witness.run("pgregent controller transfer witness && pgregent switchover --to db2 --yes --wait")
+    run_as_leader(witness, "pgregent switchover --to db2 --yes --wait")
+    client.wait_write(db2.address)
+    run_as_leader(witness, "pgregent restart --yes")
     client.wait_write(db2.address)
     assert not client.failures()
     assert hosts.wait_healthy() is db2
@@ -82,7 +91,7 @@ def test_both_rotations_reach_the_witness(hosts):
     db1, (witness,) = hosts.machines[0], hosts.witnesses
     certificate, password = read_certificate(witness), read_password(witness)
     assert "all hosts of main have new certificates" in db1.run("pgregent rotate certificates")
-    witness.run("pgregent controller transfer witness && pgregent rotate passwords")
+    run_as_leader(witness, "pgregent rotate passwords")
     assert certificate != read_certificate(witness)
     assert password != read_password(witness) == read_password(db1)
     assert "nothing to do" in witness.run("pgregent join")
@@ -96,7 +105,9 @@ def test_nothing_waits_for_a_witness_that_is_down(hosts):
     certificate = read_certificate(witness)
     with hosts.without_power(witness):
         assert "controller witness does not answer" in db1.run("pgregent check")
-        db1.run("pgregent switchover --yes --wait && pgregent restart --yes && pgregent rotate passwords")
+        db1.run("pgregent switchover --yes --wait")
+        db1.run("pgregent restart --yes")
+        db1.run("pgregent rotate passwords")
         assert "still waiting for witness" in db1.run("pgregent rotate certificates")
     wait_for(lambda: read_certificate(witness) != certificate and read_password(witness) == read_password(db1),
              "the witness has caught up", 60, every=1)
@@ -125,12 +136,15 @@ def test_a_witness_leaves_joins_again_and_is_removed(hosts):
     def wait_for_rules(*admitted):
         wait_for(lambda: list_admitted(db1) == list_admitted(db2) == alone(*admitted), "pg_hba.conf", every=0.5)
 
-    assert "no quorum if either fails" in witness.run("pgregent controller transfer witness && pgregent leave --yes")
+    assert "no quorum if either fails" in run_as_leader(witness, "pgregent leave --yes")
     assert set(list_controllers(db1)) == {"db1", "db2"}
     assert not witness.path("/run/pgregent-certificates.socket").exists()
     wait_for_rules(db2)
 
+    standby, = hosts.others(hosts.wait_healthy())
+    standby.run("systemctl stop pgregent-agent")  # It catches up afterwards.
     witness.run("pgregent join --witness --site north --yes", TOKEN.search(db1.run("pgregent invite"))[1] + "\n")
+    standby.run("systemctl start pgregent-agent")
     wait_for_rules(db2, witness)
     db1.run("pgregent node remove witness --yes")
     wait_for_rules(db2)
