@@ -77,6 +77,7 @@ def fixture_clone(servers):
 @pytest.mark.versions
 def test_a_standby_is_copied_before_its_first_restartpoint_on_a_new_timeline(servers):
     pg1, pg2, pg3 = servers
+    pg1.configure(wal_retrieve_retry_interval="200ms")
     pg1.stop()
     pg2.configure(synchronous_standby_names="")
     pg2.sql("SELECT pg_promote()")
