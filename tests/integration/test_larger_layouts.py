@@ -38,7 +38,7 @@ def test_join_and_clone_copy_the_standby_of_their_site():
         for machine in db1, db2:
             machine.run(f"echo {machine.name} >{machine.value('SHOW data_directory')}/origin")
         client = installation.client()
-        assert "16" in add_frontends(db1, FRONTENDS + 1, expect=2)
+        assert "to 16 elements" in add_frontends(db1, FRONTENDS + 1, expect=3)
         add_frontends(db1, FRONTENDS)
         wait_path(db1)
 
@@ -57,7 +57,7 @@ def test_join_and_clone_copy_the_standby_of_their_site():
         db1.run("pgregent node drain main db2 --yes")
         db1.run("pgregent node reclone main db3 --yes --wait")
         assert take_origin(db3) == "db1"
-        db1.run("pgregent node undrain main db2")
+        db1.run("pgregent node drain main db2 --undo")
 
         installation.make_primary(db3)
         wait_path(db1)
