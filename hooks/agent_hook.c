@@ -67,6 +67,9 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
     if (context->event == HOOK_REJOIN || context->event == HOOK_RECLONE) {
         (void)json_object_set_new(arguments, "disown_wal", json_true());
     }
+    if (context->is_listed) {
+        (void)json_object_set_new(arguments, "listed", json_true());
+    }
     if (context->rolls_back) {
         (void)json_object_set_new(arguments, "rolls_back", json_true());
     }

@@ -31,8 +31,9 @@ struct hook_context {
     const struct timeline *timelines; /* As of record_list_first_rules() (R10). */
     unsigned n_timelines;
     const char *checkpoint; /* `reclone`: "fast" or "spread". */
-    const struct node_spec
-        *clone_source; /* `reclone`, for agents: a standby to copy instead of the primary. */
+    /* `reclone`, for agents: a standby to copy instead of the primary, and whether a rule in force names the node. */
+    const struct node_spec *clone_source;
+    bool is_listed;
     /* For agents: hold the node if it has commits beyond a fork, unless one of these timelines began there. */
     bool may_hold;
     const uint32_t *lossless_timelines;

@@ -185,6 +185,13 @@ static bool may_restore(struct job *job)
                 "using pg_basebackup instead of clone.command: the node was already restored in this epoch");
         return false;
     }
+    /* A failover would take the backup's position for all that the node has acknowledged (R11). */
+    if (job->config->n_command > 0 && json_is_true(json_object_get(job->arguments, "listed"))) {
+        job_say(job,
+                "using pg_basebackup instead of clone.command: no other standby is known to have the commits "
+                "that this one has acknowledged");
+        return false;
+    }
     return job->config->n_command > 0;
 }
 

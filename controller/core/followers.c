@@ -20,6 +20,8 @@ enum {
     STARTING_GRACES = 15,
     /* By then a new leader has heard from the agents. */
     AGENTS_HEARD_MS = 2000,
+    /* Standbys that keep up prove a rule well within this. */
+    PROOF_WAIT_MS = 3000,
     /* A checkpoint of a busy primary; then the hook has its own time. */
     REJOIN_DEADLINE_MS = 120000,
 };
@@ -194,6 +196,14 @@ static bool may_be_acknowledging(const struct core *core, uint32_t node)
            (!is_enforced || (rule_members(newest) & NODE_BIT(node)) != 0);
 }
 
+/* No backup may replace a node that an older rule still names (R11). A short wait spares the primary a copy. */
+static bool awaits_proof(const struct core *core, uint32_t node)
+{
+    return core->record.nodes[node].duty == DUTY_RECLONE &&
+           (record_listed(&core->record) & NODE_BIT(node)) != 0 &&
+           core->now_ms - core->rules_since_ms < PROOF_WAIT_MS;
+}
+
 /* How the hook ended last that was to do the present duty of @node; NULL: it has not, or is to try again.
  * What it refused in an earlier epoch it may do in this one. */
 static const struct hook_result *find_outcome(const struct record *record, uint32_t node)
@@ -291,7 +301,7 @@ static bool rejoin(struct core *core, struct commands *out)
         bool may_just_follow = node->duty == DUTY_REJOIN && view_is_standby(core, i) && !tried->diverged;
         /* Somebody may be starting it, so that a planned move can lead back to it. */
         bool is_starting = core->tasks[COMMAND_LIFT][i].state == TASK_RUNNING;
-        if (may_just_follow || is_starting || may_be_acknowledging(core, i)) {
+        if (may_just_follow || is_starting || may_be_acknowledging(core, i) || awaits_proof(core, i)) {
             continue;
         }
         if (source != NULL && source->observation.missing_data[0] != '\0') {
@@ -391,10 +401,7 @@ static bool adopt_timeline(struct core *core, struct commands *out)
         return false;
     }
     /* Who is on a timeline before the settled one has acknowledged nothing, by R5. So no rule in force may name one. */
-    nodeset missing = 0, listed = 0;
-    for (unsigned i = 0; i < record->n_rules; i++) {
-        listed |= rule_members(&record->rules[i]);
-    }
+    nodeset missing = 0, listed = record_listed(record);
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct observation *seen = view_since_step(core, i);
         bool has_followed = seen != NULL && seen->position.timeline == primary->position.timeline &&

@@ -320,6 +320,9 @@ bool record_is_bystander(const struct record *record, uint32_t node);
 /* The standby that a rolling restart has taken out of service; NO_NODE: none. */
 uint32_t record_restarting(const struct record *record);
 
+/* The standbys that any rule in force names. They may hold the only copy of a commit beside the primary's. */
+nodeset record_listed(const struct record *record);
+
 /* Nodes frozen in an epoch later than @epoch, whose freeze counts against rules of @epoch. */
 nodeset record_frozen_since(const struct record *record, uint32_t epoch);
 

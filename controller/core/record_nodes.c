@@ -43,6 +43,15 @@ uint32_t record_restarting(const struct record *record)
     return node == record_acting_primary(record) ? NO_NODE : node;
 }
 
+nodeset record_listed(const struct record *record)
+{
+    nodeset listed = 0;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        listed |= rule_members(&record->rules[i]);
+    }
+    return listed;
+}
+
 nodeset record_frozen_since(const struct record *record, uint32_t epoch)
 {
     nodeset frozen = 0;

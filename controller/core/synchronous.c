@@ -178,12 +178,9 @@ static nodeset add_local_standbys(const struct core *core, nodeset remote)
 bool synchronous_is_dropping(const struct core *core, uint32_t node)
 {
     const struct record *record = &core->record;
-    nodeset eligible = eligible_standbys(core, find_pool(core)), listed = 0;
+    nodeset eligible = eligible_standbys(core, find_pool(core)), listed = record_listed(record);
     if (may_need_local(core, eligible) && record_is_fallback(record, record_newest_rule(record))) {
         eligible = add_local_standbys(core, eligible);
-    }
-    for (unsigned i = 0; i < record->n_rules; i++) {
-        listed |= rule_members(&record->rules[i]);
     }
     return (listed & ~eligible & NODE_BIT(node)) != 0 && nodeset_count(eligible) >= record->settings.acks;
 }

@@ -26,6 +26,23 @@ static void test_r11_a_standby_leaves_the_list_before_it_is_cloned(void **state)
     assert_int_equal(w->ran[COMMAND_REJOIN], 0);
 }
 
+static void test_r11_a_clone_waits_a_moment_until_no_rule_names_its_node(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_PROVE;
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 2500);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 0);
+    pass(w, 1000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+
+    w = new_world();
+    ask(w, REQUEST_RECLONE, "pg2", false);
+    pass(w, 500);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 1);
+}
+
 static void test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_says_so(void **state)
 {
     (void)state;
@@ -756,6 +773,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_r11_a_standby_leaves_the_list_before_it_is_cloned),
+        cmocka_unit_test(test_r11_a_clone_waits_a_moment_until_no_rule_names_its_node),
         cmocka_unit_test(test_row_630_a_clone_that_was_refused_is_tried_again_when_somebody_says_so),
         cmocka_unit_test(test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back),
         cmocka_unit_test(test_row_620_who_streams_is_a_standby_whatever_its_name_leads_to),

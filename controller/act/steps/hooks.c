@@ -354,6 +354,8 @@ static int start_run(struct hook_job *job, const struct hook_config *hook, const
         .n_timelines = record_list_first_rules(record, timelines),
         .checkpoint = job->event == HOOK_RECLONE ? checkpoint : NULL,
         .clone_source = repair->source,
+        .is_listed =
+            job->event == HOOK_RECLONE && (record_listed(record) & NODE_BIT(action->command.node)) != 0,
         .may_hold = action->command.kind == COMMAND_REJOIN && record_may_hold(record, action->command.node),
         .lossless_timelines = lossless,
         .n_lossless_timelines = record_list_lossless(record, lossless),

@@ -253,3 +253,7 @@ def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers,
     assert act(pg3, "reclone", 4, pg2, PGREGENT_TIMELINE_RULES="1=1") == 0
     assert "not from the primary's history" in capsys.readouterr().out
     assert_follows(pg3, pg2, 4)
+
+    # It may have acknowledged commits that no backup has (R11).
+    assert act(pg3, "reclone", 5, pg2, PGREGENT_LISTED=1) == 0
+    assert "the commits that this one has acknowledged" in capsys.readouterr().out
