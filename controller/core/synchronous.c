@@ -12,7 +12,8 @@ enum {
     GONE_GRACE_MS = 5000,
     /* A changed rule that cannot be proven is replaced by another one after this. */
     CHANGE_PATIENCE_MS = 1000,
-    /* Replaces degrade_after when a new primary could only wait for dead nodes. It has to survive its promotion first. */
+    /* Replaces degrade_after when a new primary could only wait for dead nodes. It has to survive its promotion first. Likewise
+     * for a planned stop, which other hosts may announce too. */
     DEAD_STANDBYS_GRACE_MS = 1000,
 };
 
@@ -125,9 +126,26 @@ static bool is_out_of_reach(const struct core *core, uint32_t node)
            core->now_ms - core->awake_since_ms >= GONE_GRACE_MS;
 }
 
-/* Takes as many stopping standbys out of @eligible as the streaming ones can stand in for. */
+/* Is one standby about to be stopped by its host, and all else as it should be? Waiting for it would only stall commits. If more
+ * nodes stop, the primary may be next, and a rule that waits for nobody would bar its failover. */
+static bool is_stop_planned(const struct core *core)
+{
+    const nodeset listed = rule_members(record_newest_rule(&core->record));
+    return core->record.settings.on_shortage == ON_SHORTAGE_DEGRADE && nodeset_count(core->stopping) == 1 &&
+           (listed & core->stopping) != 0 && (listed & ~core->stopping & ~core->streaming) == 0;
+}
+
+/* Takes as many stopping standbys out of @eligible as the streaming ones can stand in for, or as degrading can. */
 static nodeset drop_stopping(const struct core *core, nodeset eligible)
 {
+    const struct record *record = &core->record;
+    const struct rule *newest = record_newest_rule(record);
+    if (is_stop_planned(core)) {
+        return eligible & ~core->stopping;
+    }
+    if (record->settings.on_shortage == ON_SHORTAGE_DEGRADE && record_is_degraded(record, newest)) {
+        eligible &= ~core->stopping | rule_members(newest);
+    }
     for (nodeset left = eligible & core->stopping; left != 0; left &= left - 1) {
         nodeset rest = eligible & ~(left & -left);
         eligible = nodeset_count(rest & core->streaming) >= core->record.settings.acks ? rest : eligible;
@@ -182,7 +200,8 @@ bool synchronous_is_dropping(const struct core *core, uint32_t node)
     if (may_need_local(core, eligible) && record_is_fallback(record, record_newest_rule(record))) {
         eligible = add_local_standbys(core, eligible);
     }
-    return (listed & ~eligible & NODE_BIT(node)) != 0 && nodeset_count(eligible) >= record->settings.acks;
+    return (listed & ~eligible & NODE_BIT(node)) != 0 &&
+           (nodeset_count(eligible) >= record_newest_rule(record)->acks || is_stop_planned(core));
 }
 
 /* A standby whose FOLLOW found that the primary has lost some of what it had sent (R4); NO_NODE: there is none. What
@@ -229,7 +248,7 @@ static bool shortage_has_lasted(struct core *core, const struct seen *primary)
 {
     uint64_t asked_ms = view_asked_ms(primary);
     core->shortage_is_final |= asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS &&
-                               lacks_only_dead_standbys(core, ~(nodeset)0);
+                               (is_stop_planned(core) || lacks_only_dead_standbys(core, ~(nodeset)0));
     return core->shortage_is_final ||
            asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
 }
@@ -255,7 +274,8 @@ static bool site_shortage_has_lasted(const struct core *core, const struct seen 
            /* They are a gain then. But after an adoption, the remote standbys are only a moment behind them. */
            (newest->acks < record->settings.acks && asked_ms >= since_ms + GONE_GRACE_MS) ||
            (asked_ms >= since_ms + DEAD_STANDBYS_GRACE_MS &&
-            (inherits_fallback(core) || lacks_only_dead_standbys(core, find_pool(core))));
+            (is_stop_planned(core) || inherits_fallback(core) ||
+             lacks_only_dead_standbys(core, find_pool(core))));
 }
 
 static uint64_t note_since(const struct core *core, bool holds, uint64_t since_ms)
@@ -337,7 +357,7 @@ static bool change_rule(struct core *core, struct commands *out)
                                    PROBLEM(.code = "primary_lost_wal", .subject = view_name(core, ahead),
                                            .message = view_name(core, ahead)));
         } else {
-            return shortfall_explain_shortage(core, eligible);
+            return !is_stop_planned(core) && shortfall_explain_shortage(core, eligible);
         }
     }
     struct rule wanted;

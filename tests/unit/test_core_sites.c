@@ -126,6 +126,17 @@ static void test_a_fallback_keeps_waiting_for_the_last_remote_standby(void **sta
     assert_string_equal(w->servers[PG1].list, "ANY 2 (\"pg3_e1\", \"pg4_e1\")");
 }
 
+static void test_a_local_standby_stands_in_before_the_last_remote_one_stops(void **state)
+{
+    (void)state;
+    struct world *w = world_with(spec_of("eew", ON_SHORTAGE_DEGRADE));
+    feed(w, &(struct event){.kind = EVENT_STOPPING, .nodes = NODE_BIT(PG3)});
+    assert_false(core_has_left(&w->core, PG3));
+    pass(w, 10000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    assert_true(core_has_left(&w->core, PG3));
+}
+
 static void test_block_never_falls_back(void **state)
 {
     (void)state;
@@ -289,6 +300,7 @@ int main(void)
         cmocka_unit_test(test_the_set_follows_each_promotion),
         cmocka_unit_test(test_each_step_of_degrading_has_its_time),
         cmocka_unit_test(test_a_fallback_keeps_waiting_for_the_last_remote_standby),
+        cmocka_unit_test(test_a_local_standby_stands_in_before_the_last_remote_one_stops),
         cmocka_unit_test(test_block_never_falls_back),
         cmocka_unit_test(test_block_ends_a_fallback),
         cmocka_unit_test(test_a_release_leaves_a_remote_list),

@@ -84,6 +84,41 @@ static void test_standby_that_commits_need_stays_listed_and_may_go(void **state)
     assert_true(core_has_left(&w->core, PG3));
 }
 
+static void test_last_standby_leaves_before_it_stops_unless_commits_block(void **state)
+{
+    (void)state;
+    struct world *w = new_world_without_pg3();
+    set_stopping(w, NODE_BIT(PG2));
+    pass(w, 500);
+    assert_int_equal(listed(w), NODE_BIT(PG2));
+    assert_false(core_has_left(&w->core, PG2));
+    pass(w, 1500);
+    assert_string_equal(w->servers[PG1].list, "");
+    assert_true(core_has_left(&w->core, PG2));
+    pass(w, 10000); /* It still streams. */
+    assert_int_equal(listed(w), 0);
+    set_stopping(w, 0);
+    assert_int_equal(listed(w), NODE_BIT(PG2));
+
+    w = new_world_without_pg3();
+    w->core.record.settings.on_shortage = ON_SHORTAGE_BLOCK;
+    set_stopping(w, NODE_BIT(PG2));
+    assert_true(core_has_left(&w->core, PG2));
+    pass(w, 60000);
+    assert_int_equal(listed(w), NODE_BIT(PG2));
+}
+
+static void test_last_standby_stays_listed_if_the_primary_stops_too(void **state)
+{
+    (void)state;
+    struct world *w = new_world_without_pg3();
+    set_stopping(w, NODE_BIT(PG2));
+    pass(w, 500);
+    set_stopping(w, NODE_BIT(PG1) | NODE_BIT(PG2));
+    pass(w, 10000);
+    assert_int_equal(listed(w), NODE_BIT(PG2));
+}
+
 static void test_standby_that_has_just_gone_stands_in_for_no_other(void **state)
 {
     (void)state;
@@ -216,6 +251,8 @@ int main(void)
         cmocka_unit_test(test_standby_has_not_left_before_the_rule_is_proven),
         cmocka_unit_test(test_standby_waits_for_one_run_of_the_replicas_hooks),
         cmocka_unit_test(test_standby_that_commits_need_stays_listed_and_may_go),
+        cmocka_unit_test(test_last_standby_leaves_before_it_stops_unless_commits_block),
+        cmocka_unit_test(test_last_standby_stays_listed_if_the_primary_stops_too),
         cmocka_unit_test(test_standby_that_has_just_gone_stands_in_for_no_other),
         cmocka_unit_test(test_standby_waits_for_a_recovery_and_for_nothing_that_cannot_happen),
         cmocka_unit_test(test_new_leader_has_to_be_told_again),
