@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "controller/core/sites.h"
 #include "controller/diagnosis/phase.h"
 
 enum {
@@ -119,13 +120,23 @@ static bool is_moving_servers(const struct leadership_input *input)
     return is;
 }
 
+/* Commits are waiting, and a new leader would count degrade_after from the start. */
+static bool is_about_to_degrade(const struct core *core)
+{
+    const struct record *record = &core->record;
+    const struct rule *rule = record_newest_rule(record);
+    return record->settings.on_shortage == ON_SHORTAGE_DEGRADE &&
+           ((core->shortage_since_ms != 0 && rule->acks >= record->settings.acks) ||
+            (core->site_shortage_since_ms != 0 && !record_is_degraded(record, rule)));
+}
+
 /* A new leader would have to repeat it. */
 static bool has_work(const struct leadership_input *input)
 {
     bool has = input->has_requests;
     for (unsigned c = 0; c < input->n_cores; c++) {
         const struct core *core = input->cores[c];
-        has |= core->record.adopted && is_busy(core);
+        has |= core->record.adopted && (is_busy(core) || is_about_to_degrade(core));
         for (uint32_t i = 0; i < NODES_MAX; i++) {
             const struct task *repair = &core->tasks[COMMAND_REJOIN][i];
             has |= repair->state == TASK_RUNNING && repair->failures == 0;

@@ -138,6 +138,16 @@ static void test_a_request_or_a_repair_delays_it(void **state)
     assert_int_equal(run(STEP_MS), DB2);
 }
 
+static void test_it_waits_until_commits_have_degraded(void **state)
+{
+    (void)state;
+    core.record.n_rules = core.record.settings.acks = core.record.rules[0].acks = 1;
+    core.shortage_since_ms = input.now_ms;
+    assert_int_equal(run(HOUR_MS), 0);
+    core.record.rules[0].acks = 0;
+    assert_int_equal(run(STEP_MS), DB2);
+}
+
 static void test_a_node_that_stops_answering_starts_the_wait_again(void **state)
 {
     (void)state;
@@ -183,6 +193,7 @@ int main(void)
         cmocka_unit_test_setup(test_any_controller_in_a_site_without_servers_hands_on, start),
         cmocka_unit_test_setup(test_nothing_moves_during_a_recovery_or_a_restart, start),
         cmocka_unit_test_setup(test_a_request_or_a_repair_delays_it, start),
+        cmocka_unit_test_setup(test_it_waits_until_commits_have_degraded, start),
         cmocka_unit_test_setup(test_a_node_that_stops_answering_starts_the_wait_again, start),
         cmocka_unit_test_setup(test_the_heir_is_up_and_reaches_what_the_leader_does, start),
         cmocka_unit_test_setup(test_leadership_that_keeps_coming_back_is_offered_ever_more_seldom, start),
