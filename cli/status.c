@@ -64,6 +64,11 @@ static void show_protection(const json_t *cluster)
     long long n = json_integer_value(acks);
     bool is_ready = is_set(readiness, "ready");
     say("protected: ");
+    if (n > 0 && is_ready && strcmp(text_of(cluster, "phase"), "degraded") == 0) {
+        say_in(stdout, COLOR_YELLOW, "not fully");
+        say(", each commit waits for %lld standby%s, but not as specified\n", n, n == 1 ? "" : "s");
+        return;
+    }
     if (n > 0 && (is_ready || is_limited(cluster))) {
         say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_GREEN, "%s",
                is_ready ? "yes" : "not fully");

@@ -56,7 +56,8 @@ def test_fallback_is_reported_and_block_waits(sites):
         sites.wait_write(pg1)
         status = sites.group.status()
         assert (status["phase"], status["rule"]["site"]) == ("degraded", "any")
-        assert "rely on a standby in its own site" in sites.group.run("status", CLUSTER).stdout
+        text = sites.group.run("status", CLUSTER).stdout
+        assert "rely on a standby in its own site" in text and "protected: not fully" in text
     sites.wait_whole()
 
     sites.group.apply(*sites.servers, **{**SETTINGS, "durability": {**DURABILITY, "on_shortage": "block"}})
