@@ -60,6 +60,8 @@ def test_r11_server_is_found_again_whose_name_led_to_another(role):
         cluster.lab.names.mislead(misled, primary.name, other.address)
         primary.sql(f"SELECT pg_terminate_backend(pid) {sessions}")
         wait_for(lambda: other.value(f"SELECT count(*) {sessions}") > before, "they get to another one")
+        if role == "pgregent":  # They take the primary for a standby. Until they do, the cluster only seems whole.
+            wait_for(lambda: cluster.group.status()["recovery"], "a failover begins", every=POLL)
         cluster.lab.names.mislead(misled, primary.name)
         cluster.judge()
 
