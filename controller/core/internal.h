@@ -88,8 +88,9 @@ bool view_is_up(const struct core *core, uint32_t node);
 /* Did it answer any controller lately? Who refuses our logins is up, and yet nobody knows what it does. */
 bool view_is_heard(const struct core *core, uint32_t node);
 
-/* A controller that reaches every node which this one does, and one that is down for this one: a Raft id; 0: there is none. */
-uint32_t view_better_placed(const struct core *core);
+/* A controller that reaches every node which this one does, and one of @needed that is down for this one: a Raft id;
+ * 0: there is none. */
+uint32_t view_better_placed(const struct core *core, nodeset needed);
 
 /* Down by R12: a majority says so, and no standby hears from it (unless it hangs). */
 bool view_is_dead(const struct core *core, uint32_t node);

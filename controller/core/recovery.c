@@ -86,10 +86,23 @@ bool recovery_take_position(struct core *core, struct commands *out, uint32_t no
 
 /* --- 305: only the leader acts, and the way to a node may be cut for it alone. */
 
-/* A planned move goes back instead, for its clients are held. Where leadership stays, it is tried again. */
+/* The nodes that the leader has to reach now. A planned move goes back instead, for its clients are held. With a settled
+ * primary, commits may be waiting for a new synchronous set there. */
+static nodeset find_needed(const struct core *core)
+{
+    const struct record *record = &core->record;
+    if (record_is_unsettled(record)) {
+        return recovery_is_planned(core) ? 0 : ~(nodeset)0;
+    }
+    const bool is_short = core->shortage_since_ms != 0 || core->site_shortage_since_ms != 0;
+    return is_short || record->n_rules > 1 ? NODE_BIT(record->primary) : 0;
+}
+
+/* Where leadership stays, it is tried again. */
 static bool make_way(struct core *core, struct commands *out)
 {
-    uint32_t better = recovery_is_planned(core) ? 0 : view_better_placed(core);
+    const nodeset needed = find_needed(core);
+    uint32_t better = needed == 0 ? 0 : view_better_placed(core, needed);
     bool is_new = core->outdone_since_ms < core->epoch_since_ms;
     core->outdone_since_ms = better == 0 ? 0 : is_new ? core->now_ms : core->outdone_since_ms;
     if (better != 0 && core->now_ms - core->outdone_since_ms >= TRANSFER_AFTER_MS) {
@@ -100,7 +113,7 @@ static bool make_way(struct core *core, struct commands *out)
 }
 
 const struct row recovery_rows[] = {
-    {305, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN | WHEN_PROMOTING | WHEN_PROMOTED, make_way,
+    {305, WHEN_BEGUN | WHEN_REVOKED | WHEN_CHOSEN | WHEN_PROMOTING | WHEN_PROMOTED | WHEN_SERVING, make_way,
      "hand leadership to a controller that reaches more nodes"},
     {0, 0, NULL, NULL},
 };

@@ -95,13 +95,13 @@ static nodeset judged(const struct core *core, unsigned controller, enum verdict
     return nodes;
 }
 
-uint32_t view_better_placed(const struct core *core)
+uint32_t view_better_placed(const struct core *core, nodeset needed)
 {
     unsigned self = 0;
     while (self < core->n_controllers && core->controllers[self] != core->self) {
         self++;
     }
-    nodeset missed = self < core->n_controllers ? judged(core, self, VERDICT_DOWN) : 0;
+    nodeset missed = self < core->n_controllers ? judged(core, self, VERDICT_DOWN) & needed : 0;
     for (unsigned c = 0; missed != 0 && c < core->n_controllers; c++) {
         nodeset reached = judged(core, c, VERDICT_UP);
         if ((reached & missed) != 0 && (judged(core, self, VERDICT_UP) & ~reached) == 0) {

@@ -65,3 +65,17 @@ def test_fallback_is_reported_and_block_waits(sites):
         wait_for(lambda: "in another site" in sites.group.reason(), "commits wait for the other site", every=0.2)
         assert sites.group.status()["rule"]["site"] == "other"
     sites.judge()
+
+
+def test_fallback_reaches_the_primary_although_the_leader_does_not():
+    lab = Lab()
+    east, west = lab.add_site("east", "pg1", "pg2", "c1"), lab.add_site("west", "pg3", "pg4", "c2")
+    lab.add_site("north", "c3")
+    with contextlib.closing(Cluster(4, lab, durability={**DURABILITY, "degrade_after": "2s"})) as cluster:
+        cluster.wait_whole()
+        cluster.group.transfer(cluster.group["c2"])
+        lab.cut(east.hosts, west.hosts)
+        wait_for_set(cluster, "pg2")
+        cluster.wait_write(cluster["pg1"])
+        lab.heal()
+        cluster.judge()

@@ -137,6 +137,19 @@ static void test_a_local_standby_stands_in_before_the_last_remote_one_stops(void
     assert_true(core_has_left(&w->core, PG3));
 }
 
+static void test_a_leader_that_is_cut_off_from_a_waiting_primary_makes_way(void **state)
+{
+    (void)state;
+    struct world *w = two_sites(ON_SHORTAGE_DEGRADE);
+    w->servers[PG1].cut_from = w->servers[PG2].cut_from = 1U << 1;
+    pass(w, 10000);
+    assert_int_equal(w->ran[COMMAND_TRANSFER], 0); /* Nothing has to be done there. */
+    w->failing = COMMAND_FOLLOW;
+    w->servers[PG3].follows = w->servers[PG4].follows = NO_NODE;
+    pass(w, 8000);
+    assert_int_equal(w->last[COMMAND_TRANSFER].controller, 2);
+}
+
 static void test_block_never_falls_back(void **state)
 {
     (void)state;
@@ -301,6 +314,7 @@ int main(void)
         cmocka_unit_test(test_each_step_of_degrading_has_its_time),
         cmocka_unit_test(test_a_fallback_keeps_waiting_for_the_last_remote_standby),
         cmocka_unit_test(test_a_local_standby_stands_in_before_the_last_remote_one_stops),
+        cmocka_unit_test(test_a_leader_that_is_cut_off_from_a_waiting_primary_makes_way),
         cmocka_unit_test(test_block_never_falls_back),
         cmocka_unit_test(test_block_ends_a_fallback),
         cmocka_unit_test(test_a_release_leaves_a_remote_list),
