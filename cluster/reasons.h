@@ -82,6 +82,9 @@
 #define REASON_CONTROLLER_DOWN "controller_down"
 /* A site. */
 #define REASON_SITE_DOWN "site_down"
+/* A node. */
+#define REASON_TAKEN_OVER  "taken_over"
+#define REASON_JOIN_NEEDED "join_needed"
 /* A hook, by its name in the ledger. */
 #define REASON_HOOK_FAILED "hook_failed"
 

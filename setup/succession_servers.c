@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "cluster/reasons.h"
 #include "cluster/stamp.h"
 #include "setup/server.h"
 #include "setup/succession.h"
@@ -63,7 +64,7 @@ static int check_group(const char *name, const char *its, const char *former, co
     if (group_succeeds(its, former)) {
         return error_report(
             err, ERR_REFUSED,
-            PROBLEM(.code = "taken_over", .subject = name,
+            PROBLEM(.code = REASON_TAKEN_OVER, .subject = name,
                     .message = PHRASE("another host has already taken %s over", name),
                     .hint = "Let \"pgregent site takeover\" finish there. Then run \"pgregent join\" here, "
                             "with the token that it prints."));

@@ -112,7 +112,8 @@ static bool on_request(void *data, json_t *request)
                      .detail = "Nothing was changed."));
     } else if (health_routing()->local.is_taken_over) {
         fail(client, AGENT_REFUSED,
-             PROBLEM(.code = "taken_over", .message = "another group of controllers has taken this node over",
+             PROBLEM(.code = REASON_TAKEN_OVER,
+                     .message = "another group of controllers has taken this node over",
                      .hint =
                          "Run \"pgregent join\" on each host, with a token from the host that took over."));
     } else if (strcmp(verb, "status") == 0) {

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "cli/setup/internal.h"
+#include "cluster/reasons.h"
 #include "setup/succession.h"
 #include "yaml/tree.h"
 
@@ -200,7 +201,7 @@ static int survey(struct cli *cli, struct setup *setup, struct error *err)
         rv = rv == ERR_OK ? succession_check_stamp(server, former, group, err) : rv;
         has_begun |= strcmp(text_of(server, "group"), group) == 0;
     }
-    bool has_rival = rv != ERR_OK && strcmp(err->reason_code, "taken_over") == 0;
+    bool has_rival = rv != ERR_OK && strcmp(err->reason_code, REASON_TAKEN_OVER) == 0;
     if (!has_begun && !has_rival && check_majority(cli, setup, controllers, err) != ERR_OK) {
         return ERR_REFUSED;
     }
@@ -552,8 +553,9 @@ int run_site_takeover(struct cli *cli)
     exit_code = plan_confirm(cli);
     if (exit_code == EXIT_DONE && (run_steps(cli, &setup, is_due, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
-        exit_code = strcmp(err.reason_code, "taken_over") == 0 ? setup_complain(&err)
-                                                               : setup_complain_midway(&err, "site takeover");
+        exit_code = strcmp(err.reason_code, REASON_TAKEN_OVER) == 0
+                        ? setup_complain(&err)
+                        : setup_complain_midway(&err, "site takeover");
     }
     return exit_code;
 }

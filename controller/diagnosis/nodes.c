@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/reasons.h"
+#include "cluster/stamp.h"
 #include "controller/core/hold.h"
 #include "controller/core/sites.h"
 
@@ -99,6 +100,20 @@ bool node_is_silent(const struct core *core, uint32_t slot)
     return newest != NULL && newest->verdict == VERDICT_DOWN &&
            strcmp(newest->reason_code, REASON_NO_ANSWER) == 0 &&
            (node_is_down(core, slot) || node_recent_answer(core, slot) == NULL);
+}
+
+uint32_t nodes_find_taken_over(const struct core *core, const char *group)
+{
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        struct node_status status;
+        struct stamp stamp;
+        core_node_status(core, slot, &status);
+        if (status.latest != NULL && stamp_parse(status.latest->observation.stamp, &stamp) &&
+            group_succeeds(stamp.group, group)) {
+            return slot;
+        }
+    }
+    return NO_NODE;
 }
 
 unsigned nodes_count_able(const struct core *core)

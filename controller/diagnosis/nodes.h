@@ -13,6 +13,9 @@ bool node_lag(const struct core *core, const struct node_status *status, uint64_
 /* NULL: the node has not answered any controller within the last two probes. */
 const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
 
+/* A node that last showed the stamp of a group which has taken over from @group (R16); NO_NODE: there is none. */
+uint32_t nodes_find_taken_over(const struct core *core, const char *group);
+
 /* Down or hung, by the majority. */
 bool node_is_down(const struct core *core, uint32_t slot);
 

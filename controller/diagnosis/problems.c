@@ -90,6 +90,24 @@ static void report_cluster(struct report *report)
     report_readiness(report);
 }
 
+/* It replaces all other problems, whose hints would have an operator work against the new group. */
+static void report_takeover(struct report *report)
+{
+    const uint32_t slot = nodes_find_taken_over(report->core, report->input->raft->group);
+    if (slot == NO_NODE) {
+        return;
+    }
+    const char *name = report->record->nodes[slot].spec.name;
+    (void)json_array_clear(report->problems);
+    problem_list_add(
+        report->problems, REPORT_ERROR, NULL,
+        PROBLEM(.code = REASON_TAKEN_OVER, .subject = name,
+                .message = PHRASE("another site has taken over: %s obeys a new group of controllers", name),
+                .detail = "This is the view of the old group. What its primary commits now will be lost.",
+                .hint = "Run \"pgregent invite\" on the host that took over, and \"pgregent join\" with that "
+                        "token on each host here."));
+}
+
 json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
 {
     struct report report = {.input = input,
@@ -108,6 +126,7 @@ json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
     (void)json_array_extend(report.problems, input->reported_problems);
     report_sites(&report);
     report_hosts(&report);
+    report_takeover(&report);
     json_t *grouped = problems_group(input, report.problems);
     json_decref(report.problems);
     return grouped;

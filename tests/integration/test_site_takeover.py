@@ -43,6 +43,16 @@ def wait_without_majority(machine):
     wait_for(has_noticed, f"{machine.name} has lost the other site", every=0.5)
 
 
+def wait_told_to_join(new, old):
+    """@new is in the group that has taken over, and @old is not yet."""
+    def first_problems(machine):
+        status = json.loads(machine.run("pgregent status main --json 2>/dev/null", expect=None))
+        return {(problem["reason_code"], problem["subject"]) for problem in status["problems"] if not problem["cause"]}
+
+    wait_for(lambda: ("join_needed", old.name) in first_problems(new), f"{new.name} misses {old.name}", every=0.5)
+    wait_for(lambda: {code for code, _ in first_problems(old)} == {"taken_over"}, f"{old.name} knows", every=0.5)
+
+
 def bring_back(installation, machines, output):
     """Their poolers close before anybody logs in there. Returns the repairs that their agents have done."""
     for machine in set(machines) & set(installation.poolers):
@@ -80,6 +90,7 @@ def test_the_west_takes_over_twice_and_loses_nothing():
             assert refusal(db3) == "takeover_needless"
             print(output, db3.run("pgregent status", expect=None))
         wait_for(lambda: refusal(db2) == "taken_over", "the east sees the new stamps", every=0.5)
+        wait_told_to_join(db3, db1)
         in_east.wait_write(other_than=db1.address)
         assert bring_back(installation, [db4, db1, db2], output) == {"rejoin"}
 
@@ -99,3 +110,21 @@ def test_the_west_takes_over_twice_and_loses_nothing():
         db3.run("pgregent rotate certificates; pgregent check")
         verdict = installation.verdict()
         assert verdict.sound, verdict
+
+
+@pytest.mark.timeout(600)
+def test_the_old_site_closes_although_the_new_group_cannot_log_in_there():
+    with Lab() as lab:
+        east = lab.add_site("east", "db1", "db2")
+        lab.add_site("west", "db3")
+        installation = Installation(lab)
+        db1, db2, db3 = installation.machines
+        with east.cut_off():
+            wait_without_majority(db3)
+            wait_for(lambda: db1.status()["rule"]["names"] == ["db2"], "the east goes on", every=0.5)
+            db1.run("pgregent rotate passwords")
+            output = db3.run(f"{TAKEOVER} --accept-data-loss")
+            assert "server-ca.crt" in output
+        wait_told_to_join(db3, db1)
+        bring_back(installation, [db1, db2], output)
+        installation.client().wait_write(db3.address)

@@ -8,7 +8,9 @@
 #include "base/json_stream.h"
 #include "base/revoked.h"
 #include "cluster/admission.h"
+#include "controller/act/action/engine.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -39,15 +41,15 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     if (result == NULL) {
         contact->link = answer == NULL ? NULL : contact->link;
         hang_up(contact);
-        contact->due_ms =
-            now + (answer != NULL || err->code == ERR_REJECTED ? RETRY_REJECTED_MS : ASK_EVERY_MS);
+        contact->is_rejected = answer != NULL || err->code == ERR_REJECTED;
+        contact->due_ms = now + (contact->is_rejected ? RETRY_REJECTED_MS : ASK_EVERY_MS);
         (void)snprintf(contact->trouble, sizeof contact->trouble, "%s",
                        answer == NULL ? err->message
                                       : "the agent refuses this controller. Check the certificates");
         return;
     }
     news_read(contact, result, now);
-    contact->is_asking = false;
+    contact->is_asking = contact->is_rejected = false;
     contact->has_answered = true;
     contact->heard_ms = now;
 }
@@ -163,6 +165,8 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
                                           compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     add_orders(order.arguments, contact, starts, is_startable(core, node));
     (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/process/revocations.h. */
+    (void)json_object_set_new(order.arguments, "taken_over",
+                              json_boolean(nodes_find_taken_over(core, watch->group) != NO_NODE));
     (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
     (void)json_object_set_new(
         order.arguments, "hosts",
@@ -243,6 +247,7 @@ static void tick(void *self, const struct core *core)
         return;
     }
     watch->is_active = true;
+    watch->group = watch->host->executor->options.group;
     if (watch->peers == 0 || watch->version != core->record.version) {
         follow_specification(watch, &core->record);
     }

@@ -4,6 +4,7 @@
 #include "base/json_stream.h"
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
+#include "cluster/stamp.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum { POOLER_RESTART_MS = 3000 }; /* systemd starts a PgBouncer that has crashed sooner than this. */
@@ -116,6 +117,18 @@ static void report_suspects(const struct contact *contact, struct reconciler_rep
     }
 }
 
+static void report_join_needed(const struct contact *contact, struct reconciler_report *report)
+{
+    problem_list_add(
+        report->problems, REPORT_WARNING, contact->name,
+        PROBLEM(.code = REASON_JOIN_NEEDED, .subject = contact->name,
+                .message = PHRASE("%s has yet to join the controllers that took over", contact->name),
+                .detail = contact->trouble,
+                .hint = PHRASE(
+                    "Run \"pgregent invite\" on the host that took over, and \"pgregent join\" with that token on %s.",
+                    contact->name)));
+}
+
 static json_t *show_state(const char *state, const char *reason)
 {
     return *state == '\0' ? NULL : json_pack("{s:s, s:o?}", "state", state, "reason", json_printable(reason));
@@ -180,8 +193,10 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         expiry_report(contact, report);
         /* A host that is down is reported as such. */
         core_node_status(core, i, &status);
-        if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
-            status.verdict == VERDICT_UP) {
+        if (contact->is_rejected && group_succeeds(watch->group, core->record.settings.take_over)) {
+            report_join_needed(contact, report);
+        } else if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
+                   status.verdict == VERDICT_UP) {
             problem_list_add(
                 report->problems, REPORT_WARNING, contact->name,
                 PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = contact->name,

@@ -65,6 +65,7 @@ struct contact {
     char server[HOST_SIZE + 8]; /* "HOST PORT" */
     struct agent_link *link;
     bool is_asking, has_answered;
+    bool is_rejected;                    /* One side has refused the other's certificate. */
     bool is_wanted;                      /* An operator has asked for a repair, which ends a planned stop. */
     uint64_t due_ms, asked_ms, heard_ms; /* The last begins with the contact. */
     uint64_t told_view, told_peers;      /* What it has from this link, as fingerprints. */
@@ -82,6 +83,7 @@ struct watch {
     const struct reconciler_host *host;
     const char *cluster;
     bool is_active; /* This controller leads, and the cluster has agents. Otherwise the rest is zero. */
+    const char *group;
     uint64_t version, peers; /* The record's version, and the fingerprint of its nodes' addresses then. */
     struct contact contacts[NODES_MAX];
     struct move *move; /* The request that is open, or NULL. */

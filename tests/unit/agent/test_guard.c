@@ -112,6 +112,14 @@ static void test_a_takeover_closes_it_whatever_the_former_leader_says(void **sta
     assert_int_equal(after(5000), GUARD_MISROUTED);
 }
 
+static void test_a_takeover_that_only_the_former_leader_has_seen_closes_it(void **state)
+{
+    (void)state;
+    assert_int_equal(after(1000), GUARD_OPEN);
+    leader = "{'settled': true, 'primary': 'pg1', 'epoch': 3, 'taken_over': true}";
+    assert_int_equal(after(1100), GUARD_MISROUTED);
+}
+
 static void test_the_new_primarys_agent_is_evidence_enough(void **state)
 {
     (void)state;
@@ -283,6 +291,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_a_route_to_the_old_primary_closes_until_it_is_corrected, as_primary),
         cmocka_unit_test_setup(test_a_takeover_closes_it_whatever_the_former_leader_says, as_primary),
+        cmocka_unit_test_setup(test_a_takeover_that_only_the_former_leader_has_seen_closes_it, as_primary),
         cmocka_unit_test_setup(test_the_new_primarys_agent_is_evidence_enough, as_primary),
         cmocka_unit_test_setup(test_a_running_hook_gets_more_time, as_standby),
         cmocka_unit_test_setup(test_an_isolated_primary_closes_within_five_seconds_and_opens_again,
