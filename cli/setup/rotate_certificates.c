@@ -100,11 +100,12 @@ static int open_pass(struct cli *cli, struct pass *pass, struct error *err)
     pass->renewed = keep_json(json_array());
     pass->failed = keep_json(json_array());
     if (!path_exists(CA_DIR "/ca.key")) {
-        return error_report(err, ERR_REFUSED,
-                            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
-                                    .hint =
-                                        "Run the command where you ran \"pgregent init\", or restore " CA_DIR
-                                        " here from your backup."));
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
+                    .hint =
+                        "Run the command where you ran \"pgregent init\" or, since then, \"pgregent site takeover\". Or restore " CA_DIR
+                        " here from your backup."));
     }
     setup_init(&pass->setup);
     int rv = lock_ca(pass, err);

@@ -263,6 +263,13 @@ static bool plan_identity(struct setup *setup)
 {
     plan_add(setup,
              "Create a new CA in " CA_DIR ", and give this host new certificates. PostgreSQL keeps its own.");
+    if (!path_exists(CA_DIR "/server/ca.key")) {
+        plan_warn(
+            setup,
+            PROBLEM(.code = "server_ca_changes",
+                    .message = "Hosts that join as new ones will have server certificates from a new CA.",
+                    .hint = "Before that, give clients that verify them the new " SERVER_CA_FILE "."));
+    }
     return true;
 }
 
