@@ -34,10 +34,10 @@ static void show_site(const json_t *cluster, const json_t *site)
     say_parts(stdout, is_general(cluster, why) ? PROBLEM(.message = why.message) : why);
 }
 
-static bool is_placed(const json_t *sites, const json_t *name)
+static bool is_placed(const json_t *sites, const char *kind, const json_t *name)
 {
     for (size_t i = 0; i < json_array_size(sites); i++) {
-        const json_t *names = json_object_get(json_array_get(sites, i), "controllers");
+        const json_t *names = json_object_get(json_array_get(sites, i), kind);
         for (size_t j = 0; j < json_array_size(names); j++) {
             if (json_equal(json_array_get(names, j), name)) {
                 return true;
@@ -48,15 +48,15 @@ static bool is_placed(const json_t *sites, const json_t *name)
 }
 
 /* The answers are too hopeful if one of these is in a site after all. */
-static void show_unplaced(const json_t *cluster)
+static void show_unplaced(const json_t *cluster, const char *kind)
 {
-    const json_t *controllers = json_object_get(cluster, "controllers");
+    const json_t *items = json_object_get(cluster, kind);
+    const char *heading = PHRASE("%s without a site, assumed to be elsewhere: ", kind);
     unsigned n = 0;
-    for (size_t i = 0; i < json_array_size(controllers); i++) {
-        const json_t *controller = json_array_get(controllers, i);
-        if (!is_placed(json_object_get(cluster, "sites"), json_object_get(controller, "name"))) {
-            say("%s%s", n++ == 0 ? "controllers without a site, assumed to be elsewhere: " : ", ",
-                text_of(controller, "name"));
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        const json_t *item = json_array_get(items, i);
+        if (!is_placed(json_object_get(cluster, "sites"), kind, json_object_get(item, "name"))) {
+            say("%s%s", n++ == 0 ? heading : ", ", text_of(item, "name"));
         }
     }
     say("%s", n == 0 ? "" : "\n");
@@ -72,5 +72,6 @@ void show_sites(const json_t *cluster)
     for (size_t i = 0; i < json_array_size(sites); i++) {
         show_site(cluster, json_array_get(sites, i));
     }
-    show_unplaced(cluster);
+    show_unplaced(cluster, "nodes");
+    show_unplaced(cluster, "controllers");
 }

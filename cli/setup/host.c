@@ -151,11 +151,11 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
         {setup->wishes.server_cert, json_text_at(host->settings, "ssl_cert_file")},
         {setup->wishes.server_key, json_text_at(host->settings, "ssl_key_file")},
     };
-    bool differs = (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
+    const bool changes_policy =
+        options[OPTION_DURABILITY_SITE] != NULL && wants_other_site(cli) != (host->commits_elsewhere != 0);
+    bool differs = changes_policy || (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
                    (setup->wishes.pooler_follows && host->keeps_local_pools) ||
                    (options[OPTION_WITNESS] != NULL && !host->is_witness) ||
-                   (options[OPTION_DURABILITY_SITE] != NULL &&
-                    wants_other_site(cli) != (host->commits_elsewhere != 0)) ||
                    (options[OPTION_NO_IMPORT] != NULL && host->imported != NULL) ||
                    (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
                    options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
@@ -171,7 +171,10 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
                 .message = PHRASE("\"pgregent %s\" has already made this host %s %s of cluster %s%s",
                                   host->is_founder ? "init" : "join", host_title(setup), bundle->name,
                                   bundle->cluster, differs ? ", with other options" : ""),
-                .hint = "Run it without arguments to continue. To start over, run \"pgregent leave\"."));
+                .hint =
+                    changes_policy
+                        ? "Leave --durability-site out, and set durability.site in the specification."
+                        : "Run it without arguments to continue. To start over, run \"pgregent leave\"."));
 }
 
 /* --- The first run */

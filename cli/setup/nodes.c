@@ -146,6 +146,18 @@ static const char *revoke_removed(struct cli *cli, const struct spec_change *cha
         is_revoked ? "Its certificates are revoked, but it still" : "It still");
 }
 
+/* The controller's hint is for an operator who has edited the specification. */
+static int complain_of_removal(const struct spec_change *change, const struct error *err)
+{
+    if (strcmp(err->reason_code, "specification_unsafe") != 0) {
+        return setup_complain(err);
+    }
+    struct problem problem = error_problem(err);
+    problem.hint =
+        PHRASE("If %s is gone for good, pass --force, and then let a new host join.", change->node);
+    return complain_of(EXIT_REFUSED, problem);
+}
+
 int run_node_remove(struct cli *cli)
 {
     const struct spec_change change = {.cluster = cli->arguments[0],
@@ -186,7 +198,7 @@ int run_node_remove(struct cli *cli)
         return exit_code;
     }
     if (api_change_spec(cli, &change, &answer, &err) != ERR_OK) {
-        return setup_complain(&err);
+        return complain_of_removal(&change, &err);
     }
     if (has_controller && !change.is_trial) {
         api_relieve(cli, change.node);

@@ -68,6 +68,10 @@ static void report_certificate(struct report *report, const char *name, int64_t 
 static void report_down(struct report *report, const struct raftlog_peer_status *peer, bool is_quorum_bare)
 {
     const char *name = peer->member.name;
+    const struct members *members = report->input->members;
+    const struct raftlog_member *member = members_find_id(members, peer->member.id);
+    /* That also revokes a witness's certificates, and takes its lines out of pg_hba.conf. */
+    const bool is_witness = member != NULL && members->placements[member - members->list].is_witness;
     problem_list_add(
         report->problems, REPORT_WARNING, NULL,
         PROBLEM(.code = REASON_CONTROLLER_DOWN, .subject = name,
@@ -77,9 +81,8 @@ static void report_down(struct report *report, const struct raftlog_peer_status 
                            peer->member.peer,
                            is_quorum_bare ? " If one more controller fails, nothing can fail over." : ""),
                 .hint = PHRASE("Start pgregentd on %s, or let the other controllers reach its port. "
-                               "If it is gone for good, run \"pgregent controller "
-                               "remove %s\".",
-                               name, name)));
+                               "If it is gone for good, run \"pgregent %s remove %s\".",
+                               name, is_witness ? "node" : "controller", name)));
 }
 
 void report_controllers(struct report *report)

@@ -43,7 +43,7 @@ static void report_running_repair(struct report *report, uint32_t slot, const ch
     const struct node *node = &report->record->nodes[slot];
     const json_t *progress =
         json_object_get(json_object_get(report->input->reported_nodes, node->spec.name), "progress");
-    const char *doing = node->duty == DUTY_RECLONE ? "being re-cloned from"
+    const char *doing = node->duty == DUTY_RECLONE ? "being re-cloned as a standby of"
                         : strcmp(json_text_at(progress, "phase"), "rewinding") == 0
                             ? "being rewound from"
                             : "rejoining as a standby of";

@@ -94,7 +94,7 @@ static bool judge_quorum(const struct readiness_input *input, struct readiness *
                     "If that whole host fails, nothing fails over. A failure of PostgreSQL alone leaves the quorum.",
                 .hint = n_connected < n_voters
                             ? "Run \"pgregent controller list\", and start those that are down."
-                            : PHRASE("Run %u controllers on other hosts.", majority)));
+                            : PHRASE("Run %u controllers on other hosts.", majority > 1 ? majority : 2)));
     return true;
 }
 
