@@ -74,7 +74,7 @@ def commands_for(hosts):
 
 
 def follow(machines, steps=None):
-    """Types only what the commands ask for. @machines: by name. @steps: instead of commands(). Returns the last output."""
+    """Types only what the commands ask for, and returns the last output. @machines: by name. @steps: for commands()."""
     token = output = None
     steps = steps or commands()
     installs = [(host, command) for host, command in steps if command.startswith("apt ")]

@@ -56,8 +56,7 @@ bool hold_applies(const struct hook_config *hook, const struct core *core)
     const bool is_implied = hook_is_shipped(hook, "pgbouncer") &&
                             hook_serves(hook, core->cluster, HOOK_PAUSE) &&
                             hook_serves(hook, core->cluster, HOOK_SWITCH);
-    return (hook_serves(hook, core->cluster, HOOK_HOLD) || is_implied) &&
-           hook_runs_here(hook, core->leads);
+    return (hook_serves(hook, core->cluster, HOOK_HOLD) || is_implied) && hook_runs_here(hook, core->leads);
 }
 
 /* A majority finds the primary's port closed. Then the hook need not spend the clients' time on asking again. */

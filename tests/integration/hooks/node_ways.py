@@ -117,7 +117,8 @@ def compose_request(server, event, epoch, primary, **variables):
                 "primary": {"name": primary.name, "host": primary.address, "port": 5432},
                 "timeline_rules": [{"timeline": timeline, "rule": rule} for timeline, rule in rules],
                 "switchover_deadline_ms": int(given.get("switchover_deadline_ms", 0)),
-                "asynchronous": bool(given.get("asynchronous")), "disown_wal": True, "listed": bool(given.get("listed")),
+                "asynchronous": bool(given.get("asynchronous")), "disown_wal": True,
+                "listed": bool(given.get("listed")),
                 **{key: given.get(key, "")
                    for key in ("primary_conninfo", "primary_route", "rewind_user", "rewind_passfile")}}}
 
