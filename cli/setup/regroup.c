@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/setup/internal.h"
+#include "cluster/reasons.h"
 #include "cluster/stamp.h"
 #include "setup/succession.h"
 
@@ -61,11 +62,25 @@ static const struct step *const steps[] = {&move_step,   &launch_step,    &membe
                                            &return_step, &endpoints_step, &routes_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
+/* They may have read a new stamp in the other site although this host has none: it has no server, or the new group cannot
+ * log in here. */
+static bool controllers_know_of_takeover(const struct cli *cli, const struct setup *setup)
+{
+    struct cli asker = *cli;
+    json_t *cluster = NULL;
+    asker.curl = NULL;
+    api_use_installed(&asker, setup);
+    (void)api_ask(&asker, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster, NULL);
+    client_close(&asker);
+    const json_t *first = json_array_get(json_object_get(cluster, "problems"), 0);
+    return strcmp(text_of(first, "reason_code"), REASON_TAKEN_OVER) == 0;
+}
+
 /* ERR_NOT_FOUND: the host stays in its group. An ordinary run does without a token, which may have expired. */
 static int accept_invitation(struct cli *cli, struct setup *setup, struct error *err)
 {
     const char *own = succession_group_of(file_text(TLS_DIR "/ca.crt"));
-    const bool is_taken_over = succession_has_begun(setup, own);
+    const bool is_taken_over = succession_has_begun(setup, own) || controllers_know_of_takeover(cli, setup);
     struct cli asker = *cli;
     struct bundle bundle;
     if (cli->n_arguments == 0 && !is_taken_over) {
