@@ -108,8 +108,15 @@ def check_consumer_is_no_standby(db1):
             "pg_receivewal -D /tmp/wal -d 'host=10.0.0.11 user=shipper password=secret'")
     wait_for(lambda: db1.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"), "it streams", every=0.2)
     db1.run("ip address add 10.9.0.1/24 dev lo")
-    plan = db1.run("pgregent init --dry-run --address 10.9.0.1 --no-pgbouncer")
+    init = "pgregent init --dry-run --address 10.9.0.1 --no-pgbouncer"
+    assert "The standby at" not in db1.run(init)  # `join` admits it.
+    db1.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")  # Now no controller manages db1 until it has joined.
+    db1.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: db1.sql("SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'"), "commits wait", every=0.2)
+    plan = db1.run(init)
     assert "The standby at 10.0.0.12" in plan and "The standby at 10.0.0.11" not in plan
+    db1.sql("ALTER SYSTEM RESET synchronous_standby_names")
+    db1.sql("SELECT pg_reload_conf()")
     db1.run("ip address del 10.9.0.1/24 dev lo; systemctl stop receiver")
 
 
