@@ -113,6 +113,14 @@ def test_nothing_waits_for_a_witness_that_is_down(hosts):
              "the witness has caught up", 60, every=1)
 
 
+def test_no_commit_waits_for_a_standby_that_its_host_stops(hosts):
+    primary = hosts.wait_healthy(can_fail_over=True)
+    standby, = hosts.others(primary)
+    standby.run(f"systemctl stop {standby.unit}")
+    assert primary.value("SELECT length(current_setting('synchronous_standby_names'))") == 0
+    standby.run(f"systemctl start {standby.unit}")
+
+
 def test_the_loss_of_the_primarys_site_is_survived(hosts):
     primary = hosts.wait_healthy(can_fail_over=True)
     client = hosts.client()
