@@ -105,9 +105,9 @@ def test_nothing_waits_for_a_witness_that_is_down(hosts):
     certificate = read_certificate(witness)
     with hosts.without_power(witness):
         assert "controller witness does not answer" in db1.run("pgregent check")
+        db1.run("pgregent rotate passwords")
         db1.run("pgregent switchover --yes --wait")
         db1.run("pgregent restart --yes")
-        db1.run("pgregent rotate passwords")
         assert "still waiting for witness" in db1.run("pgregent rotate certificates")
     wait_for(lambda: read_certificate(witness) != certificate and read_password(witness) == read_password(db1),
              "the witness has caught up", 60, every=1)
