@@ -11,6 +11,18 @@
 
 enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, DOUBT_MS = 5000 };
 
+int require_ca(struct error *err)
+{
+    if (path_exists(CA_DIR "/ca.key")) {
+        return ERR_OK;
+    }
+    return error_report(err, ERR_REFUSED,
+                        PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
+                                .hint = "Run the command where you ran \"pgregent init\" or, since then, "
+                                        "\"pgregent site takeover\". Or restore " CA_DIR
+                                        " here from your backup."));
+}
+
 int setup_complain(const struct error *err)
 {
     return complain_of(err->code == ERR_REFUSED || err->code == ERR_NOT_FOUND ? EXIT_REFUSED

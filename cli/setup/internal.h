@@ -58,6 +58,8 @@ void api_relieve(struct cli *cli, const char *name);
 json_t *find_named(const json_t *answer, const char *list, const char *name);
 /* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */
 int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err);
+/* ERR_REFUSED unless this host has the key of the CA. */
+int require_ca(struct error *err);
 /* The API addresses in an answer of /v1/controllers, separated by commas. */
 const char *endpoints_of(const json_t *group);
 

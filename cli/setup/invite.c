@@ -237,13 +237,8 @@ static int invite(struct cli *cli, uint64_t lifetime_ms, struct error *err)
 {
     struct setup setup;
     json_t *answer = keep_json(json_pack("{s:b}", "revoked", 1));
-    if (!path_exists(CA_DIR "/ca.key")) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
-                    .hint =
-                        "Run the command where you ran \"pgregent init\" or, since then, \"pgregent site takeover\". Or restore " CA_DIR
-                        " here from your backup."));
+    if (require_ca(err) != ERR_OK) {
+        return ERR_REFUSED;
     }
     if (cli->options[OPTION_SERVE] != NULL) {
         return serve(cli, err);

@@ -99,13 +99,8 @@ static int open_pass(struct cli *cli, struct pass *pass, struct error *err)
     pass->rotation.cli = cli;
     pass->renewed = keep_json(json_array());
     pass->failed = keep_json(json_array());
-    if (!path_exists(CA_DIR "/ca.key")) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
-                    .hint =
-                        "Run the command where you ran \"pgregent init\" or, since then, \"pgregent site takeover\". Or restore " CA_DIR
-                        " here from your backup."));
+    if (require_ca(err) != ERR_OK) {
+        return ERR_REFUSED;
     }
     setup_init(&pass->setup);
     int rv = lock_ca(pass, err);
