@@ -47,6 +47,8 @@ struct consensus {
 
     struct consensus_peer peers[RAFTLOG_MEMBERS_MAX];
     uint32_t peer_ids[RAFTLOG_MEMBERS_MAX];
+    uint64_t announced[RAFTLOG_MEMBERS_MAX]; /* The commit index that announce_commit() has sent to each. */
+    uint64_t sent[RAFTLOG_MEMBERS_MAX];      /* The last entry of the last message with entries. */
 };
 
 static int step(struct consensus *c, struct raft_event *event);
@@ -210,6 +212,10 @@ static void send_message(struct consensus *c, const struct raft_message *m)
         for (unsigned i = 1; i <= m->append_entries.n_entries; i++) {
             logfile_add_entry(&records, out.index + i, history_get(&c->history, out.index + i));
         }
+        for (unsigned i = 0; m->append_entries.n_entries > 0 && i < RAFTLOG_MEMBERS_MAX; i++) {
+            c->sent[i] =
+                c->peer_ids[i] == m->server_id ? out.index + m->append_entries.n_entries : c->sent[i];
+        }
         break;
     case RAFT_APPEND_ENTRIES_RESULT:
         out.type = MESSAGE_APPEND_RESULT;
@@ -234,6 +240,53 @@ static void send_message(struct consensus *c, const struct raft_message *m)
     c->host.send(c->host.data, (uint32_t)m->server_id, &message);
     buffer_release(&message);
     buffer_release(&records);
+}
+
+/* An append that libraft has not asked for, to a follower that holds the entry @after. So it is not refused, and
+ * libraft takes the answer like any other. */
+static void send_unasked(struct consensus *c, uint32_t id, uint64_t after, unsigned n_entries)
+{
+    const struct history_entry *entry = history_get(&c->history, after);
+    struct raft_message m = {.type = RAFT_APPEND_ENTRIES, .server_id = id};
+    m.append_entries.prev_log_index = after;
+    m.append_entries.prev_log_term = entry != NULL ? entry->term : c->history.snapshot.term;
+    m.append_entries.leader_commit = raft_commit_index(&c->raft);
+    m.append_entries.n_entries = n_entries;
+    send_message(c, &m);
+}
+
+/* The last entry that the peer in @slot has confirmed to this leader; 0: none, or this engine does not lead. */
+static uint64_t find_match(const struct consensus *c, unsigned slot)
+{
+    raft_index match;
+    bool is_known =
+        !c->stopped && c->peer_ids[slot] != 0 && raft_match_index(&c->raft, c->peer_ids[slot], &match) == 0;
+    return is_known ? match : 0;
+}
+
+/* libraft tells of a commit only with the next entry or heartbeat, and followers run hooks that wait for it. */
+static void announce_commit(struct consensus *c)
+{
+    const uint64_t commit = raft_commit_index(&c->raft);
+    for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {
+        if (c->announced[i] < commit && find_match(c, i) >= commit) {
+            c->announced[i] = commit;
+            send_unasked(c, c->peer_ids[i], commit, 0);
+        }
+    }
+}
+
+/* libraft stops streaming to a follower that has not answered between two of its timeouts, which may be a moment
+ * apart, and resumes only when that follower confirms a new entry. So in an idle group the next entry, which may begin a
+ * failover, would wait for a heartbeat. The @n entries after @after have just been appended. */
+static void send_without_delay(struct consensus *c, uint64_t after, unsigned n)
+{
+    for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {
+        const struct group_member *member = group_find(&c->history.group, c->peer_ids[i]);
+        if (member != NULL && member->voter && c->sent[i] <= after && find_match(c, i) == after) {
+            send_unasked(c, c->peer_ids[i], after, n);
+        }
+    }
 }
 
 /* Whoever begins to lead commits an entry of its own term first: only then does it know what is committed.
@@ -309,6 +362,7 @@ static int step(struct consensus *c, struct raft_event *event)
     if (raft_state(&c->raft) == RAFT_LEADER && c->led_term != raft_current_term(&c->raft)) {
         begin_to_lead(c);
     }
+    announce_commit(c);
     apply(c);
     return 0;
 }
@@ -634,16 +688,39 @@ void consensus_stored(struct consensus *c, const struct ticket *ticket)
 int consensus_submit(struct consensus *c, enum history_type type, const void *bytes, size_t length,
                      uint64_t *ret_index, uint64_t *ret_term)
 {
-    struct raft_entry entry = {.term = raft_current_term(&c->raft), .type = (enum raft_entry_type)type};
-    entry.buf.base = entry.batch = allocate_copy(bytes, length);
-    entry.buf.len = length;
-    *ret_index = history_last(&c->history) + 1;
-    *ret_term = entry.term;
-    struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = &entry, .n = 1}};
-    int rv = step(c, &event);
-    if (rv != 0) {
-        free(entry.batch);
+    return consensus_submit_all(c, type, &(struct raftlog_command){bytes, length}, 1, ret_index, ret_term);
+}
+
+int consensus_submit_all(struct consensus *c, enum history_type type, const struct raftlog_command *commands,
+                         unsigned n, uint64_t *ret_index, uint64_t *ret_term)
+{
+    size_t used = 0;
+    for (unsigned i = 0; i < n; i++) {
+        used += commands[i].length;
     }
+    struct raft_entry *entries = allocate(n * sizeof *entries);
+    unsigned char *batch = allocate(used);
+    *ret_index = history_last(&c->history) + n;
+    *ret_term = raft_current_term(&c->raft);
+    used = 0;
+    for (unsigned i = 0; i < n; i++) {
+        if (commands[i].length > 0) {
+            (void)memcpy(batch + used, commands[i].bytes, commands[i].length);
+        }
+        entries[i] = (struct raft_entry){.term = *ret_term,
+                                         .type = (enum raft_entry_type)type,
+                                         .buf = {.base = batch + used, .len = commands[i].length},
+                                         .batch = batch};
+        used += commands[i].length;
+    }
+    struct raft_event event = {.type = RAFT_SUBMIT, .submit = {.entries = entries, .n = n}};
+    int rv = step(c, &event); /* Takes the batch, not the array. */
+    if (rv != 0) {
+        free(batch);
+    } else if (type == HISTORY_COMMAND) {
+        send_without_delay(c, *ret_index - n, n);
+    }
+    free(entries);
     return rv == 0 ? ERR_OK : rv == RAFT_CANTCHANGE ? ERR_REFUSED : ERR_NOT_LEADER;
 }
 

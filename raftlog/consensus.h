@@ -6,6 +6,7 @@
 #ifndef RAFTLOG_CONSENSUS_H
 #define RAFTLOG_CONSENSUS_H
 
+#include "raftlog/command.h"
 #include "raftlog/logfile.h"
 
 /* One write to the log file. After it everything up to entry @index is on disk, unless a later write took
@@ -60,6 +61,11 @@ int consensus_receive(struct consensus *consensus, uint32_t from, const void *by
  * comes with this index and this term. */
 int consensus_submit(struct consensus *consensus, enum history_type type, const void *bytes, size_t length,
                      uint64_t *ret_index, uint64_t *ret_term);
+
+/* The same for @n entries, in one write and one message. @ret_index is that of the last. */
+int consensus_submit_all(struct consensus *consensus, enum history_type type,
+                         const struct raftlog_command *commands, unsigned n, uint64_t *ret_index,
+                         uint64_t *ret_term);
 
 /* The group, as the last entry about it says, committed or not. To change it, submit HISTORY_MEMBERS with a
  * group_encode()d one that differs in a single member. ERR_REFUSED until the last change is committed. */

@@ -490,9 +490,17 @@ int raftlog_reload_certificates(struct raftlog *r, const char *ca, const char *c
 int raftlog_submit(struct raftlog *r, struct raftlog_submit *req, const void *bytes, size_t length,
                    void (*done)(struct raftlog_submit *req, int err))
 {
+    return raftlog_submit_all(r, req, &(struct raftlog_command){bytes, length}, 1, done);
+}
+
+int raftlog_submit_all(struct raftlog *r, struct raftlog_submit *req, const struct raftlog_command *commands,
+                       unsigned n, void (*done)(struct raftlog_submit *req, int err))
+{
     struct consensus_state now;
-    if (length > RAFTLOG_COMMAND_MAX) {
-        return ERR_INVALID;
+    for (unsigned i = 0; i < n; i++) {
+        if (commands[i].length > RAFTLOG_COMMAND_MAX) {
+            return ERR_INVALID;
+        }
     }
     consensus_state(r->consensus, &now);
     if (!now.leader || r->state != OPEN) {
@@ -501,8 +509,8 @@ int raftlog_submit(struct raftlog *r, struct raftlog_submit *req, const void *by
     req->done = done;
     req->next = NULL;
     enter(r);
-    int rv = consensus_submit(r->consensus, length > 0 ? HISTORY_COMMAND : HISTORY_BARRIER, bytes, length,
-                              &req->index, &req->term);
+    int rv = consensus_submit_all(r->consensus, commands[0].length > 0 ? HISTORY_COMMAND : HISTORY_BARRIER,
+                                  commands, n, &req->index, &req->term);
     if (rv == ERR_OK) {
         *r->last_submit = req;
         r->last_submit = &req->next;

@@ -20,6 +20,7 @@
 #include <uv.h>
 
 #include "base/error.h"
+#include "raftlog/command.h"
 #include "raftlog/member.h"
 
 #define RAFTLOG_COMMAND_MAX (1u << 20) /* Bytes of one command, */
@@ -93,6 +94,12 @@ struct raftlog_submit {
  * was lost, and the command may yet be applied, or not. */
 int raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const void *bytes, size_t length,
                    void (*done)(struct raftlog_submit *req, int err));
+
+/* The same for @n commands, none of them empty, in one write and one message. The callback is for the last. After
+ * ERR_UNKNOWN, any prefix of them may be applied. */
+int raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                       const struct raftlog_command *commands, unsigned n,
+                       void (*done)(struct raftlog_submit *req, int err));
 
 /* From within apply(): take a snapshot after this entry. A controller that starts has what is in its snapshot
  * at once; the rest waits for a leader, who alone knows what is committed. */

@@ -227,6 +227,29 @@ static void test_best_log_is_elected_whatever_its_term(void **state)
     end(&world);
 }
 
+/* In a group that was idle, and before any heartbeat is due. */
+static void test_entries_share_a_message_and_followers_apply_them_at_once(void **state)
+{
+    static const struct raftlog_command commands[] = {{"a", 1}, {"bc", 2}, {"def", 3}};
+    struct world world;
+    uint64_t index, term;
+    (void)state;
+    begin(&world, (uint64_t[]){14, 11, 8}, (uint64_t[]){12, 22, 27});
+    pass(&world, 20000);
+    const uint64_t last = state_of(&world, 3).last;
+    const unsigned sent = world.nodes[2].sent;
+    assert_int_equal(consensus_submit_all(leader(&world), HISTORY_COMMAND, commands, 3, &index, &term),
+                     ERR_OK);
+    assert_int_equal(index, last + 3);
+    assert_int_equal(world.nodes[2].sent - sent, NODES - 1);
+    pass(&world, 1);
+    for (unsigned id = 1; id <= NODES; id++) {
+        assert_int_equal(state_of(&world, id).applied, index);
+    }
+    assert_int_equal(world.nodes[2].sent - sent, 2 * (NODES - 1));
+    end(&world);
+}
+
 /* A follower that got a change of the group amid other entries must see it committed: else it could never
  * make another one as leader. */
 static void test_group_change_amid_a_message_is_committed(void **state)
@@ -468,6 +491,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_best_log_is_elected_whatever_its_term),
+        cmocka_unit_test(test_entries_share_a_message_and_followers_apply_them_at_once),
         cmocka_unit_test(test_group_change_amid_a_message_is_committed),
         cmocka_unit_test(test_a_transfer_waits_for_both_directions),
         cmocka_unit_test(test_a_transfer_waits_until_the_successor_has_the_whole_log),
