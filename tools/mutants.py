@@ -42,6 +42,8 @@ MUTANTS = [
     Mutant("r1-list-first", "a list is changed before the record says so", model="R1_RECORD_FIRST", simulator=True),
     Mutant("r1-decided-on-the-past", "what was decided on a state that has changed since takes effect", simulator=True,
            run="build/mutants/tests/unit/test_core_recovery"),
+    Mutant("r1-batch-after-a-stranger", "the rest of a batch takes effect although its first entry was passed over",
+           run="build/mutants/tests/unit/test_core_batch"),
     Mutant("r1-schedule-outlives-its-run", "a scheduled switchover stays on record when it begins",
            run="build/mutants/tests/unit/test_core_maintenance"),
     Mutant("r2-old-rule-forgotten", "the record forgets the old rule as soon as there is a new one", simulator=True),

@@ -439,13 +439,14 @@ static void decide(struct core *core, struct commands *out)
     }
     reason_begin(core);
     go_through_rows(core, out);
+    batch_complete(core, out);
     reason_end(core);
     news_of_waiting(core);
 }
 
 void core_step(struct core *core, const struct event *event, uint64_t now_ms, struct commands *ret_commands)
 {
-    ret_commands->n = 0;
+    ret_commands->n = ret_commands->n_further = 0;
     core->now_ms = now_ms;
     count_slots(core); /* The record may come from a snapshot. */
     note_stall(core);

@@ -19,7 +19,7 @@ enum {
 
 #define COMMAND_KIND_MAP(X)                                                                                  \
     X(NONE, "none")                                                                                          \
-    X(PROPOSE, "propose") /* Put commands.entry into the log. One at a time. */                              \
+    X(PROPOSE, "propose") /* Put commands_entry() into the log. One at a time. */                            \
     X(FREEZE, "freeze")   /* node: detach it, provably, and read its position (R3, R4). */                   \
     X(FENCE, "fence")     /* node: by SQL, so that no client commits or connects (R11); `fence` hooks. */    \
     X(HALT, "halt")       /* node: stop the writes of a planned move, by `demote` hook or by SQL. */         \
@@ -60,12 +60,30 @@ struct command {
     char skip_hooks[TEXT_SIZE]; /* Of the switchover that this command serves; comma-separated. */
 };
 
+/* An entry that is appended together with the one before it, reduced to the members that its kinds use. */
+struct further_entry {
+    enum entry_kind kind;
+    uint32_t row;
+    uint32_t node;
+    bool flag;
+    struct position position;
+    struct rule rule;
+    char text[TEXT_SIZE];
+};
+
+enum { FURTHER_ENTRIES_MAX = NODES_MAX + 1 }; /* The other freezes, the revocation and the choice. */
+
 struct commands {
     unsigned n;
     struct command list[COMMANDS_MAX];
     struct entry entry; /* Of the COMMAND_PROPOSE in the list, if there is one. */
+    unsigned n_further; /* Entries that follow it in the same proposal (batch.c). */
+    struct further_entry further[FURTHER_ENTRIES_MAX];
     struct kept_problem replies[REPLIES_MAX]; /* Of the COMMAND_REPLYs in the list, in their order. */
 };
+
+/* An entry of the COMMAND_PROPOSE in @commands; @index goes from 0 to n_further. The command ends with the last. */
+void commands_entry(const struct commands *commands, unsigned index, struct entry *ret_entry);
 
 /* The parts of the text of @reply, which is in the list of @commands. After ERR_OK the message is all of that text, and
  * there is a code only if it ends in a warning, which is then the detail. */
@@ -293,6 +311,8 @@ struct core {
     uint64_t awake_since_ms; /* Its start or last stall, after which it only watches for a while (R12). */
     uint64_t next_id;
     uint64_t proposal_id;     /* 0: none under way. */
+    bool is_on_trial;         /* Within a step: the record holds entries that are not committed (batch.c). */
+    bool wants_command;       /* A row has asked for a command on such a record. */
     uint64_t accepted_id;     /* Of the last entry that changed the record. */
     uint64_t counted_version; /* Of the record for which the next two hold. */
     uint32_t n_slots; /* No slot from here on has a node: most clusters have far fewer than there could be. */

@@ -201,9 +201,16 @@ void task_reset_all(struct core *core);
 
 /* Propose the entry that @ret_entry points at. Always true, for `return`. */
 bool task_propose(struct core *core, struct commands *out, enum entry_kind kind, struct entry **ret_entry);
+/* Takes back the proposal with which the rows have just ended. */
+void task_withdraw_proposal(struct core *core, struct commands *out);
 void task_transfer(struct core *core, struct commands *out, uint32_t controller);
 /* @answer: as from commands_answer(). */
 void task_reply(struct commands *out, uint64_t request_id, int code, struct problem answer);
+
+/* --- batch.c */
+
+/* After the rows: adds the entries that would follow the proposed one at once, or holds a freeze back for them. */
+void batch_complete(struct core *core, struct commands *out);
 
 /* --- suspicion.c */
 

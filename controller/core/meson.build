@@ -1,6 +1,6 @@
 # Optimised more than the rest, as one unit: the simulator goes through this object code millions of times a second.
 # Pure: links base-pure and cluster alone (tests/unit/test_core_pure.sh sees to that).
-core = static_library('core', 'adoption.c', 'cascade.c', 'choice.c', 'convert.c', 'cooldown.c', 'core.c', 'fitness.c', 'followers.c', 'format.c',
+core = static_library('core', 'adoption.c', 'batch.c', 'cascade.c', 'choice.c', 'convert.c', 'cooldown.c', 'core.c', 'fitness.c', 'followers.c', 'format.c',
   'hints.c', 'hold.c', 'maintenance.c', 'names.c', 'news.c', 'readable.c', 'reason.c',
   'notices.c', 'promotion.c', 'record.c', 'record_history.c', 'record_nodes.c', 'record_recovery.c', 'record_rules.c',
   'record_takeover.c', 'recovery.c',

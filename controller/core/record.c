@@ -77,15 +77,23 @@ static void note_shortage(struct record *record, const struct entry *entry)
                                                            : entry->time_ms;
 }
 
+/* A later part of a batch was decided on the parts before it. Any other entry could have led to the same version. */
+static bool lacks_earlier_part(const struct record *record, const struct entry *entry)
+{
+    return entry->part > 1 && entry->id != record->batch_id && !MUTANT("r1-batch-after-a-stranger");
+}
+
 bool record_apply(struct record *record, const struct entry *entry)
 {
     const struct rule *newest = record_newest_rule(record);
     const struct rule before = newest == NULL ? entry->rule : *newest;
     bool is_outdated = entry->version != record->version && !is_takeover(entry);
-    if ((is_outdated && !MUTANT("r1-decided-on-the-past")) || !apply(record, entry)) {
+    if ((is_outdated && !MUTANT("r1-decided-on-the-past")) || lacks_earlier_part(record, entry) ||
+        !apply(record, entry)) {
         return false;
     }
     record->version++;
+    record->batch_id = entry->part > 0 ? entry->id : 0;
     notices_add(record, entry, &before);
     note_shortage(record, entry);
     return true;

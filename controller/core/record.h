@@ -157,7 +157,8 @@ struct notice {
 };
 
 struct record {
-    uint64_t version; /* Entries that took effect. */
+    uint64_t version;  /* Entries that took effect. */
+    uint64_t batch_id; /* Of the last one, if it was part of a batch; else 0. */
     struct settings settings;
     struct node nodes[NODES_MAX];
     bool adopted;
@@ -233,6 +234,7 @@ struct entry {
     char cluster[NAME_SIZE];
     uint64_t id;      /* Of the proposal: term and command. */
     uint64_t version; /* Of the record it was decided on. */
+    uint32_t part;    /* Its place in a batch, whose entries share their id, from 1; 0: it stands alone. */
     uint32_t row;     /* The decision that made it. */
     int64_t time_ms;  /* Wall clock, set by the daemon. */
     uint32_t epoch;

@@ -256,6 +256,7 @@ const struct schema notice_schema = SCHEMA("notice", struct notice, notice_field
 
 static const struct field record_fields[] = {
     FIELD_U64(struct record, version),
+    FIELD_U64(struct record, batch_id, .since = 3),
     FIELD_STRUCT(struct record, settings, settings_schema),
     FIELD_SLOTS(struct record, nodes, STRUCT, .schema = &node_schema),
     FIELD_BOOL(struct record, adopted),
@@ -296,6 +297,7 @@ static const struct field entry_fields[] = {
     FIELD_TEXT(struct entry, cluster),
     FIELD_U64(struct entry, id),
     FIELD_U64(struct entry, version),
+    FIELD_U32(struct entry, part, .since = 3),
     FIELD_U32(struct entry, row),
     FIELD_I64(struct entry, time_ms),
     FIELD_U32(struct entry, epoch),

@@ -94,6 +94,10 @@ static struct command *start(struct core *core, struct commands *out, unsigned n
     if (!due || out->n == COMMANDS_MAX) {
         return NULL;
     }
+    if (core->is_on_trial) {
+        core->wants_command = true;
+        return NULL;
+    }
     struct command *command = add_command(core, out, kind, number);
     (void)memccpy(command->skip_hooks, skipped_hooks(core), '\0', sizeof command->skip_hooks);
     task->state = TASK_RUNNING;
@@ -218,6 +222,14 @@ bool task_propose(struct core *core, struct commands *out, enum entry_kind kind,
     (void)snprintf(entry->cluster, sizeof entry->cluster, "%s", core->cluster);
     *ret_entry = entry;
     return true;
+}
+
+void task_withdraw_proposal(struct core *core, struct commands *out)
+{
+    assert(out->n > 0 && out->list[out->n - 1].id == core->proposal_id);
+    out->n--;
+    out->n_further = 0;
+    core->proposal_id = 0;
 }
 
 void task_transfer(struct core *core, struct commands *out, uint32_t controller)

@@ -9,7 +9,7 @@ fuzz_link = []
 foreach name : ['curl_easy_getinfo', 'curl_easy_perform', 'curl_easy_setopt', 'hook_run_cancel', 'hook_run_start',
     'pg_session_close', 'pg_session_on_end', 'pg_session_open', 'pg_session_query', 'pg_session_server_version',
     'raftlog_send', 'raftlog_status',
-    'raftlog_submit', 'tls_context_identity', 'tls_stream_accept', 'tls_stream_close', 'tls_stream_connect',
+    'raftlog_submit', 'raftlog_submit_all', 'tls_context_identity', 'tls_stream_accept', 'tls_stream_close', 'tls_stream_connect',
     'tls_stream_is_for', 'tls_stream_peer', 'tls_stream_settle', 'tls_stream_speaks', 'tls_stream_write', 'usleep', 'uv_listen',
     'uv_tcp_bind', 'uv_timer_start']
   fuzz_link += '-Wl,--wrap=' + name

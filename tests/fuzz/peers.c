@@ -48,6 +48,19 @@ int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, c
     return ERR_NOT_LEADER;
 }
 
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err));
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err))
+{
+    for (unsigned i = 0; i < n; i++) {
+        (void)__wrap_raftlog_submit(raftlog, req, commands[i].bytes, commands[i].length, done);
+    }
+    return ERR_NOT_LEADER;
+}
+
 /* All that messages have at their top, for mutate.c. */
 #define MEMBER(text, kind, ...)                                                                              \
     {                                                                                                        \

@@ -21,7 +21,8 @@ from lab.wires import Switch
 from lab.writer import check
 
 SEGMENT = 16 << 20
-RECORDS = ("begin", "frozen", "revoked", "chosen", "promoting", "promoted", "proven", "hooks", "closed", "duty", "rule")
+# `frozen` and `revoked` are committed together with `chosen`. The simulator also lets leaders die between them.
+RECORDS = ("begin", "chosen", "promoting", "promoted", "proven", "hooks", "closed", "duty", "rule")
 
 
 def test_r1_leader_dies_of_each_record_and_the_next_goes_on(cluster):

@@ -24,6 +24,11 @@ static void trace_command(struct world *world, unsigned at, const struct command
     if (command->kind == COMMAND_PROPOSE) {
         trace(world, "   c%u row %u: propose %s %s", at + 1, command->row, entry_names[commands->entry.kind],
               commands->entry.text);
+        for (unsigned k = 0; k < commands->n_further; k++) {
+            const struct further_entry *further = &commands->further[k];
+            trace(world, "   c%u row %u: and %s %s", at + 1, further->row, entry_names[further->kind],
+                  further->text);
+        }
     } else if (command->kind == COMMAND_REPLY) {
         trace(world, "   c%u reply: %s: %s", at + 1, error_name(command->code), command->text);
     } else {
@@ -33,6 +38,23 @@ static void trace_command(struct world *world, unsigned at, const struct command
               : command->node == NO_NODE     ? ""
                                              : world->truth.nodes[command->node].spec.name,
               command->epoch, (unsigned long long)command->rule_number);
+    }
+}
+
+static void propose(struct world *world, unsigned at, uint64_t command_id, const struct commands *commands)
+{
+    static struct entry further;
+    for (unsigned i = 0; i <= commands->n_further; i++) {
+        const struct entry *entry = &commands->entry; /* Too large to be copied for nothing. */
+        if (i > 0) {
+            commands_entry(commands, i, &further);
+            entry = &further;
+            world->marks.rows[entry->row % ROWS_MAX]++;
+            world->marks.batched++;
+        }
+        check_proposal(world, at, entry);
+        rules_check_proposal(world, at, entry);
+        raft_propose(world, at, command_id, entry, i == commands->n_further);
     }
 }
 
@@ -57,9 +79,7 @@ void controller_step(struct world *world, unsigned at, const struct event *event
             trace_command(world, at, &commands, i);
         }
         if (command->kind == COMMAND_PROPOSE) {
-            check_proposal(world, at, &commands.entry);
-            rules_check_proposal(world, at, &commands.entry);
-            raft_propose(world, at, command->id, &commands.entry);
+            propose(world, at, command->id, &commands);
         } else if (command->kind == COMMAND_TRANSFER) {
             controller->successor = command->controller;
         } else if (command->kind != COMMAND_REPLY) {
@@ -127,8 +147,10 @@ static void copy_record(struct record *to, const struct record *from)
 /* From its own disk, or from the leader's snapshot. NULL: it knows nothing yet. */
 void controller_restore(struct world *world, unsigned at, const struct record *from)
 {
-    static const struct event members = {
-        .kind = EVENT_MEMBERS, .n_controllers = CONTROLLERS, .controllers = {1, 2, 3}};
+    const struct event members = {.kind = EVENT_MEMBERS,
+                                  .n_controllers = CONTROLLERS,
+                                  .controllers = {1, 2, 3},
+                                  .format = world->options.format};
     static struct record record; /* It may be this core's. */
     struct core *core = &world->controllers[at].core;
     if (from != NULL) {

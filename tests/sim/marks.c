@@ -34,6 +34,7 @@ static unsigned print_all(const struct marks *marks, bool reached)
     for (unsigned kind = COMMAND_PROPOSE + 1; kind < COMMAND_REPLY; kind++) {
         n += print("failed", command_names[kind], marks->failures[kind], reached);
     }
+    n += print("log", "batched", marks->batched, reached);
     return n + print("log", "torn", marks->torn_logs, reached);
 }
 

@@ -41,7 +41,8 @@ static void copy_entry(struct entry *to, const struct entry *from)
 }
 
 /* To a leader that is none any more this is no different from success, until raft_tell(). */
-void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry)
+void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry,
+                  bool is_last)
 {
     struct raft *raft = &world->raft;
     struct controller *controller = &world->controllers[by];
@@ -52,6 +53,7 @@ void raft_propose(struct world *world, unsigned by, uint64_t command_id, const s
     }
     struct log_entry *next = &raft->proposed[raft->n_proposed++];
     next->command_id = command_id;
+    next->is_last = is_last;
     next->proposer = (uint8_t)by;
     next->starts = controller->starts;
     copy_entry(&next->entry, entry);
@@ -175,6 +177,10 @@ static void commit_next(struct world *world)
         check_failed(world, "R1: what was decided on version %llu of the record takes effect on %llu",
                      (unsigned long long)entry->version, (unsigned long long)version);
     }
+    if (took_effect && entry->part > 1 && entry->id != raft->effective_id) {
+        check_failed(world, "R1: part %u of a batch takes effect after another entry", entry->part);
+    }
+    raft->effective_id = took_effect ? entry->id : raft->effective_id;
     trace(world, "   log %u: %s %s from c%u, row %u%s", raft->committed, entry_names[entry->kind],
           entry->node < NODES_MAX ? world->truth.nodes[entry->node].spec.name : "-",
           raft->log[raft->committed - 1]->proposer + 1, entry->row, took_effect ? "" : ": passed over");
@@ -249,7 +255,7 @@ void raft_apply_next(struct world *world, unsigned at)
         let_go(&controller->core.record);
         controller_restore(world, at, &controller->core.record);
     } else if (next->proposer == at && next->starts == controller->starts &&
-               next->command_id == controller->proposal) {
+               next->command_id == controller->proposal && next->is_last) {
         raft_end_proposal(world, at, ERR_OK);
     }
 }

@@ -26,6 +26,7 @@ enum { LAYOUT_TRIES = 16 };
     X(west)                                                                                                  \
     X(north)                                                                                                 \
     X(other)                                                                                                 \
+    X(format)                                                                                                \
     X(moved)                                                                                                 \
     X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands) X(agents)
 
@@ -109,6 +110,8 @@ static void draw_options(uint64_t *random, struct options *options)
     }
     options->agents = random_below(random, 3) == 0;
     options->hold = options->agents != 0 && random_below(random, 4) == 0;
+    uint64_t aside = ~*random; /* So that the seed's other draws are the same in both formats. */
+    options->format = random_below(&aside, 4) == 0 ? 2 : 3;
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */

@@ -81,6 +81,7 @@ struct options {
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
+    uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L5 are asked for. */
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
@@ -296,6 +297,7 @@ struct run {
 struct log_entry {
     struct entry entry;
     uint64_t command_id; /* The proposer's. */
+    bool is_last;        /* Of the entries of that command. */
     uint8_t proposer;
     unsigned starts; /* The proposer's, then. */
 };
@@ -309,6 +311,7 @@ struct raft {
     unsigned stored[CONTROLLERS]; /* Committed entries on each disk. */
     const struct log_entry *log[LOG_MAX];
     const struct log_entry *late; /* One that was cut off by an election; NULL: none. */
+    uint64_t effective_id;        /* Of the last entry that took effect. */
     unsigned n_proposed;
     struct log_entry proposed[LOG_MAX];
 };
@@ -331,6 +334,7 @@ struct marks {
     uint64_t refusals[REQUEST_KIND_NR]; /* Requests that were refused. */
     uint64_t failures[COMMAND_KIND_NR]; /* Commands that failed, and had to be given again. */
     uint64_t moves[MOVES_MAX];
+    uint64_t batched;   /* Entries that were proposed together with the one before. */
     uint64_t torn_logs; /* That a controller started with. */
 };
 
@@ -561,7 +565,8 @@ void fault_lose(struct world *world, unsigned at, enum fate fate);
 /* --- raft.c */
 bool network_is_cut(const struct world *world, unsigned from, unsigned to);
 bool network_open(const struct world *world, unsigned a, unsigned b);
-void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry);
+void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry,
+                  bool is_last);
 void raft_end_proposal(struct world *world, unsigned at, int code);
 /* An engine has committed raft.proposed[@number]. */
 void raft_commit_proposed(struct world *world, unsigned number);

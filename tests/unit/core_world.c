@@ -216,9 +216,12 @@ static void obey(struct world *w, const struct commands *commands)
         struct result result = {0};
         int code = ERR_OK;
         if (command.kind == COMMAND_PROPOSE) {
-            struct entry entry = commands->entry;
-            entry.time_ms = (int64_t)w->now_ms;
-            feed(w, &(struct event){.kind = EVENT_APPLIED, .entry = &entry});
+            for (unsigned k = 0; k <= commands->n_further; k++) {
+                struct entry entry;
+                commands_entry(commands, k, &entry);
+                entry.time_ms = (int64_t)w->now_ms;
+                feed(w, &(struct event){.kind = EVENT_APPLIED, .entry = &entry});
+            }
         } else {
             code = carry_out(w, &command, &result);
         }

@@ -10,14 +10,14 @@ core_world = static_library('core_world', 'core_world.c', 'entries.c', dependenc
 foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
   'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back', 'core_adoption', 'core_cascade', 'core_maintenance',
   'core_readable', 'core_reason', 'core_slots', 'core_hints', 'core_hold', 'core_starting', 'core_stopping', 'core_fitness', 'core_sites',
-  'core_takeover']
+  'core_takeover', 'core_batch']
   test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit',
     timeout: 120)
 endforeach
 test('convert_golden', executable('test_convert_golden', 'test_convert_golden.c', 'daemon/golden.c',
   c_args: '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir()), dependencies: [core_schema_dep, cmocka]), suite: 'unit')
 test('daemon', executable('test_daemon', 'test_daemon.c', dependencies: [daemon_dep, cmocka],
-  link_args: ['-Wl,--wrap=log_line', '-Wl,--wrap=raftlog_submit']), suite: 'unit')
+  link_args: ['-Wl,--wrap=log_line', '-Wl,--wrap=raftlog_submit_all']), suite: 'unit')
 test('peers', executable('test_peers', 'test_peers.c', dependencies: [daemon_dep, cmocka],
   link_args: ['-Wl,--wrap=clock_now_ms', '-Wl,--wrap=raftlog_members', '-Wl,--wrap=raftlog_send']), suite: 'unit')
 test('failpoint', executable('test_failpoint', 'test_failpoint.c', dependencies: [base_dep, cmocka]), suite: 'unit')

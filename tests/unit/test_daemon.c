@@ -16,8 +16,9 @@ enum { PROPOSALS = 10, AT_LEAST_MS = 100 };
 
 static unsigned proposed;
 
-int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const void *bytes,
-                          size_t length, void (*done)(struct raftlog_submit *req, int err));
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err));
 
 static char complaint[64]; /* The event of the last error in the log. */
 
@@ -32,10 +33,11 @@ void __wrap_log_line(enum log_level level, const char *event, const char *format
 }
 
 /* As while leadership is handed over. */
-int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const void *bytes,
-                          size_t length, void (*done)(struct raftlog_submit *req, int err))
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err))
 {
-    (void)raftlog, (void)req, (void)bytes, (void)length, (void)done;
+    (void)raftlog, (void)req, (void)commands, (void)n, (void)done;
     proposed++;
     return ERR_NOT_LEADER;
 }

@@ -26,7 +26,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
         if (command->kind == COMMAND_REPLY) {
             requests_reply(&daemon->requests, command->id, command->code, commands_answer(commands, command));
         } else if (command->kind == COMMAND_PROPOSE) {
-            proposals_submit(&daemon->proposals, core, command, &commands->entry);
+            proposals_submit(&daemon->proposals, core, command, commands);
         } else if (command->kind == COMMAND_TRANSFER) {
             daemon->successor_id = command->controller; /* Not now: the core would be told of it at once. */
         } else {

@@ -53,6 +53,17 @@ static json_t *write_event(const struct event *event)
     return json;
 }
 
+static json_t *write_further_entries(const struct commands *commands)
+{
+    json_t *list = json_array();
+    struct entry entry;
+    for (unsigned i = 1; i <= commands->n_further; i++) {
+        commands_entry(commands, i, &entry);
+        (void)json_array_append_new(list, fields_encode(&entry_schema, &entry));
+    }
+    return list;
+}
+
 json_t *journal_write_commands(const struct commands *commands)
 {
     json_t *list = json_array();
@@ -60,6 +71,9 @@ json_t *journal_write_commands(const struct commands *commands)
         json_t *json = fields_encode(&command_schema, &commands->list[i]);
         if (commands->list[i].kind == COMMAND_PROPOSE) {
             (void)json_object_set_new(json, "entry", fields_encode(&entry_schema, &commands->entry));
+            if (commands->n_further > 0) {
+                (void)json_object_set_new(json, "further", write_further_entries(commands));
+            }
         }
         (void)json_array_append_new(list, json);
     }

@@ -123,8 +123,8 @@ static void apply_entry(struct clusters *clusters, uint64_t index, const json_t 
     }
     if (core->record.version == version) {
         /* Decided on a state that was not: passed over, by every controller alike. But nobody decides on what has yet to be,
-         * so the others had more than this one has. */
-        if (entry->version > version) {
+         * so the others had more than this one has. A batch counts on its own earlier parts. */
+        if (entry->version > version && entry->part <= 1) {
             log_error(
                 "record.incomplete",
                 "cluster=%s index=%llu version=%llu decided_on=%llu msg=\"this controller's cluster state is missing entries, which is a bug: remove the controller, empty its data_dir and add it again\"",

@@ -10,7 +10,7 @@
 
 enum { PROPOSE_AGAIN_MS = 20, WITHHELD_LOG_MS = 60000 };
 
-/* An entry on its way through the log. */
+/* An entry, or a batch of them, on its way through the log. */
 struct proposal {
     struct raftlog_submit submit;
     struct proposals *proposals;
@@ -60,26 +60,45 @@ static bool fits_format(struct proposals *proposals, const struct entry *entry)
     return false;
 }
 
+static int submit_entries(struct proposal *proposal, const struct core *core, const struct commands *commands)
+{
+    struct raftlog_command texts[1 + FURTHER_ENTRIES_MAX];
+    struct entry entry;
+    const unsigned n = 1 + commands->n_further;
+    const int64_t time_ms = clock_wall_ms();
+    bool fits = true;
+    for (unsigned i = 0; i < n; i++) {
+        commands_entry(commands, i, &entry);
+        entry.time_ms = time_ms;
+        char *text = fields_to_text(&entry_schema, &entry);
+        if (text == NULL) {
+            abort(); /* Out of memory: another controller goes on. */
+        }
+        texts[i] = (struct raftlog_command){.bytes = text, .length = strlen(text)};
+        log_debug("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster,
+                  entry_names[entry.kind], core->record.epoch, entry.row);
+        fits = fits && fits_format(proposal->proposals, &entry);
+    }
+    struct raftlog *raftlog = proposal->proposals->membership->raftlog;
+    int rv = fits ? raftlog_submit_all(raftlog, &proposal->submit, texts, n, on_proposed) : ERR_REFUSED;
+    for (unsigned i = 0; i < n; i++) {
+        free((void *)texts[i].bytes);
+    }
+    return rv;
+}
+
 void proposals_submit(struct proposals *proposals, const struct core *core, const struct command *command,
-                      struct entry *entry)
+                      const struct commands *commands)
 {
     struct proposal *proposal = calloc(1, sizeof *proposal);
-    entry->time_ms = clock_wall_ms();
-    char *text = fields_to_text(&entry_schema, entry);
-    if (proposal == NULL || text == NULL) {
+    if (proposal == NULL) {
         abort(); /* Out of memory: another controller goes on. */
     }
     proposal->proposals = proposals;
     proposal->command_id = command->id;
     proposal->submit.data = proposal;
     (void)snprintf(proposal->cluster, sizeof proposal->cluster, "%s", core->cluster);
-    log_debug("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster, entry_names[entry->kind],
-              core->record.epoch, entry->row);
-    proposal->err = fits_format(proposals, entry)
-                        ? raftlog_submit(proposals->membership->raftlog, &proposal->submit, text,
-                                         strlen(text), on_proposed)
-                        : ERR_REFUSED;
-    free(text);
+    proposal->err = submit_entries(proposal, core, commands);
     if (proposal->err != ERR_OK) {
         /* The core must not be called while it is being obeyed; and while leadership is handed over it would
          * propose the same again at once, a thousand times a second. */

@@ -15,8 +15,8 @@ struct proposals {
     uint64_t withheld_ms; /* When an entry was last logged as too new for the group. */
 };
 
-/* Carry out a COMMAND_PROPOSE of @core. */
+/* Carry out the COMMAND_PROPOSE @command, which @core has given among @commands. */
 void proposals_submit(struct proposals *proposals, const struct core *core, const struct command *command,
-                      struct entry *entry);
+                      const struct commands *commands);
 
 #endif

@@ -4,7 +4,7 @@ golden = declare_dependency(sources: 'golden.c', dependencies: [daemon_dep, cmoc
 subdir('release-0.1.0')
 formats_link = []
 foreach name : ['health_forget', 'health_watch', 'raftlog_halt', 'raftlog_keep', 'raftlog_set_format', 'raftlog_status',
-    'raftlog_submit']
+    'raftlog_submit_all']
   formats_link += '-Wl,--wrap=' + name
 endforeach
 test('formats', executable('test_formats', 'test_formats.c', release_data_dir, dependencies: golden,

@@ -31,8 +31,9 @@ void __wrap_raftlog_halt(struct raftlog *raftlog, const struct error *why);
 void __wrap_raftlog_keep(struct raftlog *raftlog);
 void __wrap_raftlog_set_format(struct raftlog *raftlog, uint32_t format);
 void __wrap_raftlog_status(struct raftlog *raftlog, struct raftlog_status *ret_status);
-int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const void *bytes,
-                          size_t length, void (*done)(struct raftlog_submit *req, int err));
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err));
 
 void __wrap_health_forget(struct health *health, const char *cluster)
 {
@@ -69,10 +70,11 @@ void __wrap_raftlog_status(struct raftlog *raftlog, struct raftlog_status *ret_s
     *ret_status = raft.status;
 }
 
-int __wrap_raftlog_submit(struct raftlog *raftlog, struct raftlog_submit *req, const void *bytes,
-                          size_t length, void (*done)(struct raftlog_submit *req, int err))
+int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
+                              const struct raftlog_command *commands, unsigned n,
+                              void (*done)(struct raftlog_submit *req, int err))
 {
-    (void)raftlog, (void)req, (void)bytes, (void)length, (void)done;
+    (void)raftlog, (void)req, (void)commands, (void)n, (void)done;
     raft.submitted++;
     return ERR_NOT_LEADER;
 }
