@@ -173,22 +173,6 @@ static bool is_configured(const struct config *config, const char *cluster, cons
     return found;
 }
 
-static void on_told(struct raftlog_submit *submit, int err)
-{
-    (void)err;
-    free(submit);
-}
-
-/* The others wait for the entry that led to this, and hear with the next one that it is committed: in peace
- * only a heartbeat later, while clients wait. So there is a next one, which says nothing. */
-static void tell_commit(struct raftlog *raftlog)
-{
-    struct raftlog_submit *submit = allocate(sizeof *submit);
-    if (raftlog_submit(raftlog, submit, NULL, 0, on_told) != ERR_OK) {
-        free(submit);
-    }
-}
-
 void everywhere_ask(struct everywhere *everywhere, const struct core *core, const struct command *command)
 {
     const struct everywhere_options *options = &everywhere->options;
@@ -224,7 +208,6 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
             round->n_awaited += sent == ERR_OK;
         }
     }
-    tell_commit(options->membership->raftlog);
     round->deadline = uv_now(options->loop) + command->deadline_ms + ANSWER_GRACE_MS;
     (void)uv_timer_init(options->loop, &round->timer);
     round->timer.data = round;
