@@ -89,7 +89,7 @@ static bool waits_for_a_lost_one(const struct action *action)
  * (walreceiver.c, WalRcvFetchTimeLineHistoryFiles()), though the next candidate gave the same number (R10). */
 static void run_examine_supply(struct action *action, int step)
 {
-    enum { START, SEEN, COMPARE, PASSED_OVER, ASKED };
+    enum { START, SEEN, COMPARE, PASSED_OVER, ASK, ASKED };
     bool is_there = action->result.position.timeline == action->notes->timeline;
     uint32_t newest;
     switch (step) {
@@ -112,7 +112,7 @@ static void run_examine_supply(struct action *action, int step)
         } else if (is_there && action_true(action, 0, 0)) {
             action_return(action);
         } else {
-            ask_for_gap(action, action->result.position.lsn, ASKED);
+            action_go(action, ASK);
         }
         return;
     case COMPARE:
@@ -120,15 +120,19 @@ static void run_examine_supply(struct action *action, int step)
             refuse_without_a_clone(action,
                                    "has another timeline history than this standby");
         } else {
-            ask_for_gap(action, action->result.position.lsn, ASKED);
+            action_go(action, ASK);
         }
         return;
     case PASSED_OVER:
         if (waits_for_a_lost_one(action)) {
             refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
         } else {
-            ask_for_gap(action, action->result.position.lsn, ASKED);
+            action_go(action, ASK);
         }
+        return;
+    case ASK:
+        admit_ask_ahead(action);
+        ask_for_gap(action, action->result.position.lsn, ASKED);
         return;
     case ASKED:
         if (action_true(action, 0, 0)) {

@@ -122,24 +122,40 @@ static struct action *find_rewind(const struct action *follow)
     return it;
 }
 
+enum { SENDERS_SQL_SIZE = 512 };
+
+/* Counts @what over the node's former walsenders on the source, and says whether there are none. */
+static char *senders_format(const struct action *action, const char *what, char ret_sql[SENDERS_SQL_SIZE])
+{
+    const struct command *command = &action->command;
+    char slot[SLOT_NAME_SIZE], name[64];
+    return text_format(ret_sql, SENDERS_SQL_SIZE,
+                       "SELECT count(%s) = 0 FROM pg_stat_replication"
+                       " LEFT JOIN pg_replication_slots ON active_pid = pid"
+                       " WHERE (%s AND application_name = '%s') OR slot_name = '%s'",
+                       what, is_required(action) || find_rewind(action) != NULL ? "true" : "false",
+                       standby_name_format(&action->record, command->node, command->epoch, name, sizeof name),
+                       slot_format(&action->record, command->node, slot, sizeof slot));
+}
+
+void admit_ask_ahead(struct action *action)
+{
+    char sql[SENDERS_SQL_SIZE];
+    action_ask_ahead(action, "%s", senders_format(action, "*", sql));
+    slot_view_ask_ahead(action, action_source(action));
+}
+
 static void run_provide(struct action *action, int step)
 {
-    enum { START, ENDED, LOOK, SEEN, DONE };
-    const struct command *command = &action->command;
+    enum { START, COUNTED, ENDED, LOOK, SEEN, DONE };
     struct action *rewind = find_rewind(action);
-    char slot[SLOT_NAME_SIZE], name[64];
+    char sql[SENDERS_SQL_SIZE];
     switch (step) {
     case START:
-        slot_view_ask_ahead(action, action_source(action));
-        action_ask(action, action_source(action), ENDED,
-                   "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_replication"
-                   " LEFT JOIN pg_replication_slots ON active_pid = pid"
-                   " WHERE (%s AND application_name = '%s') OR slot_name = '%s'",
-                   is_required(action) || rewind != NULL ? "true" : "false",
-                   standby_name_format(&action->record, command->node, command->epoch, name, sizeof name),
-                   slot_format(&action->record, command->node, slot, sizeof slot));
+        admit_ask_ahead(action);
+        action_ask(action, action_source(action), COUNTED, "%s", senders_format(action, "*", sql));
         return;
-    case ENDED:
+    case COUNTED:
         if (action_true(action, 0, 0)) {
             if (rewind != NULL) {
                 rewind->notes->was_admitted = true;
@@ -147,8 +163,12 @@ static void run_provide(struct action *action, int step)
             action->since = uv_now(action->executor->options.loop);
             action_go(action, LOOK);
         } else {
-            action_wait(action, POLL_MS, START, "its previous WAL sender on the primary has not exited");
+            action_ask(action, action_source(action), ENDED, "%s",
+                       senders_format(action, "pg_terminate_backend(pid)", sql));
         }
+        return;
+    case ENDED:
+        action_wait(action, POLL_MS, START, "its previous WAL sender on the primary has not exited");
         return;
     case LOOK: slot_view_ask(action, action_source(action), SEEN); return;
     case SEEN: provide(action, LOOK, DONE); return;

@@ -16,6 +16,8 @@ extern const char cascade_slots_sql[];
 /* Provide a slot on the source for the node, which is frozen: a walsender of its that is there is a former one.
  * notes->slot is then the value for primary_slot_name. Fails only where R9 needs the slot. */
 void run_admit(struct action *action, int step);
+/* Announce the reads with which it begins: see action_ask_ahead(). */
+void admit_ask_ahead(struct action *action);
 
 /* Make the claimed node's synchronized_standby_slots fit command.rule, where pgregent maintains it. The caller
  * reloads. */
