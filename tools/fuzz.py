@@ -41,7 +41,7 @@ TARGETS = {
     "log": "logfile_read_snapshot logfile_add_history",
     "message": "message_add history_restore",
     "passfile": "read_spare write_lines passfile_decode",
-    "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked",
+    "peers": "core_step change_request end_call answer_leader conclude_round add_theirs on_asked run_grant take_offer",
     "conninfo": "pg_conninfo_format conninfo_park",
     "probe": "fields_encode",
     "setup": "token_format bundle_encode ini_edit pools_missing",

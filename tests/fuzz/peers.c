@@ -66,8 +66,8 @@ int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *re
     {                                                                                                        \
         .name = text, .type = FIELD_TYPE_##kind, .size = 600, __VA_ARGS__                                    \
     }
-static const char *const kinds[] = {"observation", "clock", "call",    "answer", "hooks",
-                                    "hooks-done",  "check", "checked", NULL};
+static const char *const kinds[] = {"observation", "clock", "call",    "answer",      "hooks",
+                                    "hooks-done",  "check", "checked", GRANT_MESSAGE, NULL};
 static const struct field message_fields[] = {
     MEMBER("kind", ENUM, .names = kinds),
     MEMBER("id", I64, ),
@@ -82,6 +82,8 @@ static const struct field message_fields[] = {
     MEMBER("body", TEXT, ),
     MEMBER("observation", STRUCT, .schema = &observation_schema),
     MEMBER("command", STRUCT, .schema = &command_schema),
+    MEMBER("header", STRUCT, .schema = &grant_header_schema),
+    MEMBER("record", STRUCT, .schema = &record_schema),
     MEMBER("result", STRUCT, .schema = &result_schema),
     MEMBER("spec", STRUCT, .schema = &spec_schema),
     MEMBER("findings", STRUCT, .schema = &finding_schema, .count_max = 8),
@@ -138,6 +140,7 @@ static void stop(struct daemon *daemon)
     while (daemon->executor != NULL) {
         servers_go_on(daemon->loop);
     }
+    delegation_forget(&daemon->delegation, "main");
     monitor_free(daemon->monitor);
     reconcilers_free(daemon->reconcilers);
     everywhere_free(daemon->everywhere);
@@ -170,6 +173,7 @@ static void hear(const struct world *world, uv_loop_t *loop, bool leads, const u
     struct core *core = clusters_add(&daemon->clusters, "main");
     *core = world->core;
     core->leads = leads;
+    delegate_note_leader(&daemon->delegate, leads ? 0 : OTHER, 1);
     ask(daemon, core);
     for (size_t at = 0, end; at < length; at = end + 1) {
         const uint8_t *newline = memchr(bytes + at, '\n', length - at);

@@ -46,6 +46,8 @@ test('documentation', executable('test_documentation', 'test_documentation.c', '
   dependencies: [api_dep, cmocka],
   c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
 test('executor', executable('test_executor', 'test_executor.c', dependencies: [executor_dep, cmocka]), suite: 'unit')
+test('delegation', executable('test_delegation', 'test_delegation.c', 'pg_server.c', dependencies: [executor_dep, cmocka],
+  link_args: ['-Wl,--wrap=clock_now_ms', '-Wl,--wrap=uv_now']), suite: 'unit', timeout: 120)
 test('clone_source', executable('test_clone_source', 'test_clone_source.c', link_with: core_world,
   dependencies: [steps_dep, core_dep, cmocka]), suite: 'unit')
 test('raftlog_logfile', executable('test_raftlog_logfile', 'test_raftlog_logfile.c',

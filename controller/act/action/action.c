@@ -83,7 +83,8 @@ static void end(struct action *action)
     action->pending -= uv_is_active((uv_handle_t *)&action->timer) ? 1 : 0; /* It will not ring. */
     struct server *server = action->server;
     if (server != NULL && action->is_started &&
-        (action->asked == server->session || !server->is_claimed || action->error.code == ERR_REFUSED)) {
+        (action->asked == server->session || !(server->is_claimed || server->is_spare) ||
+         action->error.code == ERR_REFUSED)) {
         /* Whoever comes next has to see that the statement is over (R8). And what refuses may be another server
          * than was meant, which the name of its host leads to no longer. */
         server_release(server);
@@ -239,6 +240,12 @@ void action_call(struct action *action, routine run, int next)
     action->is_ready = true;
 }
 
+void action_become(struct action *action, routine run)
+{
+    *top(action) = (struct frame){.run = run};
+    action->is_ready = true;
+}
+
 void action_return(struct action *action)
 {
     if (action->depth == 0) {
@@ -329,20 +336,26 @@ uint64_t action_lsn(const struct action *action, int row, int column)
 
 /* --- Sessions and pauses */
 
-struct pg_target action_target(const struct action *action, const struct node_spec *node, const char *name)
+struct pg_target executor_target(const struct executor *executor, const struct record *record,
+                                 const struct node_spec *node, const char *name)
 {
-    const struct executor_options *options = &action->executor->options;
+    const struct executor_options *options = &executor->options;
     return (struct pg_target){
         .host = node->host,
         .port = node->port,
-        .user = action->record.settings.login_user,
-        .dbname = action->record.settings.login_dbname,
+        .user = record->settings.login_user,
+        .dbname = record->settings.login_dbname,
         .passfile = options->passfile,
         .sslmode = options->sslmode,
         .requires_binding = options->requires_binding,
         .application_name = name,
         .replication = true, /* Gets in when max_connections are taken, and past the fence (R11). */
     };
+}
+
+struct pg_target action_target(const struct action *action, const struct node_spec *node, const char *name)
+{
+    return executor_target(action->executor, &action->record, node, name);
 }
 
 static void on_look(struct pg_session *session, void *data, const struct error *err)
@@ -379,6 +392,27 @@ struct pg_session *action_source(const struct action *action)
     return action->look != NULL ? action->look : claimed;
 }
 
+/* A reader that is still logging in is ready sooner than a new session. */
+static void run_connect(struct action *action, int step)
+{
+    enum { START, DONE };
+    const struct node_spec *node = &action->record.nodes[action->source].spec;
+    struct server *server =
+        executor_find_server(action->executor, action->record.settings.cluster, node->name);
+    if (step == DONE) {
+        action_return(action);
+    } else if (server == NULL || server->reader == NULL) {
+        action_open(action, node, DONE);
+    } else if (!server->is_reader_open) {
+        action_wait(action, 1, START, "a login has not finished");
+    } else {
+        action->look = server->reader;
+        server->reader = NULL;
+        server->is_reader_open = false;
+        action_return(action);
+    }
+}
+
 void action_reach(struct action *action, uint32_t node, int next)
 {
     close_look(action);
@@ -386,7 +420,7 @@ void action_reach(struct action *action, uint32_t node, int next)
     if (action_source(action) != NULL) {
         action_go(action, next);
     } else {
-        action_open(action, &action->record.nodes[node].spec, next);
+        action_call(action, run_connect, next);
     }
 }
 
@@ -404,4 +438,11 @@ void action_wait(struct action *action, uint64_t ms, int next, const char *until
     }
     action_expect(action, next);
     (void)uv_timer_start(&action->timer, on_timer, ms, 0);
+}
+
+void action_wake(struct action *action)
+{
+    if (!action->is_ended && uv_is_active((uv_handle_t *)&action->timer)) {
+        (void)uv_timer_start(&action->timer, on_timer, 0, 0);
+    }
 }

@@ -45,6 +45,7 @@ struct action {
     const struct node_spec *spec; /* The node it is about; NULL: none. */
     struct server *server;        /* NULL: it changes nothing on a node. */
     bool is_leading;
+    uint64_t ticket;   /* Not 0: it runs for the leader, and may act only in the session with this ticket. */
     bool may_reroute;  /* A periodic check: its hooks may correct a frontend. */
     nodeset replicas;  /* Readable then. */
     char *description; /* Owned; what hooks read. */
@@ -79,6 +80,7 @@ struct action {
     struct hook_job *jobs;         /* Owned. */
     struct rollout *rollout;       /* NULL: it is no part of one. */
     struct inspection *inspection; /* Owned. */
+    struct delegated *delegated;   /* Owned. Not NULL while another controller runs the command. */
     void *data;                    /* Of whoever made the action. */
 };
 
@@ -96,12 +98,16 @@ void action_ask(struct action *action, struct pg_session *session, int next, con
 void action_ask_ahead(struct action *action, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A session to @node that claims nothing: what a new connection sees, or what may take long. */
 void action_open(struct action *action, const struct node_spec *node, int next);
-/* To read from a node, over action_source(): the claimed session, where there is one, or else a new one. */
+/* To read from a node, over action_source(): the claimed session or the node's reader, or else a new session. */
 void action_reach(struct action *action, uint32_t node, int next);
 struct pg_session *action_source(const struct action *action);
 void action_open_target(struct action *action, const struct pg_target *target, uint64_t timeout_ms, int next);
 /* @until says what is waited for, should the deadline pass: "it still replays". */
 void action_wait(struct action *action, uint64_t ms, int next, const char *until);
+/* Ends the pause of action_wait() early, if there is one. */
+void action_wake(struct action *action);
+/* Goes on with the first step of @run, in place of the present routine. */
+void action_become(struct action *action, routine run);
 void action_call(struct action *action, routine run, int next);
 void action_go(struct action *action, int next);
 void action_return(struct action *action);
@@ -126,5 +132,7 @@ uint64_t action_lsn(const struct action *action, int row, int column);
 
 /* How this controller logs in; what claims nothing is called pgregent-probe/<controller>. */
 struct pg_target action_target(const struct action *action, const struct node_spec *node, const char *name);
+struct pg_target executor_target(const struct executor *executor, const struct record *record,
+                                 const struct node_spec *node, const char *name);
 
 #endif

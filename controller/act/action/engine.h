@@ -28,6 +28,7 @@ struct executor {
     char probe_name[64]; /* application_name of what claims nothing. */
     struct server *servers;
     struct action *actions;
+    struct delegation *delegation; /* NULL: this controller runs all its commands itself. */
     uint64_t term;
     uv_timer_t handle; /* Never started: its close callback comes from the loop. */
     void (*closed)(void *data);

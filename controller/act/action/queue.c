@@ -9,8 +9,9 @@
 
 bool reach_failpoint(const struct action *action, const char *suffix)
 {
-    char name[32];
-    (void)snprintf(name, sizeof name, "%s%s", command_names[action->command.kind], suffix);
+    char name[48];
+    (void)snprintf(name, sizeof name, "%s%s%s", action->ticket != 0 ? "delegate." : "",
+                   command_names[action->command.kind], suffix);
     return FAILPOINT(name);
 }
 
@@ -96,6 +97,7 @@ void executor_deposed(struct executor *executor)
     }
     for (struct server *server = executor->servers; server != NULL; server = server->next) {
         server_release(server);
+        server_close_reader(server);
     }
 }
 
@@ -109,6 +111,7 @@ void executor_forget(struct executor *executor, const char *cluster)
     for (struct server *server = executor->servers; server != NULL; server = server->next) {
         if (strcmp(server->cluster, cluster) == 0) {
             server_release(server);
+            server_close_reader(server);
         }
     }
 }

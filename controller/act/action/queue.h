@@ -24,7 +24,7 @@ void executor_forget(struct executor *executor, const char *cluster);
 /* Ends everything like executor_deposed(), then frees the executor and calls back from the loop. */
 void executor_close(struct executor *executor, void (*closed)(void *data));
 
-/* The failpoint that is named after the action's command, with @suffix. */
+/* The failpoint that is named after the action's command, with @suffix. At a delegate, "delegate." precedes it. */
 bool reach_failpoint(const struct action *action, const char *suffix);
 
 #endif

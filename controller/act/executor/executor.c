@@ -9,6 +9,8 @@
 #include "base/mutant.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
+#include "controller/act/executor/delegation.h"
+#include "controller/act/executor/grant.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/clone_source.h"
 #include "controller/act/steps/commands.h"
@@ -93,10 +95,16 @@ static void release(struct action *action)
     check_free(action);
 }
 
+static void stop(struct action *action)
+{
+    hooks_cancel(action);
+    delegation_cancel(action);
+}
+
 static const struct action_policy policy = {
     .notes_size = sizeof(struct notes),
     .must_wait = must_wait,
-    .stop = hooks_cancel,
+    .stop = stop,
     .release = release,
 };
 
@@ -211,7 +219,7 @@ void executor_attend(struct executor *executor, const struct core *core)
         struct node_status status;
         core_node_status(core, i, &status);
         uint32_t impostor = i == record->primary ? impostor_find(executor, core) : 0;
-        if (status.verdict != VERDICT_UP || (server->session != NULL && impostor == 0)) {
+        if (status.verdict != VERDICT_UP || (server->session != NULL && !server->is_spare && impostor == 0)) {
             continue;
         }
         const struct command command = {.node = i,
@@ -234,7 +242,9 @@ void executor_run(struct executor *executor, const struct core *core, const stru
     if (core->leads) {
         executor_enter_term(executor, core->term);
     }
-    struct action *action = action_new(executor, &core->record, command, operation->run);
+    const bool may_delegate = executor->delegation != NULL && grant_allows(&core->record, command);
+    struct action *action =
+        action_new(executor, &core->record, command, may_delegate ? run_delegated : operation->run);
     action->conclude = conclude_command;
     action->is_leading = core->leads;
     if (operation->line == LINE_OF_NODE) {
@@ -252,6 +262,11 @@ void executor_run(struct executor *executor, const struct core *core, const stru
     }
     supersede(action);
     executor_enter(action);
+}
+
+routine executor_routine(enum command_kind kind)
+{
+    return operations[kind].run;
 }
 
 void executor_set_hooks(struct executor *executor, const struct hook_config *hooks, unsigned n_hooks)

@@ -3,7 +3,8 @@
  *
  * Every command may be given again, by this leader or the next, and finds out by itself what is still to be
  * done. What changes a node goes through a claimed session and leaves a stamp there (R8, claim.c): a leader
- * that was paused and resumes after somebody else took over reaches nothing. */
+ * that was paused and resumes after somebody else took over reaches nothing. The steps of a recovery may run
+ * at another controller (delegation.h). */
 #ifndef EXECUTOR_EXECUTOR_H
 #define EXECUTOR_EXECUTOR_H
 
@@ -12,6 +13,7 @@
 #include <uv.h>
 
 #include "base/fields.h"
+#include "controller/act/action/action.h"
 #include "controller/act/action/options.h"
 #include "controller/act/action/queue.h"
 #include "controller/core/core.h"
@@ -29,6 +31,9 @@ void executor_run(struct executor *executor, const struct core *core, const stru
  * it. And who acknowledges commits under a standby's name without being that standby is ended (R9). Call it
  * often. */
 void executor_attend(struct executor *executor, const struct core *core);
+
+/* What carries out commands of this @kind. */
+routine executor_routine(enum command_kind kind);
 
 /* The configuration was read again: @hooks take the place of the former ones, for commands that come from now
  * on. */

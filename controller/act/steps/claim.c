@@ -8,6 +8,7 @@
 
 #include "base/mutant.h"
 #include "cluster/reasons.h"
+#include "controller/act/action/queue.h"
 #include "controller/act/steps/notes.h"
 
 /* Nobody but the newest leader acts on a node (R8).
@@ -15,7 +16,12 @@
  * A leader that was paused may resume in the middle of anything. What it does reaches a node through its
  * claimed session only, and its successor ends that session, waits until it is gone, and then leaves a stamp:
  * when the old leader connects anew it finds a newer session or a higher stamp. Locks do not survive a
- * restart of the node; stamps do. */
+ * restart of the node; stamps do.
+ *
+ * A delegate has the leader's term and stamp, so neither tells a late one from what the leader does next. But it acts
+ * only in a session that was open when the leader granted the command, and never logs in for one. Every later claim
+ * ends that session. The delegate's own claim ends sessions of its term only once, so that it cannot keep a leader
+ * out that has taken the command back. */
 
 const char *const setting_names[] = {
 #define X(name, text) text,
@@ -39,7 +45,7 @@ static void on_open(struct pg_session *session, void *data, const struct error *
     action_arrived(action, err);
 }
 
-static void log_in(struct action *action, int next)
+void claim_log_in(struct action *action, int next)
 {
     const struct executor *executor = action->executor;
     struct server *server = action->server;
@@ -207,34 +213,48 @@ static void check_stamp(struct action *action, int replaced)
 
 void run_claim(struct action *action, int step)
 {
-    enum { START, END_OTHERS, SEEN, READ, CHECK, RELOAD };
+    enum { START, LOG_IN, ENDED, END_OTHERS, END_AGAIN, SEEN, READ, CHECK, RELOAD };
     struct server *server = action->server;
     switch (step) {
     case START:
-        if (server->is_claimed && action->notes->settings[SETTING_STAMP].is_set) {
+        if (action->ticket != 0 && action->ticket != server->ticket && !MUTANT("r8-delegate-logs-in")) {
+            action_fail(action, ERR_CLOSED, "the session for which the command was granted has ended");
+        } else if (server->is_claimed && action->notes->settings[SETTING_STAMP].is_set) {
             /* This command has read them, and nobody else writes while the session lives. */
             action_return(action);
         } else if (server->is_claimed) {
             action_go(action, READ);
+        } else if (server->is_spare) {
+            server->is_spare = false;
+            action_go(action, END_OTHERS);
         } else {
-            log_in(action, END_OTHERS);
+            action_go(action, LOG_IN);
         }
         return;
+    case LOG_IN: claim_log_in(action, END_OTHERS); return;
+    case ENDED:
+        server->is_contested = false;
+        claim_log_in(action, END_OTHERS);
+        return;
     case END_OTHERS:
+    case END_AGAIN:
+        server->claims++;
         if (MUTANT("r8-others-go-on")) {
             server->is_claimed = true;
             action_go(action, READ);
             return;
         }
+        action_rescue(action, server->is_contested || MUTANT("r8-delegate-logs-in") ? ENDED : 0);
         /* CASE, because AND may be evaluated in any order. A group that was taken over counts as older. */
         action_ask(action, server->session, SEEN,
                    "SELECT coalesce(bool_or(term > %1$" PRIu64 "), false), count(term),"
-                   " count(CASE WHEN term <= %1$" PRIu64 " THEN pg_terminate_backend(pid) END),"
+                   " count(CASE WHEN term %4$s %1$" PRIu64 " THEN pg_terminate_backend(pid) END),"
                    " CASE WHEN count(term) = 0 THEN pg_try_advisory_lock(" CLAIM_LOCK_KEY ") END"
                    " FROM (SELECT pid, CASE WHEN application_name ~ '^pgregent/%3$s/[0-9]+$' THEN 0"
                    " ELSE substring(application_name FROM '^pgregent/%2$s/([0-9]+)$')::numeric END AS term"
                    " FROM pg_stat_activity WHERE pid <> pg_backend_pid()) AS session",
-                   action->executor->term, action->executor->options.group, find_former_group(action));
+                   action->executor->term, action->executor->options.group, find_former_group(action),
+                   action->ticket != 0 && step == END_AGAIN ? "<" : "<=");
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {
@@ -243,9 +263,10 @@ void run_claim(struct action *action, int step)
                 PROBLEM(.code = "leader_outdated", .message = "a newer leader has a session on it"));
         } else if (action_true(action, 0, 3)) {
             server->is_claimed = true;
+            server->is_contested = false;
             action_go(action, READ);
         } else {
-            action_wait(action, POLL_MS, END_OTHERS, "another controller's session on it has not ended");
+            action_wait(action, POLL_MS, END_AGAIN, "another controller's session on it has not ended");
         }
         return;
     case READ: action_ask(action, server->session, CHECK, "%s", settings_sql); return;
@@ -256,6 +277,8 @@ void run_claim(struct action *action, int step)
                 PROBLEM(.code = "settings_damaged",
                         .message = PHRASE("it cannot reload its configuration until you fix this error: %s",
                                           find_damage(action))));
+        } else if (action->ticket != 0 && reach_failpoint(action, ".claimed")) {
+            action_fail(action, ERR_UNKNOWN, "failpoint");
         } else {
             check_stamp(action, RELOAD);
         }

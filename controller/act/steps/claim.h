@@ -26,6 +26,9 @@ bool settings_read(const struct action *action, struct setting_value *ret_settin
  * Whatever changes a node begins with it. */
 void run_claim(struct action *action, int step);
 
+/* Only the login of run_claim(): a new session in action->server, which every other controller's claim will end. */
+void claim_log_in(struct action *action, int next);
+
 /* Does the node, which is claimed, have the stamp of another one? Then it is a copy of that, or its address leads
  * there. */
 bool has_stamp_of_another(const struct action *action);

@@ -66,7 +66,7 @@ static bool gives_way(const struct action *action)
     enum { LOOK_AT_LEAST_EVERY_MS = 400 };
     bool is_any_preparing = false, is_any_pointed = action->notes->has_pointed;
     for (const struct action *other = action->executor->actions; other != NULL; other = other->next) {
-        if (other->command.kind == COMMAND_FOLLOW &&
+        if (other->command.kind == COMMAND_FOLLOW && other->delegated == NULL &&
             strcmp(other->record.settings.cluster, action->record.settings.cluster) == 0) {
             is_any_preparing = true;
             is_any_pointed |= other->notes->has_pointed;

@@ -80,7 +80,7 @@ bool replay_needs_agent(struct action *action, uint64_t lsn)
         it->lsn = lsn;
         it->since_ms = it->escalated_ms = now;
     }
-    return now - it->escalated_ms >= ESCALATE_MS && action_has_agent(action);
+    return now - it->escalated_ms >= ESCALATE_MS && (action_has_agent(action) || action->ticket != 0);
 }
 
 static void on_answer(struct agent_call *call)
@@ -93,7 +93,9 @@ static void on_answer(struct agent_call *call)
             action->record.settings.cluster, action->spec->name, call->output, action->spec->name);
     }
     action->notes->standstill.escalated_ms = uv_now(action->executor->options.loop);
-    action_arrived(action, NULL);
+    struct error err; /* A delegate hands the command back, because the leader may reach the agent. */
+    (void)error_set(&err, ERR_UNREACHABLE, "replay is blocked, and its agent does not answer");
+    action_arrived(action, action->ticket != 0 && call->error != ERR_OK ? &err : NULL);
 }
 
 /* The answer has the sessions and the startup process. */
@@ -129,7 +131,13 @@ void run_escalate(struct action *action, int step)
                    ")), pid FROM pg_stat_activity WHERE backend_type = 'startup'",
                    "", "true");
         return;
-    case SEEN: call_agent(action, DONE); return;
+    case SEEN:
+        if (action_has_agent(action)) {
+            call_agent(action, DONE);
+        } else {
+            action_fail(action, ERR_REFUSED, "replay is blocked, and this controller does not use agents");
+        }
+        return;
     case DONE: action_return(action); return;
     default: return;
     }

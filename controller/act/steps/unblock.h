@@ -21,7 +21,8 @@ bool action_has_agent(const struct action *action);
 /* Replay is at @lsn and has more to do. Has it stood still for so long that run_escalate() is due? */
 bool replay_needs_agent(struct action *action, uint64_t lsn);
 
-/* Asks the node's agent to end what SQL cannot: a superuser's session, or restore_command. Never fails for the agent. */
+/* Asks the node's agent to end what SQL cannot: a superuser's session, or restore_command. Fails for the agent only at a
+ * delegate. */
 void run_escalate(struct action *action, int step);
 
 #endif

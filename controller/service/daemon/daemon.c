@@ -40,6 +40,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
     }
     if (daemon->everywhere != NULL) { /* Not while the log is being opened. */
         everywhere_go_on(daemon->everywhere, core);
+        delegate_prepare_source(daemon->executor, core);
     }
 }
 
@@ -54,6 +55,7 @@ static void on_forget(void *data, const char *cluster)
 {
     struct daemon *daemon = data;
     health_forget(daemon->health, cluster);
+    delegation_forget(&daemon->delegation, cluster);
     if (daemon->executor != NULL) { /* Else nothing is under way: not yet, or no longer. */
         executor_forget(daemon->executor, cluster);
     }
@@ -134,6 +136,9 @@ static void take_role(struct daemon *daemon, bool is_elected, uint64_t term, uin
     daemon->membership.term = term;
     daemon->membership.leader_id = leader_id;
     peers_note_leader(daemon->peers);
+    if (!daemon->membership.is_stopping) {
+        delegate_note_leader(&daemon->delegate, is_elected ? 0 : leader_id, term);
+    }
     if (was_leader && is_new && !daemon->membership.is_stopping) {
         executor_deposed(daemon->executor);
     }
@@ -266,6 +271,7 @@ static void on_reported(void *data, uint32_t from_id, uint64_t late_ms, const st
     struct daemon *daemon = data;
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
     if (core != NULL) {
+        delegation_observe(&daemon->delegation, core, from_id, observation);
         clusters_feed(&daemon->clusters, core,
                       &(struct event){.kind = EVENT_OBSERVED,
                                       .controller = from_id,
@@ -278,6 +284,26 @@ static void on_called(void *data, const struct api_call *call, api_answer_cb don
 {
     struct daemon *daemon = data;
     api_handle(daemon->api, call, done, ctx);
+}
+
+static void take_delegation_message(struct daemon *daemon, uint32_t from_id, const json_t *json)
+{
+    struct grant_message message;
+    struct error err;
+    if (daemon->membership.is_stopping) {
+        return;
+    }
+    if (grant_decode(json, &message, &err) != ERR_OK) {
+        log_debug("peer.unreadable", "from=%u message=\"%s\"", from_id, err.message);
+        return;
+    }
+    const struct core *core = clusters_find(&daemon->clusters, message.header.cluster);
+    if (core != NULL && core->leads) {
+        delegation_take(&daemon->delegation, from_id, &message);
+    } else if (core != NULL) {
+        delegate_take(&daemon->delegate, core, from_id, &message);
+    }
+    grant_release(&message);
 }
 
 static void on_other_message(void *data, uint32_t from_id, const char *kind, const json_t *json)
@@ -293,6 +319,8 @@ static void on_other_message(void *data, uint32_t from_id, const char *kind, con
         reconciler_host_hear(&daemon->api_parts, from_id, json);
     } else if (strcmp(kind, PLACEMENT_MESSAGE) == 0) {
         placements_take(&daemon->placements, from_id, json, clock_now_ms());
+    } else if (strcmp(kind, GRANT_MESSAGE) == 0) {
+        take_delegation_message(daemon, from_id, json);
     }
 }
 
@@ -303,6 +331,7 @@ static void on_observed(void *data, const struct observation *observation)
     struct daemon *daemon = data;
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
     if (core != NULL && daemon->membership.raftlog != NULL) {
+        delegation_observe(&daemon->delegation, core, DISTANCE_OWN, observation);
         clusters_feed(&daemon->clusters, core,
                       &(struct event){.kind = EVENT_OBSERVED,
                                       .controller = daemon->membership.self_id,
@@ -380,8 +409,10 @@ static void on_tick(uv_timer_t *timer)
         clusters_feed(&daemon->clusters, daemon->clusters.cores[i],
                       &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
         executor_attend(daemon->executor, daemon->clusters.cores[i]);
+        delegation_tick(&daemon->delegation, daemon->clusters.cores[i]);
         reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
+    delegate_tick(&daemon->delegate);
     peers_tell_clock(daemon->peers);
     placements_tick(&daemon->placements, clock_now_ms());
     advance_upgrade(daemon);
@@ -451,6 +482,11 @@ void daemon_init(struct daemon *daemon, uv_loop_t *loop)
     daemon->requests = (struct requests){.membership = membership, .clusters = clusters};
 }
 
+static int send_to_peer(void *peers, uint32_t to_id, json_t *json)
+{
+    return peers_send(peers, to_id, json);
+}
+
 int daemon_open_parts(struct daemon *daemon)
 {
     const struct membership *membership = &daemon->membership;
@@ -467,6 +503,9 @@ int daemon_open_parts(struct daemon *daemon)
         return ERR_NOMEM;
     }
     daemon->peers = peers;
+    const struct grant_link link = {.send = send_to_peer, .data = peers};
+    daemon->delegate = (struct delegate){.executor = executor, .link = link};
+    delegation_start(&daemon->delegation, executor, link);
     daemon->placements =
         (struct placements){.membership = membership, .config = config, .clusters = clusters, .peers = peers};
     daemon->preflights = (struct preflights){.loop = daemon->loop,

@@ -13,6 +13,8 @@
 #ifndef DAEMON_DAEMON_H
 #define DAEMON_DAEMON_H
 
+#include "controller/act/executor/delegate.h"
+#include "controller/act/executor/delegation.h"
 #include "controller/service/daemon/api_source.h"
 #include "controller/service/daemon/clusters.h"
 #include "controller/service/daemon/leadership.h"
@@ -36,6 +38,8 @@ struct daemon {
     struct proposals proposals;
     struct requests requests;
     struct executor *executor;
+    struct delegation delegation;
+    struct delegate delegate;
     struct health *health;
     struct api *api;
     struct peers *peers;
