@@ -19,6 +19,7 @@ BOUNDS = {
     "plain": {"numbers": 5, "writes": 2},
     "changes": {"numbers": 5, "writes": 2, "changes": 1},
     "late": {"numbers": 4, "writes": 2, "late": 1},
+    "delegate": {"numbers": 4, "writes": 2, "delegate": 1},
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
     "sites": {"numbers": 5, "writes": 2, "changes": 1, "sites": 1},

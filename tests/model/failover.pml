@@ -2,7 +2,7 @@
  *
  * Three PostgreSQL nodes, of which one standby has to acknowledge each commit, and the leader of the controllers.
  * What the leader records is one step, as Raft makes it; what it does to a node may happen later, when it is
- * deposed already. Every node may be suspected at any time, and a dead one is one that takes no more steps. Left to
+ * deposed already, or has taken the command back from a delegate. Every node may be suspected at any time, and a dead one is one that takes no more steps. Left to
  * others: how the leader comes to suspect a node (R12), rules with more than one acknowledgement, the steps of
  * a fence and of a rewind (R11), cascading standbys, which no rule names (R9), and a second adoption (R15).
  *
@@ -33,11 +33,12 @@
 #define R14_SEAL_LATE      23 /* forced: a forced choice seals before its promotion */
 #define R13_REMOTE_FIRST   24 /* sites: a candidate's list names a standby in its own site */
 #define R13_NO_FALLBACK    25 /* sites: a standby in the primary's site enters the list */
+#define R8_GRANT           26 /* delegate: a late delegate logs in anew */
 
 c_decl {
 \#include <stdlib.h>
     static int option(const char *name) { return getenv(name) ? atoi(getenv(name)) : 0; }
-    static int without, numbers, writes, late, changes, partial, forced, sites;
+    static int without, numbers, writes, late, changes, partial, forced, sites, delegate;
 }
 #define WITH(rule)   c_expr { without != rule }
 #define OPTION(name) c_expr { name }
@@ -89,9 +90,10 @@ byte price;           /* R14: primaries whose rules the choice left unblocked; N
 bit promoted[N], quarantined[N], unrevoked[N];
 
 /* A command that is on its way. */
-mtype = { NOTHING, INSTALL, FOLLOW, PROMOTE };
+mtype = { NOTHING, FREEZE, INSTALL, FOLLOW, PROMOTE };
 mtype command = NOTHING;
 byte to, with, of_epoch, of_rule, admitted; /* 1: its session has passed claim and stamp. */
+bit granted; /* It is at a delegate, which has the leader's term, and whose session is open already. */
 
 short acked = 1; /* What clients were told is durable. */
 byte i, free, refused, whole; /* Within one step. */
@@ -108,6 +110,8 @@ byte i, free, refused, whole; /* Within one step. */
                        !(whole && (p == me || s == me)) && !VOUCHES(s, p, s) && !VOUCHES(p, p, s)))
 #define RECORDED(t)   (first <= (t) && (t) <= last)
 #define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
+#define TO_FREEZE     (!primary[me] && IS_OURS(me) && \
+                       (step == BEGUN -> stamp[me] < epoch : SERVING && !told[me] && me != leads && !FOLLOWS(me)))
 #define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
 
 /* I1 – I3: who obtains an acknowledgement has all earlier ones, and the standby has what it acknowledges. */
@@ -155,14 +159,19 @@ inline truncate(kept) {
 }
 
 inline send(what, node, argument, in_epoch, under) {
-    command = what; to = node; with = argument; of_epoch = in_epoch; of_rule = under; admitted = false
+    command = what; to = node; with = argument; of_epoch = in_epoch; of_rule = under; admitted = false;
+    granted = what != NOTHING && OPTION(delegate)
 }
 
 /* Whoever acts on a node first ends the sessions of those before (R8). */
-inline claim(node) { if :: admitted && to == node && WITH(R8_CLAIM) -> send(NOTHING, 0, 0, 0, 0) :: else fi }
+inline claim(node) {
+    if :: (admitted || granted && WITH(R8_GRANT)) && to == node && WITH(R8_CLAIM) -> send(NOTHING, 0, 0, 0, 0) :: else fi
+}
 
 inline carry_out(what, node, argument, in_epoch, under) {
     if
+    /* R8: no stamp keeps a late freeze from undoing a FOLLOW under the same rule. */
+    :: what == FREEZE && !primary[node] -> assert(!SERVING || !FOLLOWS(node)); told[node] = true; stamp[node] = under
     :: what == INSTALL -> lax[node] = primary[node] && argument && (lax[node] || list[node] == 0);
         list[node] = argument; name[node] = in_epoch; stamp[node] = under; place[node] = under;
         if :: under == rule -> marker = LENGTH(wal[node]) :: else fi
@@ -173,10 +182,11 @@ inline carry_out(what, node, argument, in_epoch, under) {
     :: else fi
 }
 
-/* The leader does it; or has sent it when it is deposed. */
+/* The leader does it; or has sent it when it is deposed; or grants it to a delegate, and may go on without that. */
+#define SENDS (OPTION(late) || OPTION(delegate) && step != STEADY)
 #define COMMAND(what, argument, when) \
     :: d_step { when -> claim(me); carry_out(what, me, argument, epoch, rule) } \
-    :: d_step { OPTION(late) && when -> send(what, me, argument, epoch, rule) }
+    :: d_step { SENDS && when -> send(what, me, argument, epoch, rule) }
 
 proctype Node(byte me) {
     do
@@ -192,7 +202,7 @@ proctype Node(byte me) {
     :: d_step { told[me] && upstream[me] != NONE -> upstream[me] = NONE; name[me] = 0 }
     :: d_step { OPTION(partial) && told[me] && upstream[me] != NONE -> upstream[me] = NONE; name[me] = 0; part[me] = 1 }
     /* R8: a restart ends sessions, and changes nothing on disk. */
-    :: d_step { OPTION(late) -> claim(me); stamp[me] = (WITH(R8_STAMP_ON_DISK) -> stamp[me] : 0) }
+    :: d_step { OPTION(late) || OPTION(delegate) -> claim(me); stamp[me] = (WITH(R8_STAMP_ON_DISK) -> stamp[me] : 0) }
     /* R8: a command of some leader is let in, and acts some time later. */
     :: d_step { command != NOTHING && to == me && !admitted && (stamp[me] <= of_rule || !WITH(R8_STAMP)) &&
                 (command != FOLLOW || FITS(me, with)) -> admitted = true }
@@ -202,9 +212,9 @@ proctype Node(byte me) {
     :: d_step { (step != BEGUN || frozen[me] == epoch) && number < OPTION(numbers) ->
         number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0; known = 0 }
     /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards. */
-    :: d_step { !primary[me] && IS_OURS(me) && (step == BEGUN -> stamp[me] < epoch :
-                SERVING && !told[me] && me != leads && !FOLLOWS(me)) ->
-        claim(me); told[me] = true; stamp[me] = (step == BEGUN -> epoch : rule) }
+    :: d_step { TO_FREEZE -> claim(me); told[me] = true; stamp[me] = (step == BEGUN -> epoch : rule) }
+    :: d_step { OPTION(delegate) && SENDS && TO_FREEZE -> send(FREEZE, me, 0, epoch, rule);
+        of_rule = (step == BEGUN -> epoch : rule) }
     :: d_step { step == BEGUN && told[me] && stamp[me] == epoch && frozen[me] < epoch &&
                 (upstream[me] == NONE || !WITH(R3_PROVE_FREEZE)) -> frozen[me] = epoch; owns[me] = 0;
         if :: RECORDED(TIMELINE(wal[me])) -> heard[me] = POSITION(wal[me]) + (part[me] && !WITH(R4_WHOLE_RECORDS))
@@ -285,7 +295,7 @@ init {
     d_step {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
             late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced");
-            sites = option("sites"); };
+            sites = option("sites"); delegate = option("delegate"); };
         wanted = (OPTION(sites) -> BIT(2) : wanted);
         /* R15: what the first primary waits for is not known until our first rule is proven. */
         primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; owns[0] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)

@@ -98,7 +98,7 @@ static bool has_newer_orders(const struct run *run, const struct server *server)
 static int claim(struct world *world, struct run *run, struct server *server)
 {
     uint32_t *mine = session_of(world, run);
-    if (server->session == 0 || server->session != *mine) {
+    if (!run->is_late && (server->session == 0 || server->session != *mine)) { /* A delegate never logs in. */
         if (server->deaf) {
             return LOOK_AGAIN; /* No login is answered. */
         }

@@ -12,7 +12,9 @@
  *
  * Any time may pass between two statements. One that was sent is executed even when its controller is paused,
  * cut off or dead by then, unless its session was ended: by the claim of another controller, or by a restart
- * of the server. Nothing else protects a server from a deposed leader, here as there (R8). */
+ * of the server. Nothing else protects a server from a deposed leader, here as there (R8).
+ *
+ * A command that a delegate runs in time looks like the leader's own. One that the leader takes back runs twice. */
 
 /* --- Which commands wait for each other, and which give way to a newer one. */
 
@@ -225,10 +227,46 @@ bool executor_arrive(struct world *world, unsigned by, enum command_kind kind, u
                     (run->session == 0 || run->session == server->session))) {
         /* A script on a node's host goes on to its end, whoever started it, and waits for another one there. */
         int next = advance(world, run);
-        run->sent = run->command.kind == COMMAND_REJOIN && run->step <= SCRIPT_ENDS &&
-                    (next == GO_ON || next == LOOK_AGAIN);
+        bool goes_on = run->is_late
+                           ? next == GO_ON || world->now_ms - run->began_ms < run->command.deadline_ms
+                           : run->command.kind == COMMAND_REJOIN && run->step <= SCRIPT_ENDS;
+        run->sent = goes_on && (next == GO_ON || next == LOOK_AGAIN);
     }
     run->used = run->sent || !run->orphan;
+    return true;
+}
+
+static bool may_be_delegated(const struct run *run)
+{
+    const enum command_kind kind = run->command.kind;
+    return record_is_unsettled(run->record) &&
+           (kind == COMMAND_FREEZE || kind == COMMAND_FORWARD || kind == COMMAND_INSTALL ||
+            kind == COMMAND_PROMOTE || kind == COMMAND_FOLLOW);
+}
+
+/* The command was at a delegate, which has fallen silent. The leader begins it anew, and has to claim the server. */
+bool executor_take_back(struct world *world, unsigned by, enum command_kind kind, unsigned target)
+{
+    struct run *late = find_run(world, by, kind, target, false);
+    if (late == NULL || late->code != ERR_OK || !may_be_delegated(late) || !is_first_in_line(world, late) ||
+        !controller_is_alive(&world->controllers[by]) || !world->servers[late->server].up) {
+        return false;
+    }
+    struct run *again = find_place(world);
+    *again = (struct run){.used = true,
+                          .number = late->number, /* It keeps its place in line. */
+                          .controller = late->controller,
+                          .server = late->server,
+                          .term = late->term,
+                          .began_ms = late->began_ms,
+                          .command = late->command,
+                          .record = memcpy(&world->run_records[again - world->runs], late->record,
+                                           offsetof(struct record, n_history))};
+    if (late->session == 0) { /* It was open before the grant. */
+        late->session = world->servers[late->server].session = ++world->last_pid;
+    }
+    late->orphan = late->sent = late->held = late->is_late = true;
+    world->controllers[by].sessions[late->server] = 0;
     return true;
 }
 

@@ -131,6 +131,11 @@ static bool arrive(struct world *world, unsigned by, unsigned kind, unsigned tar
     return executor_arrive(world, by, (enum command_kind)kind, target);
 }
 
+static bool take_back(struct world *world, unsigned by, unsigned kind, unsigned target)
+{
+    return executor_take_back(world, by, (enum command_kind)kind, target);
+}
+
 static bool ask(struct world *world, unsigned kind, unsigned node)
 {
     return operator_ask(world, (enum request_kind)kind, node,
@@ -232,6 +237,7 @@ static const struct move {
     {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause},
     {"hold-controller", FAULT, 4, {CONTROLLER}, .to = controller_hold, .in_leaps = 4},
     {"resume-controller", REPAIR, 4, {CONTROLLER}, .to = controller_resume},
+    {"take-back", FAULT, 4, {CONTROLLER, COMMAND, TARGET}, .among = take_back, .in_leaps = 4},
     {"hold-promotion", FAULT, 1, {SERVER}, .to = fault_hold_promotion, .in_leaps = 2},
     {"release-promotion", REPAIR, 3, {SERVER}, .to = fault_release_promotion},
     {"break-hook", FAULT, 2, {HOOK}, .to = fault_break_hook},

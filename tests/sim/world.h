@@ -275,6 +275,7 @@ struct run {
     bool used;
     bool orphan;     /* Nobody waits for it any more; one statement is still under way. */
     bool sent;       /* A statement is under way while its controller cannot go on. */
+    bool is_late;    /* An orphan at a delegate, which goes on for as long as its session lives. */
     bool held;       /* That one does not arrive within a stride. */
     int code;        /* Not ERR_OK: it was ended so, and that is to be reported. */
     uint32_t number; /* In order of arrival. */
@@ -632,6 +633,7 @@ void executor_take(struct world *world, unsigned by, const struct command *comma
 /* The next statement of the command of this kind about @target: a server, or the event of hooks. */
 bool executor_run(struct world *world, unsigned by, enum command_kind kind, unsigned target);
 /* One that was sent before its controller was paused, cut off, deposed or dead. */
+bool executor_take_back(struct world *world, unsigned by, enum command_kind kind, unsigned target);
 bool executor_arrive(struct world *world, unsigned by, enum command_kind kind, unsigned target);
 /* What is under way, at place @from or behind: a pick for the two above. False: nothing is. */
 bool executor_find(const struct world *world, unsigned from, unsigned *ret_by, enum command_kind *ret_kind,
