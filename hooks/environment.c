@@ -117,7 +117,8 @@ static void put_timelines(FILE *out, const struct timeline *timelines, unsigned 
 
 static void put_all(FILE *out, const struct hook_context *context)
 {
-    put_text(out, "EVENT", hook_event_names[context->event]);
+    put_text(out, "EVENT", context->is_preparation ? "prepare" : hook_event_names[context->event]);
+    put_text(out, "NEXT_EVENT", context->is_preparation ? hook_event_names[context->event] : NULL);
     put_text(out, "CLUSTER", context->settings->cluster);
     put_escaped(out, "NEWS", context->news);
     put_number(out, "EPOCH", context->epoch);

@@ -12,6 +12,7 @@
  */
 struct hook_context {
     enum hook_event event;
+    bool is_preparation; /* The hook is only to prepare for @event: hooks/prepared.h. */
     const char *news; /* What happened last, in a sentence. */
     uint32_t epoch;
     uint64_t recovery_id;

@@ -6,7 +6,7 @@
  * A process that survives SIGKILL hangs in the kernel, on a dead disk for instance; it is given up and stays
  * behind as a child that nobody waits for. The input is a file in memory, not a pipe: a hook that does not
  * read it costs nothing. */
-#define _GNU_SOURCE /* memfd_create(), pipe2() */
+#define _GNU_SOURCE /* memfd_create(), memmem(), pipe2() */
 #include "hooks/runner.h"
 
 #include <errno.h>
@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -78,6 +79,25 @@ static void close_output(struct hook_run *run)
     }
 }
 
+static void close_input(struct hook_run *run)
+{
+    if (run->input_fd >= 0) {
+        (void)close(run->input_fd);
+        run->input_fd = -1;
+    }
+}
+
+static void find_ready_line(struct hook_run *run)
+{
+    const size_t length = strlen(HOOK_READY_LINE);
+    const char *line = run->is_ready ? NULL : memmem(run->output, run->output_used, HOOK_READY_LINE, length);
+    if (line != NULL) {
+        run->is_ready = true;
+        run->output_used -= (size_t)(line - run->output) + length;
+        (void)memmove(run->output, line + length, run->output_used);
+    }
+}
+
 /* Read at most @limit bytes of what the pipe holds now. */
 static void read_output(struct hook_run *run, size_t limit)
 {
@@ -88,6 +108,7 @@ static void read_output(struct hook_run *run, size_t limit)
         ssize_t got = read(run->output_fd, run->output + run->output_used, HOOK_READ_SIZE);
         if (got > 0) {
             run->output_used += (size_t)got;
+            find_ready_line(run);
             limit -= (size_t)got < limit ? (size_t)got : limit;
         } else if (got < 0 && errno == EAGAIN) {
             return;
@@ -121,6 +142,7 @@ static void finish(struct hook_run *run)
     explain(run);
     run->state = CLOSING;
     run->took_ms = clock_now_ms() - run->started_ms;
+    close_input(run);
     close_output(run);
     uv_close((uv_handle_t *)&run->process, on_close);
     uv_close((uv_handle_t *)&run->deadline, on_close);
@@ -137,6 +159,7 @@ static void on_deadline(uv_timer_t *timer);
 static void terminate(struct hook_run *run)
 {
     run->state = TERMINATING;
+    close_input(run);
     signal_group(run, SIGTERM);
     (void)uv_timer_start(&run->deadline, on_deadline, GRACE_MS, 0);
 }
@@ -188,6 +211,16 @@ static int open_input(const char *text)
         return -1;
     }
     return fd;
+}
+
+/* Returns the hook's end of a connection that it finds closed when this process dies; -1: no descriptors left. Unlike
+ * a pipe, it can be written without SIGPIPE. */
+static int open_channel(int *ret_own_fd)
+{
+    int ends[2] = {-1, -1};
+    (void)socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends);
+    *ret_own_fd = ends[0];
+    return ends[1];
 }
 
 static bool has_variable(const char *const *environment, const char *assignment)
@@ -261,13 +294,15 @@ int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_inpu
     (void)snprintf(home_entry, sizeof home_entry, "HOME=%s", home != NULL ? home : "/");
     char **environment =
         join_environment(input->environment != NULL ? input->environment : nothing, home_entry);
-    int input_fd = open_input(input->stdin_text);
+    run->input_fd = -1;
+    int input_fd = input->waits ? open_channel(&run->input_fd) : open_input(input->stdin_text);
     int output[2] = {-1, -1};
     int err = ERR_OK;
     if (input_fd >= 0 && pipe2(output, O_CLOEXEC) == 0 &&
         uv_poll_init(loop, &run->readable, output[0]) == 0) {
         run->state = RUNNING;
         run->cb = cb;
+        run->is_ready = !input->waits;
         run->exit_code = -1;
         run->signal = 0;
         run->timed_out = false;
@@ -280,6 +315,7 @@ int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_inpu
         (void)uv_timer_init(loop, &run->deadline);
         spawn(run, loop, input, environment, input_fd, output[1]);
     } else {
+        close_input(run);
         (void)close(output[0]);
         err = ERR_IO;
     }
@@ -287,6 +323,19 @@ int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_inpu
     (void)close(input_fd);
     free(environment);
     return err;
+}
+
+bool hook_run_proceed(struct hook_run *run, const char *input, size_t size, uint64_t timeout_ms,
+                      hook_run_cb cb)
+{
+    if (run->input_fd < 0 || send(run->input_fd, input, size, MSG_DONTWAIT | MSG_NOSIGNAL) != (ssize_t)size) {
+        return false;
+    }
+    close_input(run);
+    run->cb = cb;
+    run->started_ms = clock_now_ms();
+    (void)uv_timer_start(&run->deadline, on_deadline, timeout_ms, 0);
+    return true;
 }
 
 void hook_run_cancel(struct hook_run *run)

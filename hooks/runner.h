@@ -19,6 +19,7 @@
 
 #define HOOK_OUTPUT_MAX (64 * 1024) /* Bytes kept: the last ones. */
 #define HOOK_READ_SIZE  (16 * 1024)
+#define HOOK_READY_LINE "pgregent: ready\n"
 
 struct hook_run;
 typedef void (*hook_run_cb)(struct hook_run *run);
@@ -30,10 +31,12 @@ struct hook_input {
         *environment; /* "NAME=value", NULL at the end; added to PATH, HOME and LANG=C, or in their place. */
     const char *stdin_text; /* NULL: empty */
     uint64_t timeout_ms;
+    bool waits; /* Instead of @stdin_text, its input comes from hook_run_proceed(). */
 };
 
 struct hook_run {
     void *data; /* For the caller; never read here. */
+    bool is_ready; /* It does not wait, or has printed HOOK_READY_LINE. Its output up to there is dropped. */
 
     /* Valid from the callback on. */
     int exit_code; /* -1: ended by a signal, or could not start */
@@ -48,6 +51,7 @@ struct hook_run {
 
     /* Private. */
     int state;
+    int input_fd;  /* -1 unless it waits */
     int output_fd; /* -1 once the last writer has closed it */
     size_t output_used;
     uint64_t started_ms;
@@ -62,6 +66,11 @@ struct hook_run {
  * command that cannot be executed ends that way too. ERR_INVALID (the path is not absolute) and ERR_IO (no
  * descriptors left): nothing was started and the callback never runs. */
 int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input, hook_run_cb cb);
+
+/* Gives a run that waits all of its input, a new @timeout_ms and a new callback. Its time counts from now. False: it
+ * is ending or takes no input, and keeps its callback. */
+bool hook_run_proceed(struct hook_run *run, const char *input, size_t size, uint64_t timeout_ms,
+                      hook_run_cb cb);
 
 /* Ask for an early end; the callback still runs, later. */
 void hook_run_cancel(struct hook_run *run);

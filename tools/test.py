@@ -67,7 +67,7 @@ OLDER_VERSIONS = (13, 14, 16, 17)  # Than the newest, except Debian 12's own.
 # without sanitizers.
 MEMCHECK = ("position", "address", "units", "schema", "config", "record", "record_timelines", "core", "core_choice", "core_followers",
             "core_force", "core_recovery", "core_request", "core_suspicion", "core_switchover", "core_synchronous", "core_way_back",
-            "executor", "detector", "raftlog_logfile", "hooks_runner", "pg_session", "log", "rule", "daemon", "documentation",
+            "executor", "detector", "raftlog_logfile", "hooks_runner", "hooks_prepared", "pg_session", "log", "rule", "daemon", "documentation",
             "certificates", "raftlog_consensus", "raftlog_store", "fuzz_corpus", "schedules", "conditions")
 
 

@@ -66,13 +66,15 @@ int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *re
     {                                                                                                        \
         .name = text, .type = FIELD_TYPE_##kind, .size = 600, __VA_ARGS__                                    \
     }
-static const char *const kinds[] = {"observation", "clock", "call",    "answer",      "hooks",
-                                    "hooks-done",  "check", "checked", GRANT_MESSAGE, NULL};
+static const char *const kinds[] = {"observation",   "clock",          "call",        "answer",
+                                    "hooks",         "hooks-done",     "check",       "checked",
+                                    "hooks-prepare", "hooks-prepared", GRANT_MESSAGE, NULL};
 static const struct field message_fields[] = {
     MEMBER("kind", ENUM, .names = kinds),
     MEMBER("id", I64, ),
     MEMBER("clock_ms", I64, ),
     MEMBER("version", I64, ),
+    MEMBER("epoch", I64, ),
     MEMBER("status", I64, ),
     MEMBER("code", I64, ),
     MEMBER("cluster", TEXT, ),

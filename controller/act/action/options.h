@@ -17,6 +17,7 @@ struct executor_options {
     bool requires_binding;
     const struct hook_config *hooks;
     unsigned n_hooks;
+    struct prepared_hooks *prepared; /* NULL: no hook is started ahead of its event. */
     void *data;
     /* What hooks read on standard input: the answer of GET /v1/clusters/{c}, for free() to release. NULL:
      * nothing. */

@@ -13,6 +13,7 @@
 #include "controller/core/hold.h"
 #include "hooks/agent_hook.h"
 #include "hooks/environment.h"
+#include "hooks/prepared.h"
 #include "hooks/runner.h"
 
 /* Runs hooks for an action: all that are due for an event, at the same time.
@@ -27,7 +28,9 @@ struct hook_job {
     enum hook_event event;
     char name[HOOK_NAME_SIZE]; /* In the ledger. */
     bool is_running;
-    struct hook_run run;
+    struct hook_config hook;    /* A reload may change the original. */
+    struct hook_run *run;       /* Owned. */
+    uint64_t prepared_limit_ms; /* The timeout of a run that was started ahead; 0 for an ordinary one. */
     struct agent_hook *agent; /* While it runs, if it is no program. */
 };
 
@@ -166,7 +169,7 @@ struct problem hooks_problem(const struct action *action, const char *name)
 {
     for (const struct hook_job *job = action->jobs; job != NULL; job = job->next) {
         if (strcmp(job->name, name) == 0) {
-            return problem_borrow(&job->run.problem);
+            return problem_borrow(&job->run->problem);
         }
     }
     return PROBLEM("", "", "", "", "");
@@ -216,7 +219,7 @@ static bool nobody_refused(struct action *action, enum hook_event event)
 /* The record has room for its end only. */
 static void log_output(const struct hook_job *job)
 {
-    const char *line = job->run.output;
+    const char *line = job->run->output;
     while (*line != '\0') {
         size_t length = strcspn(line, "\n");
         log_warning("hook.output",
@@ -227,9 +230,22 @@ static void log_output(const struct hook_job *job)
     }
 }
 
+static int start_run(struct hook_job *job, const struct repair *repair);
+
+/* The wait may have caused the failure, so an ordinary run follows at once, and only that is reported. A run that has
+ * used up its time has met something else. */
+static bool start_afresh(struct hook_job *job)
+{
+    return job->run->exit_code != 0 && job->run->took_ms < job->prepared_limit_ms / 2 &&
+           !job->action->is_ended && start_run(job, &(struct repair){0}) == ERR_OK;
+}
+
 static void on_run(struct hook_run *run)
 {
     struct hook_job *job = run->data;
+    if (start_afresh(job)) {
+        return;
+    }
     job->is_running = false;
     for (size_t end = strlen(run->output); end > 0 && run->output[end - 1] == '\n'; end--) {
         run->output[end - 1] = '\0'; /* Its last line is what people see. */
@@ -245,7 +261,7 @@ const char *hooks_output(const struct action *action, const char *name)
 {
     for (const struct hook_job *job = action->jobs; job != NULL; job = job->next) {
         if (strcmp(job->name, name) == 0) {
-            return job->run.output;
+            return job->run->output;
         }
     }
     return "";
@@ -286,15 +302,33 @@ static bool is_asynchronous(const struct record *record)
     return found;
 }
 
-static int launch(struct hook_job *job, const struct hook_config *hook, const struct hook_context *context)
+static struct hook_run *take_prepared(const struct hook_job *job, const struct hook_context *context)
 {
+    struct prepared_hooks *prepared = job->action->executor->options.prepared;
+    bool may_be_prepared = prepared != NULL && (job->event == HOOK_PAUSE || job->event == HOOK_SWITCH);
+    return may_be_prepared ? prepared_take(prepared, &job->hook, context, on_run) : NULL;
+}
+
+static int launch(struct hook_job *job, const struct hook_context *context)
+{
+    const struct hook_config *hook = &job->hook;
     uv_loop_t *loop = job->action->executor->options.loop;
+    job->prepared_limit_ms = 0;
+    if (job->run == NULL) {
+        struct hook_run *prepared = take_prepared(job, context);
+        job->run = prepared != NULL ? prepared : allocate(sizeof *job->run);
+        job->run->data = job;
+        if (prepared != NULL) {
+            job->prepared_limit_ms = context->deadline_ms;
+            return ERR_OK;
+        }
+    }
     if (hook->is_agent) {
-        job->agent = agent_hook_start(&job->run, loop, context, on_run);
+        job->agent = agent_hook_start(job->run, loop, context, on_run);
         return job->agent != NULL ? ERR_OK : ERR_NOT_FOUND;
     }
     const char **environment = hook_environment_new(context);
-    int code = hook_run_start(&job->run, loop,
+    int code = hook_run_start(job->run, loop,
                               &(struct hook_input){.command = hook->command,
                                                    .environment = environment,
                                                    .stdin_text = job->action->description,
@@ -304,8 +338,9 @@ static int launch(struct hook_job *job, const struct hook_config *hook, const st
     return code;
 }
 
-static int start_run(struct hook_job *job, const struct hook_config *hook, const struct repair *repair)
+static int start_run(struct hook_job *job, const struct repair *repair)
 {
+    const struct hook_config *hook = &job->hook;
     const struct action *action = job->action;
     uint64_t timeout_ms = action_remaining_ms(action);
     timeout_ms = hook->timeout_ms < timeout_ms ? hook->timeout_ms : timeout_ms;
@@ -372,7 +407,7 @@ static int start_run(struct hook_job *job, const struct hook_config *hook, const
         .is_asynchronous = is_asynchronous(record),
         .configured = configured,
     };
-    return launch(job, hook, &context);
+    return launch(job, &context);
 }
 
 static void start_jobs(struct action *action, enum hook_event event, const struct repair *repair, int next)
@@ -389,12 +424,12 @@ static void start_jobs(struct action *action, enum hook_event event, const struc
         action->jobs = job;
         job->action = action;
         job->event = event;
-        job->run.data = job;
+        job->hook = *hook;
         job->node = event == HOOK_FENCE && recovery->old_primary < NODES_MAX
                         ? &action->record.nodes[recovery->old_primary].spec
                         : action->spec;
         name_run(action, hook, job->name);
-        int code = start_run(job, hook, repair);
+        int code = start_run(job, repair);
         if (code == ERR_OK) {
             job->is_running = true;
             action_expect(action, next);
@@ -420,7 +455,7 @@ void hooks_cancel(struct action *action)
         if (job->is_running && job->agent != NULL) {
             agent_hook_cancel(job->agent);
         } else if (job->is_running) {
-            hook_run_cancel(&job->run);
+            hook_run_cancel(job->run);
         }
     }
     frontends_cancel(action);
@@ -431,6 +466,7 @@ void hooks_free(struct action *action)
     while (action->jobs != NULL) {
         struct hook_job *job = action->jobs;
         action->jobs = job->next;
+        free(job->run);
         free(job);
     }
     frontends_free(action);

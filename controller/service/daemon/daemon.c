@@ -6,6 +6,7 @@
 
 #include "base/certificate_check.h"
 #include "base/clock.h"
+#include "controller/act/steps/preparation.h"
 #include "controller/service/daemon/everywhere.h"
 #include "controller/service/daemon/formats.h"
 #include "controller/service/daemon/machine.h"
@@ -29,7 +30,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
             proposals_submit(&daemon->proposals, core, command, commands);
         } else if (command->kind == COMMAND_TRANSFER) {
             daemon->successor_id = command->controller; /* Not now: the core would be told of it at once. */
-        } else {
+        } else if (!everywhere_delay(daemon->everywhere, core, command)) {
             log_debug("command", "cluster=%s kind=%s node=%s hook=%s epoch=%u row=%u", core->cluster,
                       command_names[command->kind],
                       command->node < NODES_MAX ? core->record.nodes[command->node].spec.name : "-",
@@ -56,6 +57,7 @@ static void on_forget(void *data, const char *cluster)
     struct daemon *daemon = data;
     health_forget(daemon->health, cluster);
     delegation_forget(&daemon->delegation, cluster);
+    prepared_drop(&daemon->prepared, cluster, 0);
     if (daemon->executor != NULL) { /* Else nothing is under way: not yet, or no longer. */
         executor_forget(daemon->executor, cluster);
     }
@@ -410,6 +412,7 @@ static void on_tick(uv_timer_t *timer)
                       &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
         executor_attend(daemon->executor, daemon->clusters.cores[i]);
         delegation_tick(&daemon->delegation, daemon->clusters.cores[i]);
+        preparation_tick(daemon->executor, daemon->clusters.cores[i]);
         reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
     delegate_tick(&daemon->delegate);
@@ -575,6 +578,7 @@ static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct 
                                               .requires_binding = requires_binding,
                                               .hooks = config->hooks,
                                               .n_hooks = config->n_hooks,
+                                              .prepared = &daemon->prepared,
                                               .data = daemon,
                                               .describe = describe_cluster,
                                               .done = on_command_done};
@@ -664,6 +668,7 @@ void daemon_stop(struct daemon *daemon, int exit_code)
     daemon->membership.is_stopping = true;
     daemon->exit_code = exit_code;
     uv_close((uv_handle_t *)&daemon->tick, NULL);
+    prepared_drop(&daemon->prepared, NULL, 0);
     preflight_stop(&daemon->preflights);
     requests_stop(&daemon->requests);
     daemon->farewell.data = daemon;

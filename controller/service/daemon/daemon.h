@@ -22,6 +22,7 @@
 #include "controller/service/daemon/story.h"
 #include "controller/service/daemon/upgrade.h"
 #include "health/health.h"
+#include "hooks/prepared.h"
 
 /* The exit status for a problem that a restart cannot fix. */
 enum { EXIT_REFUSED = 2 };
@@ -40,6 +41,7 @@ struct daemon {
     struct executor *executor;
     struct delegation delegation;
     struct delegate delegate;
+    struct prepared_hooks prepared;
     struct health *health;
     struct api *api;
     struct peers *peers;

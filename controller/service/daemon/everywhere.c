@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "cluster/skip_list.h"
 #include "controller/core/schema.h"
+#include "controller/service/daemon/pause_barrier.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
  * that is out of reach or silent keeps a `switch` from being done, so it is tried again; `pause`, `fence` and `veto` do
@@ -58,6 +59,7 @@ struct everywhere {
     struct round *rounds; /* Owned. */
     struct visit *visits; /* Owned. */
     uint64_t next_id;
+    struct pause_barriers barriers;
 };
 
 static bool needs_all(const struct hook_config *hook, enum hook_event event)
@@ -106,7 +108,7 @@ static void conclude_round(struct round *round)
     end_round(round, true);
 }
 
-static bool is_silent(const struct everywhere_options *options, uint32_t controller_id)
+bool everywhere_is_silent(const struct everywhere_options *options, uint32_t controller_id)
 {
     struct raftlog_status status;
     raftlog_status(options->membership->raftlog, &status);
@@ -123,7 +125,7 @@ static void on_timer(uv_timer_t *timer)
     struct round *round = timer->data;
     bool is_waiting = round->needs_all;
     for (unsigned i = 0; i < round->n_missing; i++) {
-        is_waiting |= !is_silent(&round->everywhere->options, round->missing[i].id);
+        is_waiting |= !everywhere_is_silent(&round->everywhere->options, round->missing[i].id);
     }
     if (!is_waiting || uv_now(timer->loop) >= round->deadline) {
         conclude_round(round);
@@ -212,6 +214,18 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
     (void)uv_timer_init(options->loop, &round->timer);
     round->timer.data = round;
     (void)uv_timer_start(&round->timer, on_timer, LOOK_EVERY_MS, LOOK_EVERY_MS);
+}
+
+static void run_delayed(void *data, const struct core *core, const struct command *command)
+{
+    struct everywhere *everywhere = data;
+    everywhere_ask(everywhere, core, command);
+    executor_run(everywhere->options.executor, core, command);
+}
+
+bool everywhere_delay(struct everywhere *everywhere, const struct core *core, const struct command *command)
+{
+    return pause_barriers_delay(&everywhere->barriers, core, command);
 }
 
 /* --- At the others. */
@@ -316,6 +330,10 @@ void everywhere_take(struct everywhere *everywhere, uint32_t from_id, const char
         run_for_leader(everywhere, from_id, json);
         return;
     }
+    if (strcmp(kind, PAUSE_BARRIER_REQUEST) == 0 || strcmp(kind, PAUSE_BARRIER_ANSWER) == 0) {
+        pause_barriers_take(&everywhere->barriers, from_id, kind, json);
+        return;
+    }
     struct result result;
     struct error err;
     const char *cluster = json_string_value(json_object_get(json, "cluster"));
@@ -333,11 +351,14 @@ struct everywhere *everywhere_new(const struct everywhere_options *options)
 {
     struct everywhere *everywhere = allocate(sizeof *everywhere);
     everywhere->options = *options;
+    everywhere->barriers =
+        (struct pause_barriers){.options = &everywhere->options, .run = run_delayed, .data = everywhere};
     return everywhere;
 }
 
 void everywhere_free(struct everywhere *everywhere)
 {
+    pause_barriers_close(&everywhere->barriers);
     while (everywhere->rounds != NULL) {
         end_round(everywhere->rounds, false);
     }
