@@ -94,6 +94,8 @@ serve_epoch() { # FILE [later]: as for replace_file
     if ((PGREGENT_EPOCH < served)); then
         give_up "ignored an outdated event: its epoch is $PGREGENT_EPOCH, and epoch $served was already handled." \
             "If the cluster was re-adopted, remove $1."
+    elif ((PGREGENT_EPOCH > served)) && [[ ${2:-} == later && -w $1 ]] && ((${#served} <= ${#PGREGENT_EPOCH})); then
+        echo "$PGREGENT_EPOCH" 1<>"$1" # Clients may be waiting. One write covers the old number, and needs no process.
     elif ((PGREGENT_EPOCH > served)); then
         replace_file "$1" "${2:-}" <<<"$PGREGENT_EPOCH"
     fi
@@ -167,18 +169,48 @@ check_replaceable() { # FILE
     $is_atomic || warn "${file##*/} is overwritten in place: $(id -un) cannot give a copy the same owner and group."
 }
 
+# In the event `prepare`: waits until the controller sends the variables of the real event. Ends the hook if that does
+# not come. Exit code 0 could pass for the event's success.
+await_event() {
+    local assignment
+    echo 'pgregent: ready'
+    while IFS= read -rd '' -t 60 assignment || exit 1; [[ -n $assignment ]]; do
+        export "${assignment?}"
+    done
+}
+
+# Prints a script that does COMMAND with our functions, and the variables that begin with PGREGENT_ or PREFIX.
+print_script() { # PREFIX COMMAND
+    local variables
+    mapfile -t variables < <(compgen -v PGREGENT_; compgen -v "$1")
+    declare -p "${variables[@]}"
+    declare -f
+    echo "be_strict; $2; exit"
+}
+
+# The same for a shell's standard input, followed by ours for await_event.
+relay_script() { # PREFIX FUNCTION
+    local LC_ALL=C script
+    script=$(print_script "$@")
+    # shellcheck disable=SC2016
+    printf 'LC_ALL=C; IFS= read -rN %d script; eval "$script"\n%s' "${#script}" "$script"
+    exec cat
+}
+
 # Do FUNCTION in the shell that COMMAND starts, somewhere else or as somebody else. It gets our functions, and the
 # variables that begin with PGREGENT_ or PREFIX. Its refusal is ours; a connection that breaks is no refusal.
 carry() { # PREFIX FUNCTION COMMAND...
-    local prefix=$1 function=$2 status=0 variables
+    local prefix=$1 function=$2 status=0
     shift 2
-    {
-        echo 'eval "$(cat)"' # A shell reads its own input byte by byte.
-        mapfile -t variables < <(compgen -v PGREGENT_; compgen -v "$prefix")
-        declare -p "${variables[@]}"
-        declare -f
-        echo "be_strict; $function </dev/null; exit"
-    } | "$@" || status=$?
+    if [[ ${PGREGENT_EVENT:-} == prepare ]]; then
+        "$@" < <(relay_script "$prefix" "$function") || status=$?
+    else
+        {
+            # shellcheck disable=SC2016
+            echo 'eval "$(cat)"' # A shell reads its own input byte by byte.
+            print_script "$prefix" "$function </dev/null"
+        } | "$@" || status=$?
+    fi
     ((status == 0)) || exit $((status == 2 ? 2 : 1))
 }
 

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2034 # The hooks read the variables that are set here.
+# shellcheck shell=bash disable=SC2034,SC2154 # The hooks read the variables that are set here.
 # What the pgbouncer and haproxy hooks share: the choice of standbys, and work that outlives a run of the hook.
 
 contains() { # WORD WORD...
@@ -44,10 +44,19 @@ choose_replicas() { # SITE
     ((${#replicas[@]})) || replicas=("${all[@]}")
 }
 
+# For a process that lives on: closes the pipes in `private_fds`, whose other ends wait for the hook to end.
+close_private_fds() {
+    local fd
+    for fd in "${private_fds[@]}"; do
+        exec {fd}>&-
+    done
+}
+
 # Runs COMMAND in the background, without the lock of serve_epoch. Its own process group keeps it alive when the
 # controller ends the hook, and with its output closed neither ssh nor the controller waits for it.
 detach() { # COMMAND...
     (
+        close_private_fds
         set -m
         "$@" </dev/null >/dev/null 2>&1 9<&- &
     )

@@ -77,35 +77,59 @@ feed_statements() { # STATEMENTS
     done
 }
 
+# Passes on what wait_for_logins reads.
+filter_logins() {
+    exec grep -aE --line-buffered ",new,[^,]*,[0-9]+,|^$end_mark\$" 2>/dev/null 9<&-
+}
+
+# Becomes psql, started by WRAPPER. With UTF8, it would drop the bytes of a name that are not valid.
+exec_psql() { # [WRAPPER...]
+    local program
+    find_client_program psql
+    PGCONNECT_TIMEOUT=2 PGCLIENTENCODING=SQL_ASCII exec "$@" "$program" -Xwq --csv -f - "$conninfo"
+}
+
 # Prints the rows as CSV, then the errors, then the length of those in ten digits.
 run_psql() { # STATEMENTS
-    local program status=0 feeder='' end_mark=end$RANDOM$RANDOM$RANDOM
-    find_client_program psql
+    local status=0 feeder=''
     if [[ $'\n'$1 == *$'\n--wait '* ]]; then
         exec 7<> <(:)
-        exec 6> >(exec grep -aE --line-buffered ",new,[^,]*,[0-9]+,|^$end_mark\$" >&7 2>/dev/null 9<&-)
+        exec 6> >(filter_logins >&7)
         exec 8< <(exec 2>/dev/null 6>&- 9<&- && feed_statements "$1")
         feeder=$!
     else
         exec 8< <(exec 2>/dev/null 9<&- && printf '%b\n' "$1")
     fi
-    { # With UTF8, psql would drop the bytes of a name that are not valid.
-        errors=$(PGCONNECT_TIMEOUT=2 PGCLIENTENCODING=SQL_ASCII \
-            timeout --foreground "$limit" "$program" -Xwq --csv -f - "$conninfo" <&8 2>&1 >&3 || exit) || status=$?
-    } 3>&1
+    { errors=$(exec_psql timeout --foreground "$limit" <&8 2>&1 >&3) || status=$?; } 3>&1
     [[ -z $feeder ]] || kill "$feeder" 2>/dev/null || :
     printf '%s%010d' "$errors" "${#errors}"
     return "$status"
 }
 
-run_session() { # PROCESS STATEMENTS [LIMIT_MS]
-    local conninfo now_ms limit status=0 length
-    find_conninfo "$1"
+# Sets `limit`, in seconds.
+find_limit() { # [LIMIT_MS]
+    local now_ms
     read_clock
-    limit=${3:-$((deadline_ms - now_ms))}
+    limit=${1:-$((deadline_ms - now_ms))}
     ((limit > 0)) || limit=1
     printf -v limit %d.%03d $((limit / 1000)) $((limit % 1000))
-    answer=$(run_psql "$2" || exit) || status=$?
+}
+
+# Uses up the first of `ready_sessions` (pgbouncer-session.sh). Without one, or if that is lost, it logs in.
+run_session() { # PROCESS STATEMENTS [LIMIT_MS]
+    local conninfo limit status=2 length
+    if ((${#ready_sessions[@]})); then
+        find_limit "${3:-}"
+        status=0
+        finish_session "${ready_sessions[0]}" "$2" || status=$?
+        ready_sessions=("${ready_sessions[@]:1}")
+    fi
+    if ((status == 2)); then
+        find_conninfo "$1"
+        find_limit "${3:-}"
+        status=0
+        answer=$(run_psql "$2" || exit) || status=$?
+    fi
     length=$((10#0${answer: -10}))
     errors=${answer: -length-10:length} answer=${answer:0:${#answer}-length-10}
     return "$status"

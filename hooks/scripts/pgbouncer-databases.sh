@@ -30,6 +30,7 @@ read_databases() {
     local text parts IFS=$IFS
     [[ -r $PGBOUNCER_INI ]] || try_later "$(id -un) cannot read $PGBOUNCER_INI on $HOSTNAME. Check PGBOUNCER_INI."
     find_read_route
+    routes_read="$PGREGENT_PRIMARY_HOST $PGREGENT_PRIMARY_PORT $read_route"
     old_text=$(<"$PGBOUNCER_INI") has_test_entry=false
     if [[ $old_text == 'pgregent_reload_test = '* ]]; then # Left by a `pause` that was killed.
         old_text=${old_text#*$'\n'} has_test_entry=true
@@ -126,4 +127,14 @@ read_databases() {
     [[ $'\n'$entries == *$'\nw'* ]] || give_up "${file_problem:-$PGBOUNCER_INI has no entry for the primary. Add one.}"
     IFS=$'\x1e'
     new_text="${parts[*]:6}"
+}
+
+# Repeats read_databases if the file or the routes have changed since. Otherwise it starts no process.
+refresh_databases() {
+    local text=''
+    IFS= read -rN 999999999 text 2>/dev/null <"$PGBOUNCER_INI" || :
+    find_read_route
+    has_test_entry=false
+    [[ $text == "$old_text"$'\n' && $routes_read == "$PGREGENT_PRIMARY_HOST $PGREGENT_PRIMARY_PORT $read_route" ]] ||
+        read_databases
 }

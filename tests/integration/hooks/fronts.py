@@ -43,11 +43,12 @@ class Hook:
             "PGREGENT_PRIMARY_PORT": postgres.PORT,
             "PGREGENT_REPLICAS": " ".join(f"{server.name}={server.address}:{postgres.PORT}" for server in standbys),
             **self.env, **variables}
+        stdin = subprocess.PIPE if event == "prepare" else subprocess.DEVNULL
         with self.host.network():
             return subprocess.Popen(
                 [self.host.lab.directory / "scripts" / self.name], cwd="/", start_new_session=True, umask=0o077,
                 env={name: str(value) for name, value in environment.items()}, user=self.user, group=self.user,
-                extra_groups=[], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+                extra_groups=[], stdin=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def __call__(self, event: str, epoch: int, *servers: Any, expect: int = 0, **variables: Any) -> str:
         """Run it for the primary and standbys in @servers, require the exit code, and return the output."""
