@@ -574,6 +574,11 @@ int pg_session_backend_pid(const struct pg_session *session)
     return PQbackendPID(session->conn);
 }
 
+int pg_session_socket(const struct pg_session *session)
+{
+    return PQsocket(session->conn);
+}
+
 int pg_session_server_version(const struct pg_session *session)
 {
     return PQserverVersion(session->conn);

@@ -78,6 +78,9 @@ void pg_session_close(struct pg_session *session);
 
 int pg_session_backend_pid(const struct pg_session *session);
 
+/* -1: it has none, or none any more. */
+int pg_session_socket(const struct pg_session *session);
+
 /* Such as 150018. */
 int pg_session_server_version(const struct pg_session *session);
 

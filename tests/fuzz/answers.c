@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/pg_session.h"
+#include "base/pg_knock.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/executor/executor.h"
@@ -49,6 +50,15 @@ int __wrap_pg_session_open(uv_loop_t *loop, const struct pg_target *target, uint
     *session = (struct pg_session){.next = sessions, .on_open = on_open, .data = data};
     sessions = *ret_session = session;
     return ERR_OK;
+}
+
+int __wrap_pg_knock(uv_loop_t *loop, const struct pg_session *session, uint64_t deadline_ms, pg_knock_cb cb,
+                    void *data);
+int __wrap_pg_knock(uv_loop_t *loop, const struct pg_session *session, uint64_t deadline_ms, pg_knock_cb cb,
+                    void *data)
+{
+    (void)loop, (void)session, (void)deadline_ms, (void)cb, (void)data;
+    return ERR_INVALID; /* So a login takes its place. */
 }
 
 void __wrap_pg_session_on_end(struct pg_session *session, pg_session_cb on_end, void *data);

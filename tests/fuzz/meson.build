@@ -7,7 +7,7 @@ fuzz_cli = static_library('fuzz_cli', 'cli.c', cli_commands, dependencies: [daem
 fuzz_deps = [agent_dep, daemon_dep, setup_dep, cmocka, declare_dependency(link_with: fuzz_cli)]
 fuzz_link = []
 foreach name : ['curl_easy_getinfo', 'curl_easy_perform', 'curl_easy_setopt', 'hook_run_cancel', 'hook_run_start',
-    'pg_session_close', 'pg_session_on_end', 'pg_session_open', 'pg_session_query', 'pg_session_server_version',
+    'pg_knock', 'pg_session_close', 'pg_session_on_end', 'pg_session_open', 'pg_session_query', 'pg_session_server_version',
     'raftlog_send', 'raftlog_status',
     'raftlog_submit', 'raftlog_submit_all', 'tls_context_identity', 'tls_stream_accept', 'tls_stream_close', 'tls_stream_connect',
     'tls_stream_is_for', 'tls_stream_peer', 'tls_stream_settle', 'tls_stream_speaks', 'tls_stream_write', 'usleep', 'uv_listen',

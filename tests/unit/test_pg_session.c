@@ -2,6 +2,7 @@
 #include "base/pg_session.h"
 
 #include <setjmp.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 
+#include "base/pg_knock.h"
 #include "tests/unit/network.h"
 #include "tests/unit/pg_server.h"
 
@@ -149,6 +151,43 @@ static void test_other_results_are_kept_up_to_an_error(void **state)
     assert_string_equal(questions[1].err.sqlstate, "22012");
     assert_null(none);
     PQclear(others[0]);
+    close_session(&seen);
+}
+
+static void on_knocked(void *data, const struct error *err)
+{
+    struct seen *knock = data;
+    knock->opened++;
+    knock->open_error = err != NULL ? *err : (struct error){.code = 0};
+}
+
+static int knock_beside(const struct seen *seen, uint64_t deadline_ms)
+{
+    struct seen knock = {.opened = 0};
+    assert_int_equal(pg_knock(loop, seen->session, deadline_ms, on_knocked, &knock), 0);
+    run_until(&knock.opened, 1);
+    return knock.open_error.code;
+}
+
+static void test_a_knock_is_answered_after_the_reload(void **state)
+{
+    (void)state;
+    struct seen seen;
+    struct pg_target where = target();
+    struct question questions[3];
+    open_session(&seen, &where, 0);
+    assert_int_equal(kill(server.postmaster, SIGSTOP), 0);
+    ask(&seen, &questions[0], "ALTER SYSTEM SET wal_sender_timeout = '77s'", 0);
+    ask(&seen, &questions[1], "SELECT pg_reload_conf()", 0);
+    run_until(&seen.answered, 2);
+    const int while_stopped = knock_beside(&seen, 100);
+    assert_int_equal(kill(server.postmaster, SIGCONT), 0);
+    assert_int_equal(while_stopped, ERR_TIMEOUT);
+
+    assert_int_equal(knock_beside(&seen, 60000), ERR_OK);
+    ask(&seen, &questions[2], "SHOW wal_sender_timeout", 0);
+    run_until(&seen.answered, 3);
+    assert_string_equal(questions[2].value, "77s");
     close_session(&seen);
 }
 
@@ -600,6 +639,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_statements_are_answered_in_order),
         TEST(test_other_results_are_kept_up_to_an_error),
+        TEST(test_a_knock_is_answered_after_the_reload),
         TEST(test_replication_session_takes_sql),
         TEST(test_copy_ends_the_session),
         TEST(test_failed_logins_say_why),

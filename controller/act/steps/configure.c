@@ -5,13 +5,21 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "base/pg_knock.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/conninfo.h"
 #include "controller/act/steps/notes.h"
 
 /* How settings of a node are changed: one ALTER SYSTEM each (1 ms, and none where the file says so already),
- * one reload for all. A reload that was asked for proves nothing, so what is in force is read in a new
- * session: it was forked after the postmaster had read the files, and has told its children.
+ * one reload for all. A reload that was asked for proves nothing, so two things are seen afterwards.
+ *
+ * The postmaster forks a process for a new connection. pg_reload_conf() has sent SIGHUP when it returns, and the
+ * postmaster deals with that before it accepts a later connection: up to PostgreSQL 15 in the handler, which runs
+ * before select() returns, and from 16 on in ServerLoop(), ahead of each accept. It reads the files and signals all its
+ * children in one go. So every process has the new settings by now, or a signal to read them. A login would add nothing
+ * to that but most of its cost, so the first byte from that process will do.
+ *
+ * And the claimed session, which reads the same files on that signal before its next statement, shows the values.
  *
  * Only one thing does not show there: commits wait from when the checkpointer has read a list, and it may be busy. After an
  * empty one this is worth a checkpoint, also on a standby, which might be promoted next (R2, R13). Until that is done the
@@ -155,7 +163,7 @@ static bool write_next(struct action *action, int next)
     return true;
 }
 
-/* Whether a new session goes by the files as we left them. Some settings may differ for our own role. */
+/* Whether the session goes by the files as we left them. Some settings may differ for our own role. */
 static bool is_in_force(const struct action *action)
 {
     for (unsigned i = 0; i < SETTING_NR; i++) {
@@ -209,16 +217,42 @@ void run_write(struct action *action, int step)
     }
 }
 
+static void on_knocked(void *data, const struct error *err)
+{
+    action_arrived(data, err);
+}
+
+/* The postmaster has forked a process since this began. Where a knock fails, a login shows the same, or says why not. */
+static void run_await_fork(struct action *action, int step)
+{
+    enum { START, LOG_IN, DONE, KNOCK_MS = 500 };
+    const struct pg_session *session = action->server->session;
+    switch (step) {
+    case START:
+        if (session != NULL &&
+            pg_knock(action->executor->options.loop, session, KNOCK_MS, on_knocked, action) == ERR_OK) {
+            action_rescue(action, LOG_IN);
+            action_expect(action, DONE);
+        } else {
+            action_go(action, LOG_IN);
+        }
+        return;
+    case LOG_IN: action_open(action, action->spec, DONE); return;
+    case DONE: action_return(action); return;
+    default: return;
+    }
+}
+
 void run_configure(struct action *action, int step)
 {
-    enum { START, OPEN, ASK, SEEN, READ };
+    enum { START, FORK, ASK, SEEN, CHECKPOINT, READ };
     const struct setting_value *list = &action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
     switch (step) {
-    case START: action_call(action, run_write, OPEN); return;
-    case OPEN: action_open(action, action->spec, ASK); return;
+    case START: action_call(action, run_write, FORK); return;
+    case FORK: action_call(action, run_await_fork, ASK); return;
     case ASK:
 #define X(name, text) ", current_setting('" text "')"
-        action_ask(action, action->look, SEEN,
+        action_ask(action, action->server->session, SEEN,
                    "SELECT extract(epoch FROM pg_conf_load_time()) >= %s" SETTING_MAP(X),
                    action->notes->reloaded);
 #undef X
@@ -232,15 +266,18 @@ void run_configure(struct action *action, int step)
             action->notes->settings[i].is_wanted = false;
         }
         if (list->is_ours && list->value[0] == ' ') {
-            action_ask(action, action->look, READ, MUTANT("r2-show-believed") ? "SELECT" : "CHECKPOINT");
+            action_open(action, action->spec, CHECKPOINT);
         } else {
             action_return(action);
         }
         return;
+    case CHECKPOINT:
+        action_ask(action, action->look, READ, MUTANT("r2-show-believed") ? "SELECT" : "CHECKPOINT");
+        return;
     case READ:
         action->notes->is_list_read = true;
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, list->value + 1);
-        action_call(action, run_write, OPEN);
+        action_call(action, run_write, FORK);
         return;
     default: return;
     }

@@ -32,7 +32,7 @@ void settings_show_changes(const struct action *action, FILE *out);
 
 /* Write what is wanted, and the stamp, and ask for a reload. */
 void run_write(struct action *action, int step);
-/* The same, and see it in force in a new session, which stays in action->look. */
+/* The same, and see it in force. */
 void run_configure(struct action *action, int step);
 
 #endif

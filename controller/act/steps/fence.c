@@ -22,7 +22,7 @@
 void run_fence(struct action *action, int step)
 {
     const struct record *record = &action->record;
-    enum { START, TELL_APART, IDENTIFY, WRITE, ASK, HARDEN, END_SESSIONS, SEEN, DONE };
+    enum { START, TELL_APART, IDENTIFY, WRITE, OPEN, ASK, HARDEN, END_SESSIONS, SEEN, DONE };
     switch (step) {
     case START: action_call(action, run_claim, TELL_APART); return;
     case TELL_APART:
@@ -42,8 +42,9 @@ void run_fence(struct action *action, int step)
         }
         want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, MUTANT("r11-fence-without-list") ? "" : RULE_FENCED);
         want(action, SETTING_DEFAULT_TRANSACTION_READ_ONLY, "on");
-        action_call(action, run_configure, ASK);
+        action_call(action, run_configure, OPEN);
         return;
+    case OPEN: action_open(action, action->spec, ASK); return;
     case ASK:
         /* Our own role has to be exempt, or the probes would take the node for dead. */
         action_ask(action, action->look, HARDEN,

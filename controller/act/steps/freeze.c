@@ -14,7 +14,7 @@
 
 /* A standby that is frozen acknowledges nothing any more, and its position is final (R3, R4).
  *
- * Happy path, 15 to 30 ms: stamp, empty primary_conninfo, reload; when a new session shows that they are in
+ * Happy path, 15 to 30 ms: stamp, empty primary_conninfo, reload; when they are in
  * force, two looks that both find no WAL receiver and the startup process at the end of its WAL.
  *
  * It is the startup process that ends the receiver. While replay is paused, delayed or held up by a query it

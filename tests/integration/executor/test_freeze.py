@@ -103,6 +103,33 @@ def test_r3_freeze_does_without_what_our_role_has_by_default(servers):
         leader.freeze(PG2)
 
 
+def test_r3_freeze_waits_for_the_postmaster(servers):
+    """Only the postmaster passes a reload on. The standby's receiver is gone, and would come back with the old settings."""
+    pg1, pg2, _ = servers
+    with Leader(servers) as leader:
+        leader.do("follow", PG2, upstream=PG1)
+        pg1.kill()
+        wait_for(lambda: pg2.value(STREAMING) == 0, "the receiver has ended")
+        postmaster = pg2.postmaster
+        os.kill(postmaster, signal.SIGSTOP)
+        try:
+            assert leader.run("freeze", PG2, deadline_ms=1000)["code"] == "TIMEOUT"
+        finally:
+            os.kill(postmaster, signal.SIGCONT)
+        leader.freeze(PG2)
+
+
+@pytest.mark.versions
+def test_r3_freeze_needs_no_login_besides_the_claim(servers):
+    pg1, pg2, _ = servers
+    with Leader(servers) as leader:
+        leader.do("follow", PG2, upstream=PG1)
+        pg1.sql("ALTER ROLE pgregent NOLOGIN")
+        wait_for(lambda: not pg2.value("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'pgregent'"), "pg2 knows of it")
+        leader.freeze(PG2)
+    assert pg2.value(STREAMING) == 0
+
+
 def test_r3_freeze_survives_restart(servers):
     pg1, pg2, _ = servers
     pg2.configure(synchronous_standby_names="ANY 1 (pg3)")  # It was the primary once.
