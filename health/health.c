@@ -27,7 +27,10 @@
 enum {
     CALM_TICK_MS = 100,
     ALERT_TICK_MS = 50,
-    FIRST_TICK_MS = 10, /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
+    FIRST_TICK_MS = 10,   /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
+    FIRST_TICKS_MS = 150, /* On a busy host, whose processes all exit at once, they may take this long. */
+    /* A probe costs a server 1 to 5 ms, which a recovery needs. The leader has its own answers. */
+    FOLLOWER_READ_EVERY_MS = 200,
     /* So many clusters get the full pace. More share it, or an overload would cause alerts that add to it. */
     FULL_ALERTS = 3,
     ALERT_MS = 5000, /* After each change of a verdict in the cluster. */
@@ -100,6 +103,7 @@ struct health {
     char sslmode[16];
     bool requires_binding;
     uint64_t login_every_ms;
+    bool is_follower;
     unsigned n_alerts; /* Clusters that had one at the last tick. */
     void (*observed)(void *data, const struct observation *observation);
     void (*closed)(void *data);
@@ -126,7 +130,24 @@ static uint64_t pace_ms(const struct cluster *cluster)
         uint64_t shared_ms = ALERT_TICK_MS * n_alerts / FULL_ALERTS;
         return shared_ms < calm_ms ? shared_ms : calm_ms;
     }
-    return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - ALERT_TICK_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
+    return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - FIRST_TICKS_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
+}
+
+/* The same, but no more often than every @least_ms, unless detection.interval says so. */
+static uint64_t slower_pace_ms(const struct cluster *cluster, uint64_t least_ms)
+{
+    const uint64_t pace = pace_ms(cluster), calm_ms = cluster->settings.probe_interval_ms;
+    least_ms = least_ms < calm_ms ? least_ms : calm_ms;
+    return pace > least_ms ? pace : least_ms;
+}
+
+/* A failover waits for the leader to learn that no standby hears from the primary any more. Nothing else is so urgent. */
+static uint64_t read_pace_ms(const struct watched *node)
+{
+    const uint64_t least_ms = node->cluster->health->is_follower     ? FOLLOWER_READ_EVERY_MS
+                              : node->observation.receiver_streaming ? FIRST_TICK_MS
+                                                                     : ALERT_TICK_MS;
+    return slower_pace_ms(node->cluster, least_ms);
 }
 
 static void raise_alert(struct cluster *cluster)
@@ -609,8 +630,7 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         raise_alert(cluster);
     }
     node->worried = worried;
-    uint64_t pace = pace_ms(cluster);
-    if (node->kept != NULL && !node->kept->waiting && now - node->kept->asked_ms >= pace) {
+    if (node->kept != NULL && !node->kept->waiting && now - node->kept->asked_ms >= read_pace_ms(node)) {
         ask_read(node);
     }
     /* A login that hangs is not repeated soon: each would hold a slot of the server
@@ -622,6 +642,7 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         calm_pace > PRIMARY_LOGIN_EVERY_MS) {
         calm_pace = PRIMARY_LOGIN_EVERY_MS;
     }
+    uint64_t pace = slower_pace_ms(cluster, node->observation.verdict == VERDICT_DOWN ? ALERT_TICK_MS : 0);
     uint64_t login_pace = worried                       ? pace
                           : rejected || is_misled(node) ? cluster->settings.probe_interval_ms
                                                         : calm_pace;
@@ -777,6 +798,11 @@ void health_watch(struct health *health, const struct settings *settings, const 
             raise_alert(cluster);
         }
     }
+}
+
+void health_set_follower(struct health *health, bool is_follower)
+{
+    health->is_follower = is_follower;
 }
 
 void health_forget(struct health *health, const char *name)

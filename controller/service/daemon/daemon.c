@@ -141,6 +141,7 @@ static void take_role(struct daemon *daemon, bool is_elected, uint64_t term, uin
     if (!daemon->membership.is_stopping) {
         delegate_note_leader(&daemon->delegate, is_elected ? 0 : leader_id, term);
     }
+    health_set_follower(daemon->health, leader_id != 0 && leader_id != daemon->membership.self_id);
     if (was_leader && is_new && !daemon->membership.is_stopping) {
         executor_deposed(daemon->executor);
     }
