@@ -101,8 +101,8 @@ int raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *req,
                        const struct raftlog_command *commands, unsigned n,
                        void (*done)(struct raftlog_submit *req, int err));
 
-/* From within apply(): take a snapshot after this entry. A controller that starts has what is in its snapshot
- * at once; the rest waits for a leader, who alone knows what is committed. */
+/* Take a snapshot: from within apply(), after this entry, and otherwise within a heartbeat. A controller that starts
+ * has what is in its snapshot at once; the rest waits for a leader, who alone knows what is committed. */
 void raftlog_keep(struct raftlog *raftlog);
 
 /* From within apply() or restore(): the log uses @format from here on. Controllers that announce a lower one can

@@ -37,6 +37,8 @@ struct clusters {
     json_t *memos;       /* Owned; by cluster, then by name (memos.h). May be NULL. */
     uint32_t format;     /* Of the group, as applied here (formats.h); 0 counts as 1. */
     bool is_outdated;    /* The Raft log has something that this release cannot read. */
+
+    uint64_t unkept_since_ms; /* Since then a snapshot is owed (machine_keep()); 0: none is. */
 };
 
 /* NULL where there is no such cluster. */

@@ -417,6 +417,7 @@ static void on_tick(uv_timer_t *timer)
         reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
     delegate_tick(&daemon->delegate);
+    machine_keep(&daemon->clusters);
     peers_tell_clock(daemon->peers);
     placements_tick(&daemon->placements, clock_now_ms());
     advance_upgrade(daemon);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -36,6 +37,20 @@ static bool moves_clients(enum entry_kind kind)
 {
     return kind == ENTRY_SPEC || kind == ENTRY_ADOPT || kind == ENTRY_PROVEN || kind == ENTRY_DUTY ||
            kind == ENTRY_FENCE || kind == ENTRY_FORGET;
+}
+
+void machine_keep(struct clusters *clusters)
+{
+    enum { POSTPONED_MS = 1000 };
+    bool is_any_recovering = false;
+    for (unsigned i = 0; clusters->unkept_since_ms != 0 && i < clusters->n_cores; i++) {
+        is_any_recovering |= record_is_recovering(&clusters->cores[i]->record);
+    }
+    if (clusters->unkept_since_ms != 0 &&
+        (!is_any_recovering || clock_now_ms() - clusters->unkept_since_ms >= POSTPONED_MS)) {
+        clusters->unkept_since_ms = 0;
+        raftlog_keep(clusters->membership->raftlog);
+    }
 }
 
 /* Skipping what a newer release wrote would let this controller's state drift from that of the others. */
@@ -140,9 +155,11 @@ static void apply_entry(struct clusters *clusters, uint64_t index, const json_t 
         (void)snprintf(name, sizeof name, "applied.%s", entry_names[entry->kind]);
         (void)FAILPOINT(name);
     }
-    if (moves_clients(entry->kind) && clusters->membership->raftlog != NULL) {
-        raftlog_keep(clusters->membership->raftlog);
+    if (moves_clients(entry->kind) && clusters->membership->raftlog != NULL &&
+        clusters->unkept_since_ms == 0) {
+        clusters->unkept_since_ms = clock_now_ms();
     }
+    machine_keep(clusters);
     if (core->record.forgotten) {
         keep_numbers(clusters, core);
     } else if (entry->kind == ENTRY_SPEC || entry->kind == ENTRY_CLOSED || entry->kind == ENTRY_PROVEN) {

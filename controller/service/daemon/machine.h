@@ -15,4 +15,8 @@ void machine_apply(struct clusters *clusters, uint64_t index, const void *bytes,
 void *machine_snapshot(struct clusters *clusters, size_t *ret_length);
 void machine_restore(struct clusters *clusters, uint64_t index, const void *bytes, size_t length);
 
+/* With each tick. An entry that changes who serves clients is followed by a snapshot. That encodes all clusters and
+ * holds up the next entries, so it waits until no cluster is in a recovery, for a second at most. */
+void machine_keep(struct clusters *clusters);
+
 #endif
