@@ -79,6 +79,7 @@ struct watched {
     struct storage_round round;
     uint64_t next_test_ms;
     bool worried;
+    uint64_t reported_ms; /* When another controller last called it down; 0: none has. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
     struct observation observation;
@@ -795,6 +796,22 @@ void health_watch(struct health *health, const struct settings *settings, const 
     for (unsigned i = 0; i < n_nodes; i++) {
         if ((known & (1U << i)) == 0) {
             add_node(cluster, &nodes[i]);
+            raise_alert(cluster);
+        }
+    }
+}
+
+void health_heed(struct health *health, const struct observation *report)
+{
+    struct cluster *cluster = report->verdict == VERDICT_DOWN ? find_cluster(health, report->cluster) : NULL;
+    for (struct watched *node = cluster != NULL ? cluster->nodes : NULL; node != NULL; node = node->next) {
+        if (node->dropped || strcmp(node->observation.node, report->node) != 0) {
+            continue;
+        }
+        /* A controller that stays cut off from the node must not keep the alert up. */
+        bool is_news = node->reported_ms == 0 || loop_ms(node) - node->reported_ms >= ALERT_MS;
+        node->reported_ms = loop_ms(node);
+        if (is_news && node->observation.verdict == VERDICT_UP) {
             raise_alert(cluster);
         }
     }

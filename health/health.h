@@ -35,6 +35,9 @@ int health_new(const struct health_options *options, struct health **ret_health)
 void health_watch(struct health *health, const struct settings *settings, const struct node_spec *nodes,
                   unsigned n_nodes);
 
+/* Another controller's observation. If that one is the first to notice a failure, this one looks closely as well. */
+void health_heed(struct health *health, const struct observation *report);
+
 /* While another controller leads, an alert makes this one read from the nodes less often than that one. */
 void health_set_follower(struct health *health, bool is_follower);
 

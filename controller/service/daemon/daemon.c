@@ -273,6 +273,9 @@ static void on_reported(void *data, uint32_t from_id, uint64_t late_ms, const st
 {
     struct daemon *daemon = data;
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
+    if (daemon->membership.is_leader) {
+        health_heed(daemon->health, observation);
+    }
     if (core != NULL) {
         delegation_observe(&daemon->delegation, core, from_id, observation);
         clusters_feed(&daemon->clusters, core,
