@@ -226,11 +226,23 @@ static void tune_slot_sync(struct setup *setup, struct session *session)
     set(setup, "sync_replication_slots", "on");
 }
 
+/* A host that loses power leaves the sessions of its PgBouncer open on the primary, with their locks. By default the
+ * kernel would notice after two hours. */
+static void tune_keepalives(struct setup *setup, struct session *session)
+{
+    if (session_holds(session, "NOT EXISTS (SELECT FROM pg_settings WHERE source <> 'default'"
+                               " AND starts_with(name, 'tcp_keepalives_'))")) {
+        set(setup, "tcp_keepalives_idle", "10");
+        set(setup, "tcp_keepalives_interval", "10");
+    }
+}
+
 void tune_running_server(struct setup *setup, struct session *session)
 {
     set(setup, "pgregent.stamp", "none");
     tune_for_restart(setup, session);
     tune_wal_retention(setup, session);
+    tune_keepalives(setup, session);
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);

@@ -14,7 +14,7 @@
 #define CERTIFICATE_SETTINGS "ssl,ssl_cert_file,ssl_key_file"
 #define TUNED_SETTINGS                                                                                       \
     "wal_keep_size,max_slot_wal_keep_size,wal_sender_timeout,password_encryption,hot_standby_feedback,"      \
-    "sync_replication_slots"
+    "sync_replication_slots,tcp_keepalives_idle,tcp_keepalives_interval"
 
 typedef bool (*line_test)(const char *line, const void *data);
 

@@ -19,6 +19,8 @@ def check_poolers(client, machines, dsn):
         wait_for(lambda own=own: ask(client, own, "SELECT NOT pg_is_in_recovery()"), f"{machine.name} has a write pool")
         wait_for(lambda own=own: ask(client, f"{own} dbname=app_ro", "SELECT pg_is_in_recovery()"),
                  f"{machine.name} has a read pool", every=0.2)
+        for pool in (own, f"{own} dbname=app_ro"):  # The servers end the sessions of a pooler whose host is lost.
+            assert ask(client, pool, "SHOW tcp_keepalives_idle") == "10"
 
 
 def check_without_warnings(machine):
