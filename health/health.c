@@ -561,6 +561,7 @@ static void on_writer_open(struct pg_session *session, void *data, const struct 
         return;
     }
     pg_session_on_end(session, on_writer_end, link);
+    node->round.is_prepared = false;
     ask_write(node);
 }
 

@@ -14,6 +14,9 @@
  * them. A standby's timeline is the one that it receives, or else that of its newest segment: its control file has
  * the one before until the next restart point, and what it holds would be taken for WAL of that (R14). */
 static const char question[] =
+    /* Each call of this function costs as much as a tenth of the rest, and more with every session. */
+    "WITH activity AS MATERIALIZED (SELECT pid, application_name, client_addr, backend_type, wait_event"
+    "  FROM pg_stat_get_activity(NULL)) "
     "SELECT host(inet_server_addr()), (SELECT system_identifier FROM pg_control_system()),"
     " current_setting('server_version_num'),"
     " state.standby,"
@@ -34,7 +37,7 @@ static const char question[] =
     " file.*,"
     " sender.*,"
     " CASE WHEN NOT standby THEN pg_current_wal_flush_lsn() END,"
-    " CASE WHEN NOT standby THEN EXISTS (SELECT FROM pg_stat_get_activity(NULL)"
+    " CASE WHEN NOT standby THEN EXISTS (SELECT FROM activity"
     "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR application_name = 'pg_rewind')"
     "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END,"
     " CASE WHEN standby THEN (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint END,"
@@ -48,13 +51,13 @@ static const char question[] =
     " CASE WHEN pg_conf_load_time()::text <> $1 THEN"
     "  (SELECT string_agg(name, ',' ORDER BY name) FROM pg_show_all_settings()"
     "   WHERE " PENDING_RESTART_SQL ") END,"
-    " CASE WHEN standby THEN (SELECT wait_event FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup') END,"
+    " CASE WHEN standby THEN (SELECT wait_event FROM activity WHERE backend_type = 'startup') END,"
     /* Reading the lock table disturbs other sessions, so it is done as rarely as reading the files. */
     " CASE WHEN standby AND pg_conf_load_time()::text <> $1 THEN (SELECT min(name) FROM pg_lock_status()"
     "  JOIN (VALUES (1260, 'pg_authid'), (1261, 'pg_auth_members'), (1262, 'pg_database'),"
     "   (2964, 'pg_db_role_setting')) AS catalog (relation, name) USING (relation)"
     "  WHERE mode = 'AccessExclusiveLock' AND granted) END,"
-    " (SELECT max(application_name) FROM pg_stat_get_activity(NULL)"
+    " (SELECT max(application_name) FROM activity"
     "  WHERE application_name LIKE '" AGENT_SESSION_NAME "%-busy') "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
@@ -68,7 +71,7 @@ static const char question[] =
     "'streaming', sync_priority, "
     "flush_lsn,"
     "    replay_lsn"
-    "   FROM pg_stat_get_wal_senders() AS walsender JOIN pg_stat_get_activity(NULL) AS activity USING (pid)"
+    "   FROM pg_stat_get_wal_senders() AS walsender JOIN activity USING (pid)"
     "   WHERE activity.application_name NOT LIKE 'pgregent%'"
     /* Others may stream, too, and more than 16. */
     "   ORDER BY sync_priority = 0, sync_priority, activity.application_name !~ '_e[0-9]+$' LIMIT 16)"

@@ -21,8 +21,7 @@ enum { FAILED_WRITE_REST_MS = 60000 };
  * point. Any role can choose an application_name, so a report counts only from one with the controllers' privileges. A
  * datconnlimit of -2 marks a database that is being dropped. */
 #define TABLESPACE_SQL                                                                                       \
-    WITHOUT_LOCK_WAITS                                                                                       \
-    "WITH space AS (SELECT oid FROM pg_tablespace WHERE oid = '%" PRIu32 "'),"                               \
+    "WITH space AS (SELECT oid FROM pg_tablespace WHERE oid = $1),"                                          \
     " present AS (SELECT pg_tablespace_databases(oid) FROM space),"                                          \
     " agent AS (SELECT min(application_name) AS report FROM pg_stat_get_activity(NULL)"                      \
     "  WHERE CASE WHEN starts_with(application_name, '" AGENT_SESSION_NAME "/')"                             \
@@ -32,11 +31,16 @@ enum { FAILED_WRITE_REST_MS = 60000 };
     "   THEN pg_tablespace_size(space.oid) IS NULL END,"                                                     \
     "  (SELECT min(datname::text) FROM pg_database AS d"                                                     \
     "   WHERE dattablespace = space.oid AND datallowconn AND datconnlimit <> -2"                             \
-    "   AND (d.oid NOT IN (TABLE present) OR (dattablespace = '%d'"                                          \
+    "   AND (d.oid NOT IN (TABLE present) OR (dattablespace = $2"                                            \
     "    AND starts_with(report, '" AGENT_SESSION_NAME "/" REPORT_DATABASE "/' || d.oid || '/')))),"         \
     "  report, following.*"                                                                                  \
     " FROM agent LEFT JOIN space ON true LEFT JOIN (SELECT oid, spcname FROM pg_tablespace"                  \
-    "  WHERE oid > '%" PRIu32 "' AND spcname <> 'pg_global' ORDER BY oid LIMIT 1) AS following ON true"
+    "  WHERE oid > $1 AND spcname <> 'pg_global' ORDER BY oid LIMIT 1) AS following ON true"
+
+/* Planning it takes longer than running it. */
+#define PREPARE_SQL "DEALLOCATE ALL; PREPARE tablespace_test (oid, oid) AS " TABLESPACE_SQL "; "
+#define EXECUTE_SQL                                                                                          \
+    "SET LOCAL plan_cache_mode = force_generic_plan; EXECUTE tablespace_test ('%" PRIu32 "', '%d')"
 
 enum column { LOCATION, DIRECTORIES, IS_MISSING, LOST_DATABASE, REPORT, NEXT_OID, NEXT_NAME, COLUMN_NR };
 
@@ -44,14 +48,16 @@ void storage_begin(struct storage_round *round, uint64_t now_ms)
 {
     *round = (struct storage_round){.place = "the data directory",
                                     .tablespace = now_ms < round->next_write_ms ? DEFAULT_TABLESPACE_OID : 0,
-                                    .next_write_ms = round->next_write_ms};
+                                    .next_write_ms = round->next_write_ms,
+                                    .is_prepared = round->is_prepared};
 }
 
 void storage_format(const struct storage_round *round, char *ret_sql, size_t size)
 {
     int length = round->tablespace == 0 ? snprintf(ret_sql, size, WRITE_SQL)
-                                        : snprintf(ret_sql, size, TABLESPACE_SQL, round->tablespace,
-                                                   DEFAULT_TABLESPACE_OID, round->tablespace);
+                                        : snprintf(ret_sql, size, WITHOUT_LOCK_WAITS "%s" EXECUTE_SQL,
+                                                   round->is_prepared ? "" : PREPARE_SQL, round->tablespace,
+                                                   DEFAULT_TABLESPACE_OID);
     assert(length >= 0 && (size_t)length < size);
 }
 
@@ -116,6 +122,7 @@ enum storage_outcome storage_read(struct storage_round *round, const PGresult *r
     if (round->tablespace == 0) {
         return read_write(round, err, now_ms);
     }
+    round->is_prepared = err == NULL;
     if (error_means_broken(err)) {
         (void)snprintf(round->fault, sizeof round->fault, "%s cannot be read: %.150s", round->place,
                        err->message);

@@ -19,6 +19,7 @@ struct storage_round {
     char fault[TEXT_SIZE];  /* As observation.missing_data. It ends the round. */
     uint64_t stalled_ms;    /* For so long the agent has waited for @place. So does that. */
     unsigned n_directories; /* That the server had to open. */
+    bool is_prepared;       /* The session has the statement. Clear it for a new session. */
 
     /* Private. */
     uint32_t tablespace; /* 0: the write. */
