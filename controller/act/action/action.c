@@ -153,6 +153,19 @@ void action_arrived(struct action *action, const struct error *err)
     drive(action);
 }
 
+/* Without the unused part of its lists, which is most of it: those pages of an action are then never touched. */
+static void copy_record(struct record *copy, const struct record *record)
+{
+    (void)memcpy(copy, record, offsetof(struct record, history));
+    (void)memcpy(copy->history, record->history, record->n_history * sizeof *record->history);
+    copy->n_ledger = record->n_ledger;
+    (void)memcpy(copy->ledger, record->ledger, record->n_ledger * sizeof *record->ledger);
+    copy->n_notices = record->n_notices;
+    (void)memcpy(copy->notices, record->notices, record->n_notices * sizeof *record->notices);
+    static_assert(offsetof(struct record, notices) + sizeof record->notices == sizeof *record,
+                  "a later member must be copied too");
+}
+
 struct action *action_new(struct executor *executor, const struct record *record,
                           const struct command *command, routine run)
 {
@@ -160,7 +173,7 @@ struct action *action_new(struct executor *executor, const struct record *record
     action->executor = executor;
     action->notes = allocate(executor->policy->notes_size);
     action->command = *command;
-    action->record = *record;
+    copy_record(&action->record, record);
     action->spec = command->node < NODES_MAX ? &action->record.nodes[command->node].spec : NULL;
     action->stack[0].run = run;
     action->deadline = uv_now(executor->options.loop) + command->deadline_ms;
