@@ -7,7 +7,10 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "controller/core/format1/format1.h"
+#include "controller/service/daemon/heap.h"
 #include "controller/service/daemon/story.h"
+
+enum { URGENT_RECOVERY_MS = 15000 };
 
 struct cluster {
     struct core core; /* First: a cluster is listed and freed by its core. */
@@ -100,6 +103,7 @@ struct core *clusters_new_core(const char *name)
 {
     struct cluster *cluster = allocate(sizeof *cluster);
     core_init(&cluster->core, name);
+    heap_release_zeroes(cluster, sizeof *cluster);
     return &cluster->core;
 }
 
@@ -135,6 +139,19 @@ unsigned clusters_count(const struct clusters *clusters)
         count += clusters->cores[i]->record.version > 0;
     }
     return count;
+}
+
+bool clusters_are_recovering(const struct clusters *clusters, const struct core *except)
+{
+    uint64_t now_ms = clock_now_ms();
+    for (unsigned i = 0; i < clusters->n_cores; i++) {
+        const struct core *core = clusters->cores[i];
+        if (core != except && record_is_recovering(&core->record) &&
+            now_ms < core->epoch_since_ms + URGENT_RECOVERY_MS) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void clusters_drop(struct clusters *clusters, struct core *core)

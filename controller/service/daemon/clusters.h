@@ -50,6 +50,10 @@ void clusters_feed(struct clusters *clusters, struct core *core, const struct ev
 /* How many the log knows, but for those that were let go. */
 unsigned clusters_count(const struct clusters *clusters);
 
+/* Whether clients are waiting for a recovery of any cluster but @except, which may be NULL. Work that can wait then
+ * should. A recovery that is blocked counts only for its first seconds. */
+bool clusters_are_recovering(const struct clusters *clusters, const struct core *except);
+
 /* One that the log does not know yet. */
 struct core *clusters_add(struct clusters *clusters, const char *name);
 

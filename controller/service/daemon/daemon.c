@@ -9,6 +9,7 @@
 #include "controller/act/steps/preparation.h"
 #include "controller/service/daemon/everywhere.h"
 #include "controller/service/daemon/formats.h"
+#include "controller/service/daemon/heap.h"
 #include "controller/service/daemon/machine.h"
 #include "hooks/agent_call.h"
 
@@ -428,6 +429,9 @@ static void on_tick(uv_timer_t *timer)
     transfer(daemon);
     place_leadership(daemon);
     monitor_tick(daemon->monitor);
+    if (!clusters_are_recovering(&daemon->clusters, NULL)) {
+        heap_trim(clock_now_ms());
+    }
 }
 
 /* --- Life. */

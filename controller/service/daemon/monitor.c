@@ -21,6 +21,8 @@ enum {
     /* Between two checks of one kind, over all clusters. An overload makes verdicts change, and each change
      * asks for a check, which must not add to the overload. */
     LEAST_GAP_MS = 500,
+    SLOW_CHECK_MS =
+        3000, /* The next one waits so long for its end. A node that hangs must not hold up all. */
     STALE_MS = 60000,
     CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
 };
@@ -51,10 +53,16 @@ struct watch {
     } reports[RAFTLOG_MEMBERS_MAX];
 };
 
+/* The checks of one kind, over all clusters. */
+struct lane {
+    uint64_t started_ms;       /* Of the latest. */
+    const struct job *running; /* The latest, until it ends. */
+};
+
 struct monitor {
     struct monitor_options options;
     struct watch *watches; /* Owned. */
-    uint64_t nodes_started_ms, hooks_started_ms;
+    struct lane nodes, hooks;
 };
 
 static struct watch *find_watch(const struct monitor *monitor, const char *cluster)
@@ -196,6 +204,8 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
     const struct monitor_options *options = &watch->monitor->options;
     const struct core *core =
         options->membership->is_stopping ? NULL : clusters_find(options->clusters, watch->cluster);
+    struct lane *lane = job == &watch->nodes ? &watch->monitor->nodes : &watch->monitor->hooks;
+    lane->running = lane->running == job ? NULL : lane->running;
     job->is_running = false;
     if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
         job->due_ms = 0;
@@ -257,16 +267,17 @@ static void on_hooks_checked(void *data, const struct finding *findings, unsigne
 
 /* --- Schedule */
 
-/* @latest_ms: when a job of this kind was last started for any cluster. */
-static bool start_job(struct job *job, uint64_t *latest_ms, const struct core *core, bool has_changed,
+static bool start_job(struct job *job, struct lane *lane, const struct core *core, bool has_changed,
                       uint64_t every_ms)
 {
     uint64_t now_ms = clock_now_ms();
-    if (job->is_running || now_ms < *latest_ms + LEAST_GAP_MS || (now_ms < job->due_ms && !has_changed)) {
+    uint64_t gap_ms = lane->running != NULL ? SLOW_CHECK_MS : LEAST_GAP_MS;
+    if (job->is_running || now_ms < lane->started_ms + gap_ms || (now_ms < job->due_ms && !has_changed)) {
         return false;
     }
     job->is_running = true;
-    job->started_ms = *latest_ms = now_ms;
+    job->started_ms = lane->started_ms = now_ms;
+    lane->running = job;
     job->due_ms = now_ms + every_ms;
     job->epoch = core->record.epoch;
     return true;
@@ -285,6 +296,11 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
     return streaming;
 }
 
+static bool is_result_old(const struct watch *watch)
+{
+    return watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
+}
+
 static void attend(struct watch *watch, const struct core *core)
 {
     struct monitor *monitor = watch->monitor;
@@ -294,11 +310,10 @@ static void attend(struct watch *watch, const struct core *core)
     bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
     bool has_changed =
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
-    bool is_old = watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
     every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
-    if ((is_primary_up || (is_old && nodes != 0)) &&
-        start_job(&watch->nodes, &monitor->nodes_started_ms, core, has_changed, every_ms)) {
+    if ((is_primary_up || (is_result_old(watch) && nodes != 0)) &&
+        start_job(&watch->nodes, &monitor->nodes, core, has_changed, every_ms)) {
         watch->version = core->record.version;
         watch->checked = nodes;
         watch->streaming = streaming;
@@ -307,7 +322,7 @@ static void attend(struct watch *watch, const struct core *core)
     /* The hooks are busy until a recovery is closed, and while a switchover is being prepared. */
     bool are_hooks_idle = !record_is_recovering(&core->record) && core->waiting.id == 0;
     if (is_primary_up && are_hooks_idle &&
-        start_job(&watch->hooks, &monitor->hooks_started_ms, core, false, HOOKS_EVERY_MS) &&
+        start_job(&watch->hooks, &monitor->hooks, core, false, HOOKS_EVERY_MS) &&
         !executor_recheck_hooks(options->executor, core, on_hooks_checked, watch)) {
         on_hooks_checked(watch, NULL, 0);
     }
@@ -347,7 +362,11 @@ void monitor_tick(struct monitor *monitor)
             monitor->watches = watch;
             (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
         }
-        attend(watch, core);
+        /* The clusters share the controller, and often their hosts. */
+        bool is_overdue = is_result_old(watch) && !record_is_recovering(&core->record);
+        if (is_overdue || !clusters_are_recovering(options->clusters, core)) {
+            attend(watch, core);
+        }
     }
 }
 

@@ -17,6 +17,7 @@
 #include "controller/reconcilers/return/reconciler.h"
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
+#include "controller/service/daemon/heap.h"
 
 static const struct reconciler *const all[] = {&slots_reconciler,     &archive_reconciler,  &reads_reconciler,
                                                &restart_reconciler,   &agents_reconciler,   &path_reconciler,
@@ -63,6 +64,7 @@ static void *const *need_states(struct reconcilers *reconcilers, const struct co
         if (all[i]->open != NULL) {
             all[i]->open(states->selves[i], &scope);
         }
+        heap_release_zeroes(states->selves[i], all[i]->state_size);
     }
     return states->selves;
 }
