@@ -7,6 +7,7 @@ import time
 
 from jepsen import ROOT, campaigns, capabilities, checker, totals
 from jepsen.checker import append, history
+from lab import postgres
 
 CODES = {"valid": 0, "invalid": 1, "unknown": 3}
 PRODUCTION_HELP = "servers with TLS, a WAL archive and PostgreSQL's default timeouts"
@@ -28,7 +29,9 @@ def run(options):
     """One run of a campaign: a new one, or the one that was asked for, which does not count."""
     print(capabilities.describe(), flush=True)
     seed = random.randrange(10 ** 6) if options.seed is None else options.seed
-    directory, result = campaigns.perform(options.campaign, seed, options.seconds, options.faults,
+    plan = campaigns.CAMPAIGNS[options.campaign]
+    kinds = campaigns.list_parts(plan)[options.part - 1] if options.part else options.faults
+    directory, result = campaigns.perform(options.campaign, seed, options.seconds, kinds,
                                           counts=options.seed is None and options.faults is None and not options.ssh_node,
                                           ssh_node=options.ssh_node, production=options.production)
     print(f"{options.campaign}, seed {seed}: {result['verdict']}: {directory}/report.html", flush=True)
@@ -48,6 +51,34 @@ def repeat(options):
     return CODES["invalid"] if CODES["invalid"] in codes else max(codes)
 
 
+def run_each(options):
+    """Each campaign once, with all its parts. Ends with a line for each run, which has the command that repeats it."""
+    lines, codes = [], set()
+    for words in campaigns.list_runs(options.campaigns or campaigns.CAMPAIGNS):
+        plan = campaigns.CAMPAIGNS[words[0]]
+        if plan.since > int(postgres.version()):
+            lines.append(f"not run, because it needs PostgreSQL {plan.since}: ./dev jepsen {words[0]}")
+            codes.add(CODES["unknown"])
+            continue
+        words += ["--production"] * (options.production and not plan.runner)
+        began, known = time.monotonic(), len(campaigns.read_ledger())
+        subprocess.run([ROOT / "dev", "jepsen", *words], check=False)
+        # Not by the exit code: a harness that crashes ends with 1 too, which would pass for a control's verdict.
+        verdict = next((line["verdict"] for line in campaigns.read_ledger()[known:] if line["campaign"] == words[0]), "unknown")
+        is_due = verdict == ("invalid" if plan.is_control else "valid")
+        codes.add(0 if is_due else CODES[verdict] or CODES["invalid"])
+        lines.append(f"{'ok' if is_due else 'FAILED':6} {verdict:7} {(time.monotonic() - began) / 60:3.0f} min  "
+                     f"./dev jepsen {' '.join(words)}")
+    print("", *lines, sep="\n")
+    return CODES["invalid"] if CODES["invalid"] in codes else max(codes)
+
+
+def campaign_name(word):
+    if word not in campaigns.CAMPAIGNS:
+        raise argparse.ArgumentTypeError(f"choose from: {', '.join(campaigns.CAMPAIGNS)}")
+    return word
+
+
 def main():
     parser = argparse.ArgumentParser(prog="./dev jepsen", description="Fault tests: docs/verification.md",
                                      epilog="Exit code: 0 valid, 1 invalid, 3 unknown.")
@@ -65,16 +96,24 @@ def main():
     command.add_argument("--minutes", type=float, default=60, help="begin runs for so long; default: %(default)s")
     command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)
     command.set_defaults(campaign=None)
+    command = commands.add_parser("all", help="each campaign once, with all its parts; the controls have to be invalid")
+    command.add_argument("campaigns", nargs="*", type=campaign_name, metavar="CAMPAIGN", help="only these")
+    command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)
+    command.set_defaults(run=run_each)
     for name, plan in campaigns.CAMPAIGNS.items():
         command = commands.add_parser(name, help=f"runs of {plan.seconds} seconds" if plan.seconds else "faults in turn")
         command.add_argument("--minutes", type=float, default=0, help="begin runs for so long; default: one run")
         command.add_argument("--seconds", type=float, help="of the run")
         command.add_argument("--seed", type=int, help="a run that does not count; default: a new one")
-        command.add_argument("--faults", type=lambda words: words.split(","), metavar="NAME,…",
-                             help="these, instead of the campaign's; such a run does not count either")
+        choice = command.add_mutually_exclusive_group()
+        choice.add_argument("--faults", type=lambda words: words.split(","), metavar="NAME,…",
+                            help="these, instead of the campaign's; such a run does not count either")
+        if plan.part:
+            choice.add_argument("--part", type=int, choices=range(1, len(campaigns.list_parts(plan)) + 1),
+                                help="this part of its faults; default: those that the ledger has least of")
         command.add_argument("--ssh-node", action="store_true", help="that hook instead of agents; it does not count either")
         command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)
-        command.set_defaults(run=run, campaign=name)
+        command.set_defaults(run=run, campaign=name, part=None)
     options = parser.parse_args()
     return repeat(options) if getattr(options, "minutes", 0) else options.run(options)
 

@@ -4,6 +4,7 @@ Several may run at the same time: nothing but the ledger is shared."""
 import collections
 import dataclasses
 import json
+import math
 import re
 import time
 
@@ -66,6 +67,19 @@ def least_covered(plan):
         if line["postgres"] == postgres.version():
             count.update(line["faults"])
     return sorted(plan.kinds, key=count.__getitem__)[:plan.part]
+
+
+def list_parts(plan):
+    """The faults of each run that it takes to have them all, in parts of about the same size."""
+    count = math.ceil(len(plan.kinds) / plan.part)
+    return [plan.kinds[number * len(plan.kinds) // count:(number + 1) * len(plan.kinds) // count] for number in range(count)]
+
+
+def list_runs(names):
+    """The arguments of `./dev jepsen` that run each of these campaigns once, with all its parts."""
+    return [[name, *part] for name in names for part in
+            ([["--part", str(number + 1)] for number in range(len(list_parts(CAMPAIGNS[name])))]
+             if CAMPAIGNS[name].part else [[]])]
 
 
 def perform(name, seed, seconds=None, kinds=None, directory=None, counts=False, ssh_node=False, production=False):

@@ -1,7 +1,8 @@
 """The process in which all clients run, a thread each: `python3 -m jepsen.clients SETTINGS`, until SIGTERM.
 
 SETTINGS is JSON: `directory` for the histories, `servers`, `pooler`, `balancer` and its port for `readers` as DSNs, `seed`,
-`start_ns`, the monotonic time that the histories count from, and whether one client `prepares` transactions.
+`start_ns`, the monotonic time that the histories count from, and whether one client `prepares` transactions. On an
+installation, the DSNs of its `write_pools` and `read_pools` take the place of the others.
 """
 import json
 import pathlib
@@ -46,18 +47,29 @@ def serve(client, recorder, process, processes):
     client.session.close()
 
 
+def distribute(kinds, dsns):
+    """Each client gets all of @dsns, and begins with another one."""
+    return [(kind, dsns[number % len(dsns):] + dsns[:number % len(dsns)]) for number, kind in enumerate(kinds)]
+
+
+def list_crew(settings):
+    """The kind of each client, and where it connects."""
+    if "write_pools" in settings:
+        return (distribute(workloads.WRITE_POOLS, settings["write_pools"]) +
+                distribute(workloads.READ_POOLS, settings["read_pools"]))
+    servers = settings["servers"]
+    crew = distribute([*workloads.ANYWHERE, workloads.Batch if settings["prepares"] else workloads.PlainBatch], servers)
+    crew += [(kind, [settings["pooler"]]) for kind in workloads.POOLED]
+    crew += [(kind, [settings["balancer"]]) for kind in workloads.BALANCED]
+    crew += [(kind, [settings["readers"]]) for kind in workloads.READERS]
+    return crew + [(kind, [server]) for server in servers for kind in workloads.EACH_SERVER]
+
+
 def main():
     settings = json.loads(sys.argv[1])
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
-    servers = settings["servers"]
-    anywhere = [*workloads.ANYWHERE, workloads.Batch if settings["prepares"] else workloads.PlainBatch]
-    crew = [(kind, servers[number % len(servers):] + servers[:number % len(servers)])
-            for number, kind in enumerate(anywhere)]
-    crew += [(kind, [settings["pooler"]]) for kind in workloads.POOLED]
-    crew += [(kind, [settings["balancer"]]) for kind in workloads.BALANCED]
-    crew += [(kind, [settings["readers"]]) for kind in workloads.READERS]
-    crew += [(kind, [server]) for server in servers for kind in workloads.EACH_SERVER]
+    crew = list_crew(settings)
     recorders = {name: Recorder(pathlib.Path(settings["directory"]) / f"{name}.edn", settings["start_ns"], stopping)
                  for name in {kind.history for kind, _ in crew}}
     threads = []

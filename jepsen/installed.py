@@ -1,8 +1,9 @@
 """A run on a real installation: the events of lab/outages.py, in random order, on any host, one at a time.
 
-It is judged by the ledger, and by the longest gap of an ordinary client that runs from the first event to the last.
+It is judged by the ledger, by the histories of applications.py, and by the longest gap of an ordinary client that
+runs from the first event to the last.
 """
-import collections
+import dataclasses
 import json
 import pathlib
 import random
@@ -12,7 +13,8 @@ import types
 from typing import Any
 
 from jepsen import judge, rules
-from jepsen.run import SILENCE_S, Plan, begin_result, end_result, noting
+from jepsen.applications import Applications
+from jepsen.run import SILENCE_S, Plan, begin_result, count, end_result, noting
 from jepsen.watches import Pressure
 from lab.client import Client
 from lab.hosts import Lab
@@ -91,7 +93,7 @@ def note_client(client: Client, start: float, directory: pathlib.Path, result: d
     ends = [0, *(each.end - start for each in operations if each.kind == "ok" and each.end > start), result["seconds"]]
     result["silences"] = [(round(begin, 3), round(end, 3)) for begin, end in zip(ends, ends[1:])
                           if end - begin > SILENCE_S]
-    result["operations"] = collections.Counter(operation.kind for operation in operations)
+    result["operations"] = count(directory)
 
 
 def check_ledger(site: Installation, result: dict[str, Any]) -> None:
@@ -104,6 +106,14 @@ def check_ledger(site: Installation, result: dict[str, Any]) -> None:
     result["reasons"]["invalid"] += [f"ledger: {name}, {len(cases)} times" for name, cases in anomalies.items()]
 
 
+def check_applications(applications: Applications, result: dict[str, Any]) -> None:
+    for name, verdict in applications.judge().items():
+        result["verdicts"][name] = {"word": verdict.word, **dataclasses.asdict(verdict)}
+        result["reasons"]["invalid"] += [f"{name}: {anomaly}, {len(cases)} times"
+                                         for anomaly, cases in verdict.anomalies.items()]
+        result["reasons"]["unknown"] += [f"{name}: {doubt}" for doubt in verdict.doubts]
+
+
 def run(directory: pathlib.Path, seed: int, plan: Plan) -> dict[str, Any]:
     """As jepsen.run.run()."""
     if unknown := set(plan.kinds) - set(EVENTS):
@@ -113,17 +123,21 @@ def run(directory: pathlib.Path, seed: int, plan: Plan) -> dict[str, Any]:
         site = Installation(lab)
         client = site.client()
         nemesis = Nemesis(site, client, result)
+        applications = Applications(site, directory, seed, nemesis.start)
         pressure, result["began_s"] = Pressure(nemesis.start), time.time()
         with noting(result, "invalid"):
             nemesis.play(plan)
         result.update(seconds=nemesis.now(), pressure=pressure.samples)
         pressure.close()
+        with noting(result, "unknown"):
+            applications.stop()
         note_client(client, nemesis.start, directory, result)
         for late in nemesis.late:
             words, is_busy = rules.judge_time(result, *late)
             result["reasons"]["unknown" if is_busy else "invalid"].append(words)
         with noting(result, "invalid"):
             check_ledger(site, result)
+            check_applications(applications, result)
         (directory / "status.json").write_text(json.dumps(
             {machine.name: machine.run("pgregent status", expect=None).splitlines()
              for machine in site.machines if machine.is_on}, indent=1))

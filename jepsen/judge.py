@@ -67,6 +67,15 @@ def explain(world, primary):
     return dict(primary.sql(STATUS, [list(asked), list(asked.values())], dbname="app"))
 
 
+def read_values(world, query):
+    """The last reads of the lists, registers and accounts. @query returns the rows of a statement on the primary."""
+    append_reads(world, "append", [("txn", [[edn.Keyword("r"), key, None]], [[edn.Keyword("r"), key, elements]], {})
+                                   for key, elements in query("TABLE lists")])
+    append_reads(world, "register", [("read", [key, None], [key, value], {})
+                                     for key, value in query("SELECT key, value FROM registers")])
+    append_reads(world, "bank", [("read", None, dict(query("TABLE accounts")), {})])
+
+
 def read_all(world, is_whole):
     """After the clients have ended. Returns what each server holds; only the primary where the cluster is not whole, and
     nothing where there is none."""
@@ -78,11 +87,7 @@ def read_all(world, is_whole):
         standbys = world.standbys
         world.wait_replayed(standbys)
     in_app = {"user": "postgres", "dbname": "app"}
-    append_reads(world, "append", [("txn", [[edn.Keyword("r"), key, None]], [[edn.Keyword("r"), key, elements]], {})
-                                   for key, elements in primary.sql("TABLE lists", **in_app)])
-    append_reads(world, "register", [("read", [key, None], [key, value], {})
-                                     for key, value in primary.sql("SELECT key, value FROM registers", **in_app)])
-    append_reads(world, "bank", [("read", None, dict(primary.sql("TABLE accounts", **in_app)), {})])
+    read_values(world, lambda statement: primary.sql(statement, **in_app))
     counters = [value for _, value in primary.sql("TABLE counters ORDER BY id", **in_app)]
     append_reads(world, "order", [("read", None, counters, {})])
     prepared = {int(name) for name, in primary.sql("SELECT gid FROM pg_prepared_xacts", **in_app)}
@@ -162,18 +167,28 @@ def forget_lost(lists):
     return lists
 
 
+def check_sessions(appends):
+    """Of the transactions that went through a pooler."""
+    return checker.promises.check_sessions(history.History(
+        [operation for operation in appends.operations if (operation.facts or {}).get("node")], []))
+
+
+def compare_servers(contents):
+    """@contents: what each server answers to CONTENT."""
+    same = Verdict(facts={"servers": len(contents)})
+    if len(set(contents.values())) > 1:
+        same.add("servers-differ", str(contents))
+    return same
+
+
 def judge(directory, contents, roles):
     """Verdicts by name."""
     histories = {path.stem: history.load(path) for path in sorted(directory.glob("*.edn")) if path.stem != "reads"}
     verdicts = {name: checker.CHECKS[name](whole) for name, whole in histories.items()}
     verdicts["append on each server"] = checker.append.check(forget_lost(load_lists(directory)), "consistent-view")
-    verdicts["sessions"] = checker.promises.check_sessions(history.History(
-        [operation for operation in histories["append"].operations if (operation.facts or {}).get("node")], []))
+    verdicts["sessions"] = check_sessions(histories["append"])
     verdicts["readers"] = check_readers(histories["snapshots"], roles)
     verdicts["hooks"] = check_hooks({log.name.split("-")[0]: log.read_text(encoding="utf-8", errors="replace")
                                      for log in directory.glob("*-pgregentd.log")})
-    same = Verdict(facts={"servers": len(contents)})
-    if len(set(contents.values())) > 1:
-        same.add("servers-differ", str(contents))
-    verdicts["servers hold the same"] = same
+    verdicts["servers hold the same"] = compare_servers(contents)
     return verdicts

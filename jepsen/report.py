@@ -102,7 +102,7 @@ def routed(directory, result):
     if not (directory / "append.edn").exists():
         return []
     names = {name[2:]: name for name in result["roles"]}  # By the end of the address.
-    return [(operation.begin_s, names[operation.facts["node"].rpartition(".")[2]])
+    return [(operation.begin_s, names.get(operation.facts["node"].rpartition(".")[2], operation.facts["node"]))
             for operation in history.load(directory / "append.edn").operations
             if operation.type == "ok" and "node" in operation.facts]
 

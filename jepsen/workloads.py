@@ -308,3 +308,6 @@ POOLED = [PooledAppend, PooledAppend]
 BALANCED = [Append, Transfer]
 READERS = [ServerRead, Balance]
 EACH_SERVER = [ServerRead, Balance, Follow, Snapshot]
+# On an installation, where all go through the PgBouncers.
+WRITE_POOLS = [Append, Append, PooledAppend, Register, Register, Register, Transfer, Transfer]
+READ_POOLS = [Balance]
