@@ -9,9 +9,7 @@ import contextlib
 import json
 import os
 import pathlib
-import platform
 import statistics
-import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
@@ -20,16 +18,21 @@ os.environ.setdefault("PGREGENT_BUILD", str(ROOT / "build"))
 
 # pylint: disable=wrong-import-position
 from contenders.contender import CASES
+from contenders.figures import count_of, describe_machine, format_ratio, format_spread, print_table
 from contenders.floor import Floor
-from contenders.patroni import Patroni, TunedPatroni
+from contenders.patroni import Patroni, QuorumPatroni, TunedPatroni
 from contenders.regent import FIRST_RELEASE, PHASES, FirstRelease, Regent
 from contenders.site import PROFILES, ROUND_TRIP_MS, Site
-from lab import postgres
 
 CONTENDERS = {"pgregent": Regent, FIRST_RELEASE: FirstRelease, "floor": Floor, "patroni": Patroni,
-              "patroni-tuned": TunedPatroni}
+              "patroni-tuned": TunedPatroni, "patroni-quorum": QuorumPatroni}
 # In production, the primary's host has a controller too.
 PROFILE_CASES = {"production": ("kill", "host", "switchover"), "dirty": ("switchover",)}
+
+
+def list_turns(contender, cases):
+    """The floor has one case, with which all are compared."""
+    return [case for case in contender.cases if case in cases or contender.is_floor]
 
 
 def measure(profile, names, cases, count):
@@ -39,14 +42,15 @@ def measure(profile, names, cases, count):
     with contextlib.ExitStack() as labs:
         contenders = {}
         for name in names:
-            if profile in CONTENDERS[name].profiles and set(cases) & set(CONTENDERS[name].cases):
+            if cases and profile in CONTENDERS[name].profiles and list_turns(CONTENDERS[name], cases):
                 site = Site(profile)
                 labs.enter_context(site.lab)
                 contenders[name] = CONTENDERS[name](site)
-        for case in cases:
-            entered = {name: contender for name, contender in contenders.items() if case in contender.cases}
-            for _ in range(count):
-                for name, contender in entered.items():
+                if description := contenders[name].describe():
+                    print(f"{name}: {description}", flush=True)
+        for _ in range(count):
+            for name, contender in contenders.items():
+                for case in list_turns(contender, cases):
                     for other in contenders.values():  # A rewind must not slow down the next contender.
                         other.wait_healthy()
                     run = contender.run(case)
@@ -60,22 +64,29 @@ def median(runs, key="gap"):
     return round(statistics.median(run[key] for run in runs))
 
 
-def print_table(heading, rows):
-    print()
-    for row in [heading, ["---"] * len(heading), *rows]:
-        print("| " + " | ".join(map(str, row)) + " |")
+def gaps(runs):
+    return [run["gap"] for run in runs]
+
+
+def print_ratios(results):
+    """A lost host has no floor: it is silent, and each contender waits as long as it is told to."""
+    floor = gaps(results["floor"]["kill"])
+    print_table(["", "against the floor"], [[f"{name}, {CASES[case]}", format_ratio(gaps(runs), floor)]
+                                            for name, each in results.items() for case, runs in each.items()
+                                            if name != "floor" and case in ("kill", "switchover")])
 
 
 def print_results(profile, results, losses):
     def cell(runs):
-        gaps = [run["gap"] for run in runs]
-        return f"**{median(runs)}** ({min(gaps)}–{max(gaps)})" if runs else ""
+        return format_spread(gaps(runs)) if runs else ""
 
     cases = [case for case in CASES if any(case in each for each in results.values())]
     print(f"\n{profile}: {PROFILES[profile]}")
     print_table(["", *(CASES[case] for case in cases), "writes lost"],
                 [[name, *(cell(each.get(case, [])) for case in cases), "{} of {}".format(*losses[name])]
                  for name, each in results.items()])
+    if "floor" in results:
+        print_ratios(results)
     phases = [*PHASES, "route"]
     print_table(["", *phases], [[f"{name}, {CASES[case]}", *(median(runs, phase) for phase in phases)]
                                 for name, each in results.items() for case, runs in each.items() if "route" in runs[0]])
@@ -104,15 +115,13 @@ def main():
                         help=f"all, or some of: {', '.join(list(CONTENDERS)[1:])}")
     parser.add_argument("--profile", type=choice_of(PROFILES), default=["local"], metavar="NAME,…",
                         help=f"all, or some of: {', '.join(PROFILES)}; default: local")
-    parser.add_argument("--runs", type=int, default=10)
+    parser.add_argument("--runs", type=count_of, default=10)
     parser.add_argument("--json", type=pathlib.Path, help="every single run, to this file")
     options = parser.parse_args()
     cases = [case for some in options.cases for case in some] or list(CASES)
     names = list(dict.fromkeys(["pgregent", *options.against]))
-    if any(name.startswith("patroni") for name in names):
-        subprocess.run([ROOT / "tools/setup", "patroni"], check=True)
-    print(f"PostgreSQL {postgres.version()}, {os.cpu_count()} cores, {platform.machine()}. "
-          f"Milliseconds without an acknowledged write: median (min–max) of {options.runs} runs.")
+    print(__doc__.split("\n\n", maxsplit=1)[1])
+    print(f"{describe_machine()} Milliseconds without an acknowledged write: median (min–max) of {options.runs} runs.")
     results, lost = {}, 0
     for profile in options.profile:
         results[profile], losses = measure(profile, names, cases, options.runs)

@@ -19,10 +19,15 @@ class Contender:
     cases: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
     holds_clients = False  # Whether pgbench must get through a switchover without an error.
+    is_floor = False
 
     def __init__(self, site: Site) -> None:
         self.site = site
         self.operations: list[Any] = []
+
+    def describe(self) -> str:
+        """Its versions and settings, where the name does not tell them."""
+        return ""
 
     def wait_healthy(self) -> None:
         raise NotImplementedError

@@ -14,6 +14,7 @@ from lab.hosts import wait_for
 class Floor(Contender):
     cases = ("kill",)
     profiles = ("local", "production", "distant")
+    is_floor = True
 
     def __init__(self, site: Site) -> None:
         super().__init__(site)

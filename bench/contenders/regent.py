@@ -28,22 +28,16 @@ class Regent(Contender):
         self.recoveries = 0
         if site.production:
             for pooler in site.production.poolers:
-                self.use_scram_secrets(pooler)
+                pooler.use_secrets_of(site.servers[0])
             site.production.adopt(**NO_COOLDOWN)
             self.group, self.poolers = site.production.group, site.production.poolers
             return
         pooler = PgBouncer(site.lab.host("pooler", "10.0.2.1"), site.servers[0])
-        self.use_scram_secrets(pooler)
+        pooler.use_secrets_of(site.servers[0])
         self.group, self.poolers = self.make_group(pooler.hook(local=True)), [pooler]
         self.group.start()
         self.group.apply(*site.servers, **NO_COOLDOWN)
         site.spread(self.group.hosts)
-
-    def use_scram_secrets(self, pooler: Any) -> None:
-        """As with auth_query. From a plain password, PgBouncer derives the secret at every login."""
-        roles = self.site.servers[0].sql("SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL")
-        (pooler.host.directory / "users.txt").write_text("".join(f'"{name}" "{secret}"\n' for name, secret in roles))
-        pooler.console("RELOAD")
 
     def make_group(self, pooler_hook: dict[str, Any]) -> Any:
         return Controllers(self.site.lab, hooks=[pooler_hook], keeps_journal=False, agents=True, log={"level": "info"})

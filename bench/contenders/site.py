@@ -1,6 +1,7 @@
 """Three servers with pgbench's tables and a client host, in one of the benchmark's profiles."""
 import contextlib
 import itertools
+import pathlib
 from typing import Any, Iterator
 
 from lab import disks, postgres
@@ -22,12 +23,15 @@ DIRTY_SETTINGS = {"shared_buffers": "2GB", "max_wal_size": "3GB", "checkpoint_ti
 
 
 class Site:
-    def __init__(self, profile: str) -> None:
+    """@source: a data directory that has the tables already (datasets.py)."""
+
+    def __init__(self, profile: str, source: pathlib.Path | None = None) -> None:
         self.profile = profile
         disks.SIZE = 8 << 30
         self.lab = Lab(wires=Switch if profile == "distant" else Bridge, disks=profile == "dirty")
-        self.production = Production(self.lab) if profile == "production" else None
-        self.servers: list[Any] = self.production.servers if self.production else postgres.cluster(self.lab)
+        self.production = Production(self.lab, source=source) if profile == "production" else None
+        self.servers: list[Any] = (self.production.servers if self.production else
+                                   postgres.cluster(self.lab, source=source))
         if not self.production:
             postgres.use_quick_logins(self.servers[0])
         self.client = self.lab.host("client", "10.0.3.1")
@@ -35,8 +39,12 @@ class Site:
             server.configure(**DIRTY_SETTINGS)
             server.stop()
             server.start()
+        if source is None:
+            self.fill()
+
+    def fill(self) -> None:
         done = self.client.run([postgres.program("pgbench"), "--initialize", "--quiet",
-                                f"--scale={55 if profile == 'dirty' else 10}", self.servers[0].dsn()], timeout=600)
+                                f"--scale={55 if self.profile == 'dirty' else 10}", self.servers[0].dsn()], timeout=600)
         assert done.returncode == 0, done.stderr
 
     def spread(self, *companions: list[Any]) -> None:

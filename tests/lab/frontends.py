@@ -143,6 +143,12 @@ class PgBouncer(Frontend):
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
+    def use_secrets_of(self, server):
+        """Its SCRAM secrets, as with auth_query. From a plain password, PgBouncer derives the secret at every login."""
+        roles = server.sql("SELECT rolname, rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL")
+        (self.host.directory / "users.txt").write_text("".join(f'"{name}" "{secret}"\n' for name, secret in roles))
+        self.console("RELOAD")
+
     def guard(self):
         """The key `pooler` for the agent on its host."""
         return {"routes": str(self.databases), "socket": f"{self.host.directory}/.s.PGSQL.{self.port}"}

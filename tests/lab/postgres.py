@@ -331,9 +331,11 @@ def passfile(lab):
     return path
 
 
-def cluster(lab, count=3, synchronous=True, prefix="pg", network="10.0.1"):
-    """pg1 and its standbys, all streaming; with @synchronous, each commit waits for one of them."""
-    servers = [Postgres(lab.host(f"{prefix}{number}", f"{network}.{number}"), template().data) for number in range(1, count + 1)]
+def cluster(lab, count=3, synchronous=True, prefix="pg", network="10.0.1", source=None):
+    """pg1 and its standbys, all streaming; with @synchronous, each commit waits for one of them. @source: a data directory
+    to copy instead of the template's."""
+    servers = [Postgres(lab.host(f"{prefix}{number}", f"{network}.{number}"), source or template().data)
+               for number in range(1, count + 1)]
     primary, standbys = servers[0], servers[1:]
     names = ", ".join(standby.name for standby in standbys)
     for server in servers:

@@ -56,21 +56,21 @@ def make_certificate(key, certificate, name, *options):
 
 class ProductionServers:
     """Only PostgreSQL and its archive. pg1 is the primary, and each commit waits for one standby.
-    @settings: more lines for postgresql.conf."""
+    @settings: more lines for postgresql.conf. @source: a data directory to copy instead of the template's."""
 
-    def __init__(self, lab, settings="", count=3):
+    def __init__(self, lab, settings="", count=3, source=None):
         self.archive = lab.directory / "archive"
         self.archive.mkdir()
         postgres.give(self.archive)
         self.ca = lab.directory / "postgres-ca.crt"
         make_certificate(self.ca.with_suffix(".key"), self.ca, "PostgreSQL CA")
         hosts = [lab.host(f"pg{number}", f"10.0.1.{number}") for number in range(1, count + 1)]
-        primary = self._make_primary(hosts[0], settings)
+        primary = self._make_primary(hosts[0], settings, source or postgres.template().data)
         self.servers = [primary, *(self._make_standby(host, primary) for host in hosts[1:])]
         primary.configure(synchronous_standby_names=f"ANY 1 ({', '.join(host.name for host in hosts[1:])})")
 
-    def _make_primary(self, host, settings):
-        server = postgres.Postgres(host, postgres.template().data)
+    def _make_primary(self, host, settings, source):
+        server = postgres.Postgres(host, source)
         with open(server.data / "postgresql.conf", "a", encoding="utf-8") as file:
             file.write(SETTINGS.format(archive=self.archive) + settings)
         (server.data / "pg_hba.conf").write_text(ACCESS)
@@ -107,8 +107,8 @@ class ProductionServers:
 class Production(ProductionServers):
     """@ssh_node: in place of agents. By default one of the versions that CI runs uses it, so both are tested."""
 
-    def __init__(self, lab, settings="", ssh_node=None):
-        super().__init__(lab, settings)
+    def __init__(self, lab, settings="", ssh_node=None, source=None):
+        super().__init__(lab, settings, source=source)
         self.lab = lab
         self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
         self.ssh = sshd.Access(lab, USER)
