@@ -163,7 +163,7 @@ start_wildcard_pauses() { # PROCESS
 # Pauses without the lock, so that `switch` never waits for it. A PAUSE may therefore arrive after the RESUME of
 # `switch`, and this resumes in any case.
 watch_hold() {
-    local process turn=0
+    local process turn=0 silence
     record_pauses "${writers[@]}"
     for process in "${processes[@]}"; do
         start_pauses "$process" "${writers[@]}"
@@ -171,8 +171,9 @@ watch_hold() {
     for process in "${processes[@]}"; do
         [[ $wildcard != w ]] || start_wildcard_pauses "$process"
     done
+    exec {silence}<> <(:) # Unlike `sleep`, a read starts no process. Many clusters may be failing over at once.
     while lease_lasts; do
-        sleep 0.1
+        read -rt 0.1 -u "$silence" || :
         if [[ -z ${PGREGENT_FAILOVER:-} ]] && ((++turn % 5 == 0)) && probe_primary; then
             break # It has restarted, or was never down.
         fi

@@ -71,6 +71,19 @@ def test_reader_neither_bars_a_switchover_nor_is_cut(trio, front):
     assert who(reader) == "pg2"
 
 
+def test_clusters_share_an_entry_and_each_has_its_own_file(trio, front):
+    pooler, hook = start(front, trio)
+    files = {name: pooler.databases.with_name(f"{name}.ini") for name in ("main", "other")}
+    for name, path in files.items():
+        path.write_text(f"{name} = host={trio[0].address} port=5432 dbname=app\n")
+        shutil.chown(path, USER, USER)
+    pooler.databases.write_text("".join(f"%include {path}\n" for path in files.values()))
+    pooler.console("RELOAD")
+    hook.env["PGBOUNCER_INI"] = str(pooler.databases.with_name("{cluster}.ini"))
+    assert_held_and_moved(pooler, hook, trio, [client(pooler, "main")])
+    assert who(client(pooler, "other")) == "pg1"
+
+
 def test_wildcard_before_a_named_entry_with_a_quoted_name(trio, front):
     pooler, hook = start(front, trio, WILDCARD + "named = host=10.0.1.1 dbname=app\n")
     names = ["app", "named"]
