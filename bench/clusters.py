@@ -3,7 +3,7 @@
 Three hosts each run one small server of every cluster, with its agent. One group of controllers with default settings
 manages them all, and a client of each cluster writes a row every 250 ms through one PgBouncer. The host with all the
 primaries falls silent. The result is the time from then until the last cluster has acknowledged a write, and is
-compared with that of one cluster alone. Each run has new servers and controllers.
+compared with that of one cluster alone. Each run has new servers and controllers, whose files are in memory.
 """
 import argparse
 import dataclasses
@@ -17,6 +17,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "tests"))
 os.environ.setdefault("PGREGENT_BUILD", str(ROOT / "build"))
+os.environ.setdefault("TMPDIR", "/dev/shm")  # Otherwise the servers of all hosts would wait for one disk.
 
 from contenders.figures import count_of, describe_machine, format_ratio, format_spread, print_table  # noqa: E402
 from contenders.fleet import Fleet  # noqa: E402
@@ -56,7 +57,6 @@ def measure(count: int, repairs: bool) -> Run:
                    for name in fleet.clusters}
         for writer in writers.values():
             writer.wait_write(host.address)
-        os.sync()
         busy = busy_seconds()
         time.sleep(ALERT_S)
         idle_cores = (busy_seconds() - busy) / ALERT_S

@@ -1,5 +1,4 @@
 """Many small clusters on the same three hosts, under one group of controllers and behind one PgBouncer."""
-import concurrent.futures
 import copy
 import functools
 import json
@@ -20,12 +19,13 @@ max_prepared_transactions = 0
 shared_buffers = 2MB
 """
 NICENESS = -10
+LOAD_MOST_PER_CORE = 40  # Beyond this, servers seem to be down before anything has happened to them.
 FIRST_PORT, FIRST_AGENT_PORT, FIRST_HEALTH_PORT = 5500, 7500, 8100
 
 
 @functools.cache
 def small_template() -> pathlib.Path:
-    """The lab's, with WAL segments of 1 MB and without template databases: all servers share this machine's disk."""
+    """The lab's, with WAL segments of 1 MB and without template databases: there are so many copies."""
     source = postgres.template()
     server = postgres.Postgres(source.host.lab.host("small", "10.9.9.8"), source.data)
     subprocess.run([postgres.program("pg_resetwal"), "--wal-segsize=1", server.data], check=True, cwd="/",
@@ -81,8 +81,8 @@ class Fleet:
         self.group.start()
         for program in (*self.group, self.pooler):
             prefer(program.process.pid)
-        with concurrent.futures.ThreadPoolExecutor(2) as pool:
-            list(pool.map(self._adopt, self.clusters))
+        for name in self.clusters:
+            self._adopt(name)
         self.wait_healthy()
 
     def _start_servers(self, name: str, port: int) -> list[Any]:
@@ -130,8 +130,10 @@ class Fleet:
             node["host_ops"]["agent_port"] = FIRST_AGENT_PORT + server.port - FIRST_PORT
         path = self.group.operator.directory / f"{name}.yaml"
         path.write_text(json.dumps(specification))
-        wait_for(lambda: self.group.cli("apply", "-f", path) or True, f"{name} is applied", timeout=300, every=0.5,
+        wait_for(lambda: self.group.cli("apply", "-f", path) or True, f"{name} is applied", every=0.5,
                  tolerates=(Refused,))
+        if os.getloadavg()[0] > LOAD_MOST_PER_CORE * (os.cpu_count() or 1):
+            raise SystemExit(f"This machine is overloaded with {name} and those before it. Use fewer --clusters.")
 
     def status(self, name: str) -> Any:
         endpoints = [member.config["api"]["listen"] for member in self.group]
