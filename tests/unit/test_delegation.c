@@ -288,6 +288,20 @@ static void test_r8_a_late_grant_neither_acts_nor_ends_the_leaders_session(void 
     expect_done_by(pair.leader, 1);
 }
 
+static void test_r8_each_grant_ends_the_session_of_another_delegate(void **state)
+{
+    (void)state;
+    appoint();
+    give(1);
+    expect_done_by(pair.follower, 1);
+    PGconn *other = PQconnectdb(
+        PHRASE("host=127.0.0.1 port=%u user=postgres application_name=pgregent/g/%d", server.port, TERM));
+    assert_int_equal(count_acting(), 2);
+    give(2);
+    expect_done_by(pair.follower, 2);
+    PQfinish(other);
+}
+
 static void test_the_leader_repeats_a_step_whose_report_is_lost(void **state)
 {
     (void)state;
@@ -383,6 +397,7 @@ int main(void)
         TEST(test_nothing_is_delegated_before_format_3_or_outside_a_recovery),
         TEST(test_the_delegate_takes_the_claim_and_runs_one_step_after_another),
         TEST(test_r8_a_late_grant_neither_acts_nor_ends_the_leaders_session),
+        TEST(test_r8_each_grant_ends_the_session_of_another_delegate),
         TEST(test_the_leader_repeats_a_step_whose_report_is_lost),
         TEST(test_a_long_step_stays_with_a_delegate_that_is_alive),
         TEST(test_the_leader_takes_over_when_only_the_delegate_loses_the_server),

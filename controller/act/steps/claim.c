@@ -223,7 +223,8 @@ void run_claim(struct action *action, int step)
             /* This command has read them, and nobody else writes while the session lives. */
             action_return(action);
         } else if (server->is_claimed) {
-            action_go(action, READ);
+            /* A delegate does not know whether another one has had a grant since its own last. */
+            action_go(action, action->ticket != 0 ? END_OTHERS : READ);
         } else if (server->is_spare) {
             server->is_spare = false;
             action_go(action, END_OTHERS);
