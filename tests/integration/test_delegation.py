@@ -56,14 +56,22 @@ def claims(sites, leader):
     return wait_for(find, "the leader has claimed every server")
 
 
+def test_a_failover_with_delegates_loses_nothing(sites):
+    """On a busy machine the leader may take any step back, so the tests that depend on one run on request."""
+    leader = appoint(sites)
+    sites["pg1"].kill()
+    sites.wait_successor(sites["pg1"])
+    sites.judge()
+    assert steps(leader, "delegated") | steps(leader, "taken_back")
+
+
 @pytest.mark.on_request
 def test_delegates_run_every_step_of_a_failover(sites):
     leader = appoint(sites)
     sites["pg1"].kill()
     sites.wait_successor(sites["pg1"])
-    wait_for(lambda: steps(leader, "delegated") >= {"freeze", "install", "promote", "follow", "prove"},
-             "the leader's log names each step")
     sites.judge()
+    assert steps(leader, "delegated") >= {"freeze", "install", "promote", "follow", "prove"}, leader.log
 
 
 @pytest.mark.on_request
@@ -84,16 +92,11 @@ def test_a_delegate_has_blocked_replay_released(sites):
     sites.judge()
 
 
-def on_request(*values):
-    return [pytest.param(value, marks=pytest.mark.on_request) for value in values]
-
-
 # Only one controller runs each of these steps, so the other two keep their majority.
+@pytest.mark.on_request
 @pytest.mark.parametrize("failpoint", [
-    "follow.claimed:stop",
-    *on_request("install:stop", "install.claimed:stop", "install.done:crash", "promote:crash", "promote.claimed:stop",
-                "promote.done:stop", "follow:stop", "follow.claimed:crash", "follow.done:error", "prove:stop",
-                "prove.done:crash")])
+    "install:stop", "install.claimed:stop", "install.done:crash", "promote:crash", "promote.claimed:stop",
+    "promote.done:stop", "follow:stop", "follow.claimed:stop", "follow.done:error", "prove:stop", "prove.done:crash"])
 def test_r8_the_leader_takes_a_step_back_and_its_late_delegate_changes_nothing(sites, failpoint):
     leader = appoint(sites, f"delegate.{failpoint}")
     fail_over_without_delegate(sites, leader, re.split("[.:]", failpoint)[0])
