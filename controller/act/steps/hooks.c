@@ -236,8 +236,14 @@ static int start_run(struct hook_job *job, const struct repair *repair);
  * used up its time has met something else. */
 static bool start_afresh(struct hook_job *job)
 {
-    return job->run->exit_code != 0 && job->run->took_ms < job->prepared_limit_ms / 2 &&
-           !job->action->is_ended && start_run(job, &(struct repair){0}) == ERR_OK;
+    const struct hook_run *run = job->run;
+    if (run->exit_code == 0 || run->took_ms >= job->prepared_limit_ms / 2 || job->action->is_ended) {
+        return false;
+    }
+    log_debug("hook.repeated", "cluster=%s hook=%s event=%s exit=%d message=\"%s\"",
+              job->action->record.settings.cluster, job->name, hook_event_names[job->event], run->exit_code,
+              run->output);
+    return start_run(job, &(struct repair){0}) == ERR_OK;
 }
 
 static void on_run(struct hook_run *run)

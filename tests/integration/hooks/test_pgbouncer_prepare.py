@@ -71,6 +71,23 @@ def test_switchover_needs_no_login_while_clients_wait(trio, front):
     wait_for(lambda: front.pids() == [pooler.process.pid], "the hook has left no process")
 
 
+@pytest.mark.parametrize("pool_mode", ["transaction", "session"])
+def test_databases_of_a_wildcard_are_held_and_moved(trio, front, pool_mode):
+    pg1, pg2, _ = trio
+    pooler, hook = start(front, trio, pool_mode=pool_mode)
+    pooler.databases.write_text(f"* = host={pg1.address}\n")
+    pooler.console("RELOAD")
+    hook.env["PGBOUNCER_READONLY"] = ""
+    client = connect(front, pooler.dsn())
+    switch = Prepared(hook, "switch", 2, pg2)
+    Prepared(hook, "pause", 2, pg1).proceed()
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        answer = threads.submit(who, client)
+        wait_for(lambda: sum(row[3] for row in pooler.console("SHOW POOLS")) == 1, "the client waits")
+        switch.proceed()
+        assert answer.result() == "pg2"
+
+
 @pytest.mark.parametrize("event", ["pause", "switch"])
 def test_run_ends_with_its_controller_and_leaves_nothing(trio, front, event):
     pooler, hook = start(front, trio)
@@ -182,4 +199,5 @@ fi
     assert {line.split()[1] for line in events.with_suffix(".own").read_text().splitlines()} == {"pause", "switch"}
     for event in ("pause", "switch"):
         assert f"hook.prepared cluster=main hook=pgbouncer event={event}" in group["c2"].log
+    assert ["hook.repeated" in member.log for member in group] == [False, False, True]
     group.stop()
