@@ -109,10 +109,12 @@ void run_prove(struct action *action, int step)
             return;
         }
         action->since = uv_now(action->executor->options.loop);
-        /* The limit is read after the walsenders, whose positions it is compared with. */
+        /* The limit is read after the walsenders, whose positions it is compared with. Planning the views
+         * would cost more than the rest, every few milliseconds. */
         action_ask(action, action_source(action), SEEN,
                    "SELECT application_name, flush_lsn, pg_current_wal_flush_lsn(), slot_name"
-                   " FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid");
+                   " FROM pg_stat_get_wal_senders() JOIN pg_stat_get_activity(NULL) USING (pid)"
+                   " LEFT JOIN pg_get_replication_slots() ON active_pid = pid");
         return;
     case SEEN: {
         const char *liar = count_holders(action);
