@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/pg_session.h"
+#include "cluster/reasons.h"
 #include "health/detector.h"
 #include "health/lag.h"
 #include "health/probe.h"
@@ -79,6 +80,8 @@ struct watched {
     struct storage_round round;
     uint64_t next_test_ms;
     bool worried;
+    bool is_stop_expected;
+    uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
     uint64_t reported_ms; /* When another controller last called it down; 0: none has. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
@@ -223,6 +226,11 @@ static void judge(struct watched *node, bool answered)
     const char *code;
     enum verdict verdict = detector_judge(&node->detector, settings, now, &code, observation->message,
                                           sizeof observation->message);
+    if (verdict == VERDICT_UP && node->stopped_ms != 0) {
+        verdict = VERDICT_SUSPECT;
+        code = REASON_SERVER_STARTING;
+        (void)snprintf(observation->message, sizeof observation->message, "it is being stopped");
+    }
     (void)snprintf(observation->reason_code, sizeof observation->reason_code, "%s", code);
     if (verdict == VERDICT_DOWN && node->detector.waiting_ms[QUESTION_DATA] != 0) {
         detector_testing(&node->detector, &node->round, now); /* That wait says nothing about its disks. */
@@ -399,7 +407,9 @@ static void on_kept_end(struct pg_session *session, void *data, const struct err
               node->observation.node, err->message);
     drop_link(&node->kept);
     detector_connected(&node->detector, false);
-    if (node->fresh == NULL) {
+    if (node->is_stop_expected) {
+        node->stopped_ms = loop_ms(node);
+    } else if (node->fresh == NULL) {
         log_in(node);
     }
     raise_alert(node->cluster);
@@ -426,6 +436,7 @@ static void on_login(struct pg_session *session, void *data, const struct error 
     if (node == NULL) {
         return;
     }
+    node->stopped_ms = 0;
     if (pg_session_heard(session)) {
         log_if_slow(node, QUESTION_LOGIN, 0);
     }
@@ -621,6 +632,14 @@ static bool has_broken_logins(const struct cluster *cluster)
     return false;
 }
 
+/* A server that shuts down refuses a login only after the TLS handshake. Those of all controllers would take much of the
+ * processor from a shutdown that clients wait for, and tell nothing new. */
+static bool is_left_to_stop(const struct watched *node, uint64_t now)
+{
+    return node->is_stop_expected && node->stopped_ms != 0 &&
+           now - node->stopped_ms < node->cluster->settings.down_after_ms / 3;
+}
+
 /* @stalled: we did not run, and what was answered meanwhile has not been read yet. Until it
  * is, this says nothing about the node; and to look more closely would only take more of a
  * machine that is too busy as it is. */
@@ -652,10 +671,12 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         login_pace < REFUSED_LOGIN_EVERY_MS) {
         login_pace = REFUSED_LOGIN_EVERY_MS;
     }
-    if (node->fresh == NULL && now - node->login_ms >= login_pace) {
-        log_in(node);
+    if (!is_left_to_stop(node, now)) {
+        if (node->fresh == NULL && now - node->login_ms >= login_pace) {
+            log_in(node);
+        }
+        look_after_writer(node, now);
     }
-    look_after_writer(node, now);
     if (!stalled) {
         judge(node, false);
     }
@@ -815,6 +836,14 @@ void health_heed(struct health *health, const struct observation *report)
         if (is_news && node->observation.verdict == VERDICT_UP) {
             raise_alert(cluster);
         }
+    }
+}
+
+void health_expect_stop(struct health *health, const char *cluster_name, const char *node_name)
+{
+    struct cluster *cluster = find_cluster(health, cluster_name);
+    for (struct watched *node = cluster != NULL ? cluster->nodes : NULL; node != NULL; node = node->next) {
+        node->is_stop_expected = strcmp(node->observation.node, node_name) == 0;
     }
 }
 

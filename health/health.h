@@ -38,6 +38,10 @@ void health_watch(struct health *health, const struct settings *settings, const 
 /* Another controller's observation. If that one is the first to notice a failure, this one looks closely as well. */
 void health_heed(struct health *health, const struct observation *report);
 
+/* A switchover is about to stop this node; "": none. When its connection ends, it is suspect, and is spared logins for a
+ * third of down_after at most. */
+void health_expect_stop(struct health *health, const char *cluster_name, const char *node_name);
+
 /* While another controller leads, an alert makes this one read from the nodes less often than that one. */
 void health_set_follower(struct health *health, bool is_follower);
 

@@ -213,6 +213,18 @@ static void test_r12_postmaster_killed(void **state)
     (void)await_verdict(VERDICT_UP);
 }
 
+static void test_r12_expected_stop_delays_the_verdict_only(void **state)
+{
+    (void)state;
+    health_expect_stop(health, "main", "pg1");
+    pg_server_kill(&servers[PRIMARY]);
+    (void)await_verdict(VERDICT_DOWN);
+    assert_string_equal(last[PRIMARY].reason_code, "connection_refused");
+    pg_server_restart(&servers[PRIMARY]);
+    (void)await_verdict(VERDICT_UP);
+    health_expect_stop(health, "main", "");
+}
+
 static void test_r12_one_backend_crashed(void **state)
 {
     (void)state;
@@ -481,6 +493,7 @@ int main(void)
         TEST(test_settings_that_wait_for_a_restart_are_named),
         TEST(test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages),
         TEST(test_r12_postmaster_killed),
+        TEST(test_r12_expected_stop_delays_the_verdict_only),
         TEST(test_r12_one_backend_crashed),
         TEST(test_r12_everything_stopped),
         TEST(test_r12_black_hole_delays_nobody),

@@ -91,6 +91,13 @@ static void on_apply(void *data, uint64_t index, const void *bytes, size_t lengt
 {
     struct daemon *daemon = data;
     machine_apply(&daemon->clusters, index, bytes, length);
+    for (unsigned i = 0; i < daemon->clusters.n_cores; i++) {
+        const struct core *core = daemon->clusters.cores[i];
+        const struct recovery *recovery = &core->record.recovery;
+        const bool halts =
+            recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1 && recovery->step == STEP_BEGUN;
+        health_expect_stop(daemon->health, core->cluster, halts ? recovery->old_primary_name : "");
+    }
 }
 
 static void *on_snapshot(void *data, size_t *ret_length)
