@@ -84,6 +84,27 @@ def test_delegates_run_a_switchover(sites):
 
 
 @pytest.mark.on_request
+def test_a_leader_that_is_elected_after_the_loss_of_a_site_finds_its_delegate(sites):
+    appoint(sites)
+    with sites.without_site(sites["pg1"].host.site):
+        sites.wait_successor(sites["pg1"])
+        assert steps(sites.group.leader(), "delegated")
+    sites.judge()
+
+
+@pytest.mark.on_request
+def test_the_leader_does_without_a_delegate_that_is_cut_off_from_its_server(sites):
+    leader = appoint(sites)
+    sites.lab.cut(sites.group["c3"].host, [sites["pg3"].host])
+    sites["pg1"].kill()
+    sites.wait_successor(sites["pg1"])
+    assert not re.search(r" command\.delegated .*node=pg3", leader.log)
+    sites.lab.heal()
+    sites.judge()
+    assert sites.history()[-1]["attempts"] == 1
+
+
+@pytest.mark.on_request
 def test_a_delegate_has_blocked_replay_released(sites):
     appoint(sites)
     with impairments.superuser_in_the_way(sites["pg2"], sites["pg1"]):
