@@ -27,7 +27,8 @@ from contenders.site import PROFILES, ROUND_TRIP_MS, Site
 CONTENDERS = {"pgregent": Regent, FIRST_RELEASE: FirstRelease, "floor": Floor, "patroni": Patroni,
               "patroni-tuned": TunedPatroni, "patroni-quorum": QuorumPatroni}
 # In production, the primary's host has a controller too.
-PROFILE_CASES = {"production": ("kill", "host", "switchover"), "dirty": ("switchover",)}
+PROFILE_CASES = {"production": ("kill", "host", "switchover"), "dirty": ("switchover", "dirty")}
+USUAL_CASES = ("kill", "host", "both", "switchover")
 
 
 def list_turns(contender, cases):
@@ -38,7 +39,7 @@ def list_turns(contender, cases):
 def measure(profile, names, cases, count):
     """The runs by contender and case, and whether all acknowledged writes were kept."""
     results = collections.defaultdict(dict)
-    cases = [case for case in cases if case in PROFILE_CASES.get(profile, CASES)]
+    cases = [case for case in cases if case in PROFILE_CASES.get(profile, USUAL_CASES)]
     with contextlib.ExitStack() as labs:
         contenders = {}
         for name in names:
@@ -90,6 +91,12 @@ def print_results(profile, results, losses):
     phases = [*PHASES, "route"]
     print_table(["", *phases], [[f"{name}, {CASES[case]}", *(median(runs, phase) for phase in phases)]
                                 for name, each in results.items() for case, runs in each.items() if "route" in runs[0]])
+    for name, each in results.items():
+        if {"switchover", "dirty"} <= set(each):
+            dirty, clean = each["dirty"], each["switchover"]
+            print(f"\n{name}: dirty buffers make the gap {median(dirty) / median(clean):.2f} times as long. The "
+                  f"cluster is healthy {median(dirty, 'healthy')} ms after the command, against "
+                  f"{median(clean, 'healthy')} ms.")
 
 
 def print_round_trips(local, distant):

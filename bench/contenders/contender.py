@@ -9,7 +9,8 @@ from lab import postgres
 from lab.hosts import wait_for
 from lab.writer import Writer, check
 
-CASES = {"kill": "postmaster killed", "host": "host lost", "both": "host and leader lost", "switchover": "switchover"}
+CASES = {"kill": "postmaster killed", "host": "host lost", "both": "host and leader lost", "switchover": "switchover",
+         "dirty": "switchover with 700 MB of dirty buffers"}
 WARM_UP_S = 1.5
 
 
@@ -55,37 +56,47 @@ class Contender:
         self.wait_healthy()
         old = self.site.find_primary()
         self.prepare(old)
-        self.site.level(old)
+        self.site.level(old, is_dirty=case == "dirty")
+        is_planned = case in ("switchover", "dirty")
         with self.site.throttled():
-            patience_s = 60 if case == "switchover" else 1  # Then a client gives up its connection.
+            patience_s = 60 if is_planned else 1  # Then a client gives up its connection.
             writers = [Writer(self.site.client, dsn, patience=patience_s) for dsn in self.routes(old)]
             instance = writers[0].wait_write(old.address).started
-            load = self.start_load(old) if case == "switchover" else None
+            loads = [self.start_load(old, each) for each in self.site.loads(case == "dirty")] if is_planned else []
             time.sleep(WARM_UP_S)
             began, clock_offset = time.monotonic(), time.time() - time.monotonic()
-            getattr(self, case)(old)
+            getattr(self, "switchover" if is_planned else case)(old)
             wait_for(lambda: any(operation.kind == "ok" and operation.started != instance
                                  for writer in writers for operation in writer.operations()[-200:]),
                      "another postmaster acknowledges a write", timeout=180, every=0.25)
-            if load is not None:
-                self.stop_load(load)
+            if self.site.profile == "dirty":  # The repair of the old primary can stall commits too.
+                self.wait_healthy()
+                writers[0].wait_write()
+            healthy = time.monotonic()
+            self.stop_loads(loads)
             operations = [operation for writer in writers for operation in writer.stop()]
         self.operations += operations
         ends = sorted(operation.end for operation in operations if operation.kind == "ok")
         gap, resumed = max((later - earlier, later) for earlier, later in itertools.pairwise(ends) if later >= began)
         phases = self.finish(old, resumed - gap + clock_offset, resumed + clock_offset)
+        if self.site.profile == "dirty":
+            phases["healthy"] = healthy - began
         self.site.lab.heal()
         return {name: round(1000 * seconds) for name, seconds in {"gap": gap, **phases}.items()}
 
-    def start_load(self, old: Any) -> Any:
-        (self.site.client.directory / "pgbench.log").unlink(missing_ok=True)
-        return self.site.client.start([postgres.program("pgbench"), "--client=8", "--time=3600", "--no-vacuum",
+    def start_load(self, old: Any, arguments: list[str]) -> Any:
+        return self.site.client.start([postgres.program("pgbench"), *arguments, "--time=3600", "--no-vacuum",
                                        self.routes(old)[0]], log="pgbench")
 
-    def stop_load(self, load: Any) -> None:
-        load.terminate()
-        load.wait()
-        output = (self.site.client.directory / "pgbench.log").read_text()
+    def stop_loads(self, loads: list[Any]) -> None:
+        if not loads:
+            return
+        for load in loads:
+            load.terminate()
+            load.wait()
+        log = self.site.client.directory / "pgbench.log"
+        output = log.read_text()
+        log.unlink()
         assert not self.holds_clients or not re.search("error|aborted", output), f"pgbench failed: {output}"
 
     def count_lost(self) -> tuple[int, int]:

@@ -15,11 +15,18 @@ PROFILES = {
     "local": "one site, roles as `pgregent init` creates them, no TLS or WAL archive",
     "production": "TLS, 4096 SCRAM iterations, a WAL archive, and a PgBouncer on each host",
     "distant": f"three sites, {ROUND_TRIP_MS} ms apart",
-    "dirty": "700 MB of dirty buffers, on disks that write 125 MB/s",
+    "dirty": "disks that write 125 MB/s; the clients go on until the cluster is healthy again",
 }
 # No checkpoint may clean the buffers before the switchover does.
 DIRTY_SETTINGS = {"shared_buffers": "2GB", "max_wal_size": "3GB", "checkpoint_timeout": "1h",
-                  "bgwriter_lru_maxpages": 0, "max_slot_wal_keep_size": -1, "wal_keep_size": "1GB"}
+                  "bgwriter_lru_maxpages": 0, "max_slot_wal_keep_size": -1, "wal_keep_size": "1GB",
+                  "max_prepared_transactions": 0}  # The last is PostgreSQL's default, and not the lab's.
+DIRTY_SCALE = 55
+# 100 times a second, one row on each of 40 pages. Over the whole table, that dirties 30 MB/s after any checkpoint.
+SWEEP_RATE = 100
+SWEEP = r"""\set first random(1, :rows - 40 * 61)
+UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = ANY (ARRAY(SELECT :first + 61 * generate_series(0, 39)))
+"""
 
 
 class Site:
@@ -39,12 +46,14 @@ class Site:
             server.configure(**DIRTY_SETTINGS)
             server.stop()
             server.start()
+            self.wait_replayed(self.servers[0], self.servers[1:])  # Then a standby may lower its limits too.
         if source is None:
             self.fill()
 
     def fill(self) -> None:
-        done = self.client.run([postgres.program("pgbench"), "--initialize", "--quiet",
-                                f"--scale={55 if self.profile == 'dirty' else 10}", self.servers[0].dsn()], timeout=600)
+        scale = DIRTY_SCALE if self.profile == "dirty" else 10
+        done = self.client.run([postgres.program("pgbench"), "--initialize", "--quiet", f"--scale={scale}",
+                                self.servers[0].dsn()], timeout=600)
         assert done.returncode == 0, done.stderr
 
     def spread(self, *companions: list[Any]) -> None:
@@ -60,18 +69,34 @@ class Site:
             raise NotYet(f"{len(primaries)} servers are primaries")
         return primaries[0]
 
-    def level(self, primary: Any) -> None:
+    def loads(self, is_dirty: bool) -> list[list[str]]:
+        """The arguments of each pgbench that runs during a switchover."""
+        if self.profile != "dirty":
+            return [["--client=8"]]
+        script = self.client.directory / "sweep.sql"
+        script.write_text(SWEEP)
+        rows = DIRTY_SCALE * (100_000 if is_dirty else 1_000)  # The same statements, on all or 1 % of the pages.
+        return [["--client=8"],
+                [f"--rate={SWEEP_RATE}", "--latency-limit=100", f"--define=rows={rows}", f"--file={script}"]]
+
+    def level(self, primary: Any, is_dirty: bool = False) -> None:
         """Give every run the same start: a new WAL segment, no replay lag, and nothing left for the kernel to write."""
         primary.sql("CHECKPOINT")
-        if self.profile == "dirty":  # One row of each page.
+        standbys = [server for server in self.servers if server is not primary]
+        for server in standbys if self.profile == "dirty" else ():
+            self.wait_replayed(primary, [server])
+            server.sql("CHECKPOINT")
+        if is_dirty:  # One row of each page.
             primary.sql("UPDATE pgbench_accounts SET abalance = abalance + 1"
                         " WHERE (ctid::text::point)[1] = 2 + txid_current() % 50", dbname="app")
         primary.sql("SELECT pg_switch_wal()")
+        self.wait_replayed(primary, standbys)
+        self.client.run(["sync"], timeout=300)
+
+    def wait_replayed(self, primary: Any, standbys: list[Any]) -> None:
         written = primary.value("SELECT pg_current_wal_flush_lsn()")
-        standbys = [server for server in self.servers if server is not primary]
         wait_for(lambda: all(server.value("SELECT pg_last_wal_replay_lsn() >= %s", [written]) for server in standbys),
                  "the standbys have caught up", timeout=300, every=0.1)
-        self.client.run(["sync"], timeout=300)
 
     @contextlib.contextmanager
     def throttled(self) -> Iterator[None]:
