@@ -38,6 +38,9 @@ static void say_step(const json_t *recovery, const json_t *step)
             : is_planned ? "stopping writes on %s"
                          : "detaching the standbys from %s",
             from);
+        if (!is_back && is_set(recovery, "skips_checkpoint")) {
+            say(", without a checkpoint");
+        }
     } else if (strcmp(name, "revoked") == 0) {
         say("the standbys are detached from %s", from);
     } else if (strcmp(name, "chosen") == 0) {
@@ -225,6 +228,10 @@ static int conclude(const struct watch *watch)
                           PROBLEM(.message = message, .detail = why,
                                   .hint = PHRASE("Run \"pgregent history %s %lld\" for the steps and hooks.",
                                                  cluster, (long long)watch->id)));
+    }
+    if (is_as_asked && is_set(recovery, "skips_checkpoint")) {
+        say("%s had more to write than switchover.max_checkpoint, so it runs crash recovery before it follows\n",
+            old);
     }
     warn_of_hooks(watch);
     if (cli->options[OPTION_WAIT] == NULL) {

@@ -115,6 +115,7 @@ struct settings {
     enum commit_site commit_site;   /* durability.site: where the standbys are that commits wait for. */
     char preferred_site[NAME_SIZE]; /* Empty: none. */
     uint64_t return_after_ms;
+    uint64_t max_checkpoint_bytes;
 };
 
 static inline uint64_t settings_reads_max_lag_bytes(const struct settings *settings)
@@ -145,6 +146,11 @@ static inline uint64_t settings_slots_idle_timeout_ms(const struct settings *set
 static inline uint64_t settings_return_after_ms(const struct settings *settings)
 {
     return settings->return_after_ms != 0 ? settings->return_after_ms : UINT64_C(10) * 60 * 1000;
+}
+
+static inline uint64_t settings_max_checkpoint_bytes(const struct settings *settings)
+{
+    return settings->max_checkpoint_bytes != 0 ? settings->max_checkpoint_bytes : UINT64_C(256) << 20;
 }
 
 struct spec {

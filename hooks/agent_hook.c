@@ -70,6 +70,12 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
     if (context->is_listed) {
         (void)json_object_set_new(arguments, "listed", json_true());
     }
+    if (context->is_handing_over) {
+        (void)json_object_set_new(arguments, "answers_early", json_true());
+    }
+    if (context->skips_checkpoint) {
+        (void)json_object_set_new(arguments, "skips_checkpoint", json_true());
+    }
     if (context->rolls_back) {
         (void)json_object_set_new(arguments, "rolls_back", json_true());
     }

@@ -50,6 +50,8 @@ struct hook_context {
     bool rolls_back;  /* `start`: for a recovery, and not because an operator asked for this server. */
     /* `demote`, and the `check` before a switchover. */
     uint64_t switchover_deadline_ms;
+    /* `demote`, for agents: a standby is to take over, and the shutdown is to skip its checkpoint. */
+    bool is_handing_over, skips_checkpoint;
     bool is_asynchronous;          /* The primary may have acknowledged commits that no standby has. */
     const char *const *configured; /* "NAME=value" from the configuration file's `env`, NULL at the end. */
 };

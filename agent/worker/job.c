@@ -86,6 +86,18 @@ void job_quote(struct job *job, const char *lines)
 
 /* --- The end */
 
+void job_answer(struct job *job)
+{
+    if (job->has_answered) {
+        return;
+    }
+    job->has_answered = true;
+    json_t *answer =
+        json_pack("{s:i, s:s, s:o*, s:o*}", "code", job->code, "output", job->output, "result", job->result,
+                  "problem", answer_encode_problem(job->node, problem_borrow(&job->problem)));
+    (void)dprintf(WORKER_FD, "%s\n", json_dumps(answer, JSON_COMPACT));
+}
+
 void job_finish(struct job *job)
 {
     if (job->phase != NULL) {
@@ -101,10 +113,7 @@ void job_finish(struct job *job)
                     "verb=%s epoch=%u code=%d took_ms=%llu reason_code=%s msg=\"%s of %s failed\"", job->verb,
                     job->epoch, job->code, took_ms, job->problem.code, job->verb, job->node);
     }
-    json_t *answer =
-        json_pack("{s:i, s:s, s:o*, s:o*}", "code", job->code, "output", job->output, "result", job->result,
-                  "problem", answer_encode_problem(job->node, problem_borrow(&job->problem)));
-    (void)dprintf(WORKER_FD, "%s\n", json_dumps(answer, JSON_COMPACT));
+    job_answer(job);
     _exit(0);
 }
 

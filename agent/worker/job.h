@@ -50,6 +50,7 @@ struct job {
 
     /* Private. */
     char output[4096];
+    bool has_answered;
     uint64_t started_ms;
     const char *phase;
     uint64_t phase_ms, phase_bytes;
@@ -62,6 +63,9 @@ void job_warn(struct job *job, struct problem problem);
 
 /* Adds lines of another program's output. */
 void job_quote(struct job *job, const char *lines);
+
+/* Answers the request now. The worker keeps the lock and goes on, and a later failure is only logged. */
+void job_answer(struct job *job);
 
 /* These answer the request and end the process. The message follows "NODE: ". */
 __attribute__((noreturn)) void job_finish(struct job *job);

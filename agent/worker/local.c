@@ -32,13 +32,13 @@ bool local_is_running(const struct job *job)
 }
 
 /* As the agent's own user, or else as the one in health.dsn. */
-static PGconn *log_in_locally(const struct job *job, const char *options)
+static PGconn *log_in_locally(const struct job *job, const char *options, bool is_walsender)
 {
     struct postmaster postmaster;
     char host[PATH_MAX];
     (void)postmaster_read(job->data, &postmaster);
-    const char *keywords[] = {"dbname",          "host",    "port", "dbname", "application_name",
-                              "connect_timeout", "options", NULL};
+    const char *keywords[] = {"dbname",          "host",    "port",        "dbname", "application_name",
+                              "connect_timeout", "options", "replication", NULL};
     const char *values[] = {NULL,
                             postmaster_host(&postmaster, job->data, host),
                             TEXT("%u", postmaster.port),
@@ -46,6 +46,7 @@ static PGconn *log_in_locally(const struct job *job, const char *options)
                             SESSION_NAME,
                             "5",
                             options,
+                            is_walsender ? "database" : NULL,
                             NULL};
     PGconn *connection = PQconnectdbParams(keywords, values, 0);
     if (PQstatus(connection) != CONNECTION_OK && *job->config->health_dsn != '\0') {
@@ -54,6 +55,11 @@ static PGconn *log_in_locally(const struct job *job, const char *options)
         connection = PQconnectdbParams(keywords, values, 1);
     }
     return connection;
+}
+
+PGconn *local_connect(const struct job *job, bool is_walsender)
+{
+    return log_in_locally(job, OWN_OPTIONS, is_walsender);
 }
 
 static bool keeps_waiting(void *data)
@@ -80,7 +86,7 @@ PGresult *local_try(struct job *job, const char *sql, struct error *err)
         (void)error_set(err, ERR_NOT_LISTENING, "the server is not running");
         return NULL;
     }
-    session = session != NULL ? session : log_in_locally(job, OWN_OPTIONS);
+    session = session != NULL ? session : local_connect(job, false);
     return run(sql, err);
 }
 
@@ -242,7 +248,7 @@ static PGconn *log_in_remotely(const struct job *job, const struct login *login)
 
 static bool works(const struct job *job, const struct login *login, char ret_reason[PHRASE_SIZE])
 {
-    PGconn *connection = login->role == NULL ? log_in_locally(job, NULL) : log_in_remotely(job, login);
+    PGconn *connection = login->role == NULL ? log_in_locally(job, NULL, false) : log_in_remotely(job, login);
     const char *error = pg_skip_address(PQerrorMessage(connection));
     bool is_admitted = PQstatus(connection) == CONNECTION_OK || strstr(error, FENCE_LIBRARY) != NULL ||
                        (login->role != NULL && PQconnectionNeedsPassword(connection));

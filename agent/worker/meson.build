@@ -1,7 +1,7 @@
 # What a worker process does to the server, one request at a time.
 agent_worker_sources = files('admit.c',
   'archive.c', 'archiver.c', 'backoff.c', 'certificates.c', 'check.c', 'clone.c', 'configure.c', 'copy.c', 'crash.c',
-  'discard.c', 'effect.c', 'fork.c', 'inventory.c', 'job.c', 'journal.c', 'kept.c', 'local.c', 'node.c',
+  'discard.c', 'effect.c', 'fork.c', 'inventory.c', 'job.c', 'journal.c', 'kept.c', 'last_wal.c', 'local.c', 'node.c',
   'own_files.c', 'places.c', 'planned_stop.c', 'primary.c', 'program.c', 'proof.c', 'relations.c', 'rewind.c',
   'rollback.c', 'shutdown.c', 'snapshot.c', 'source.c', 'staging.c', 'standby_copy.c', 'startup.c', 'tail.c',
   'target.c', 'unblock.c', 'unit.c', 'verbs.c', 'wal.c', 'waldump.c')

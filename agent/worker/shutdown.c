@@ -7,6 +7,7 @@
 #include "agent/settings.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
+#include "agent/worker/last_wal.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
@@ -168,14 +169,49 @@ static bool is_asynchronous(const struct job *job)
     return json_is_true(json_object_get(job->arguments, "asynchronous"));
 }
 
+/* Clients that are held for a switchover need not wait until the shared memory is freed, or for systemd. */
+static bool answers_early(const struct job *job)
+{
+    return json_is_true(json_object_get(job->arguments, "answers_early"));
+}
+
+/* The walsenders and the archiver, which have work left after the shutdown checkpoint. */
+struct senders {
+    bool are_listed;
+    struct processes left;
+};
+
+static bool is_sender(pid_t pid, const void *data)
+{
+    char text[TITLE_SIZE];
+    const char *title = process_runs_in(pid, data) ? read_title(pid, text) : NULL;
+    return title != NULL && (strstr(title, "walsender") != NULL || strstr(title, "archiver") != NULL);
+}
+
+static bool has_delivered_wal(const struct job *job, struct senders *senders)
+{
+    if (!senders->are_listed && has_checkpointed(job)) {
+        senders->are_listed = true;
+        (void)processes_find(is_sender, job->data, &senders->left);
+    }
+    while (senders->left.n > 0 && !is_sender(senders->left.pids[senders->left.n - 1], job->data)) {
+        senders->left.n--;
+    }
+    return senders->are_listed && senders->left.n == 0;
+}
+
 /* The limits are those of docs/agent.md, "Shutdowns". */
 static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, bool is_patient)
 {
     struct activity checkpointer = {0};
+    struct senders senders = {0};
     uint64_t begin = clock_now_ms(), next = FIRST_LOOK_MS, checkpointed = 0;
     bool has_held = false;
     for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
         uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
+        if (answers_early(job) && has_delivered_wal(job, &senders)) {
+            job_answer(job);
+        }
         if (waited < next) {
             continue;
         }
@@ -211,6 +247,9 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
             return process_runs_in(postmaster, job->data) ? obstacles : (struct obstacles){0};
         }
     }
+    if (answers_early(job) && has_checkpointed(job)) {
+        job_answer(job);
+    }
     return (struct obstacles){0};
 }
 
@@ -219,6 +258,7 @@ static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patien
 {
     struct obstacles obstacles = {0};
     struct postmaster postmaster;
+    last_wal_resume_shutdown(job);
     if (budget_ms > 0) {
         vip_pause(&job->config->vip, VIP_SERVER);
     }
@@ -266,12 +306,50 @@ void server_disown_wal(struct job *job)
     }
 }
 
+/* An immediate shutdown, once the standbys have all WAL. False: a fast shutdown has to follow, and may have begun. */
+static bool stop_without_checkpoint(struct job *job, uint64_t budget_ms)
+{
+    struct postmaster postmaster;
+    struct last_wal last;
+    if (!postmaster_read(job->data, &postmaster) || !last_wal_open(job, &last)) {
+        return false;
+    }
+    vip_pause(&job->config->vip, VIP_SERVER);
+    last_wal_hold_shutdown(job, &last, postmaster.pid);
+    job_step(job, "server.held");
+    const uint64_t limit_ms = budget_ms / 4, held_until_ms = clock_now_ms() + limit_ms;
+    bool is_sent =
+        archiver_await(job->config, job->data, limit_ms) && last_wal_send(job, &last, held_until_ms);
+    if (is_sent) {
+        (void)kill(postmaster.pid, SIGQUIT);
+    }
+    last_wal_close(&last);
+    if (!is_sent) {
+        return false;
+    }
+    job_say(job,
+            "stopped without a checkpoint after sending all its WAL; its next start runs crash recovery");
+    if (answers_early(job)) {
+        job_answer(job);
+    }
+    server_stop_immediately(job);
+    return true;
+}
+
 /* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
  * replication is asynchronous. */
 void verb_demote(struct job *job)
 {
     uint64_t budget_ms = json_count_at(job->arguments, "switchover_deadline_ms");
-    struct obstacles obstacles = stop(job, budget_ms != 0 ? budget_ms : DEFAULT_DEMOTE_MS, false);
+    budget_ms = budget_ms != 0 ? budget_ms : DEFAULT_DEMOTE_MS;
+    if (json_is_true(json_object_get(job->arguments, "skips_checkpoint")) && !is_asynchronous(job)) {
+        const uint64_t begin = clock_now_ms();
+        if (stop_without_checkpoint(job, budget_ms)) {
+            return;
+        }
+        budget_ms -= least(clock_now_ms() - begin, budget_ms / 2);
+    }
+    struct obstacles obstacles = stop(job, budget_ms, false);
     bool is_escalated = *obstacles.titles != '\0';
     const char *cause = TEXT("%s%.100s", is_escalated ? " because of " : "", obstacles.titles);
     if (has_checkpointed(job) && !obstacles.has_walsender) {

@@ -25,6 +25,7 @@
 #include "agent/worker/copy.h"
 #include "agent/worker/crash.h"
 #include "agent/worker/journal.h"
+#include "agent/worker/last_wal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/rewind.h"
 #include "agent/worker/rollback.h"
@@ -80,9 +81,10 @@ static const struct verb {
     {"reclone", verb_reclone, CHANGES},
     {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
-    {"hold_archiver", verb_hold_archiver, READS}, /* archiver.h */
-    {"unblock", verb_unblock, READS},             /* unblock.h */
-    {"certificates", verb_certificates, IGNORES}, /* certificates.h */
+    {"hold_archiver", verb_hold_archiver, READS},             /* archiver.h */
+    {"can_skip_checkpoint", verb_can_skip_checkpoint, READS}, /* last_wal.h */
+    {"unblock", verb_unblock, READS},                         /* unblock.h */
+    {"certificates", verb_certificates, IGNORES},             /* certificates.h */
 };
 
 static const struct verb *find_verb(const char *name)

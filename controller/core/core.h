@@ -54,6 +54,7 @@ struct command {
     struct rule rule;         /* INSTALL, PROVE, RELEASE */
     enum hook_event hook;
     bool was_empty; /* INSTALL: the list before was empty, so a CHECKPOINT must prove the change (R2). */
+    bool may_skip;  /* CHECKPOINT: the cluster can do without this node while it runs crash recovery. */
     uint64_t deadline_ms;       /* How long it may take. */
     int code;                   /* REPLY: enum error_code */
     char text[TEXT_SIZE];       /* REPLY; HOOKS: what happened last, in a sentence. */
@@ -192,6 +193,7 @@ struct result {
     struct survey survey;                                /* SURVEY */
     char text[TEXT_SIZE];                                /* Why it failed. */
     struct kept_problem problem;                         /* The parts of that text, if it has a code. */
+    uint64_t unwritten_bytes; /* CHECKPOINT: it was skipped, with about so much to write. */
 };
 
 /* The reason code of a @result that has failed. */
@@ -248,6 +250,7 @@ struct task {
     /* Of its result, until it is in the record: */
     struct position position;
     uint32_t parent;
+    uint64_t unwritten_bytes;
     bool diverged, needs_clone;
     uint8_t failure_slot; /* In core->failures, from 1; 0: none. */
     char text[TEXT_SIZE]; /* Last: task_reset() only ends it. */

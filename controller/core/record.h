@@ -130,6 +130,7 @@ struct recovery {
     bool restarts;
     bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
     bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
+    bool skips_checkpoint; /* The old primary is halted without one, and then needs crash recovery. */
 };
 
 struct hook_result {

@@ -498,6 +498,26 @@ static bool veto_is_answered(struct core *core, struct commands *out)
     return veto->state == TASK_DONE;
 }
 
+/* Without a checkpoint, the old primary is away for its crash recovery, so no possible successor may need it for its
+ * commits. Whoever stops the primary's unit, or restarts it, expects a clean shutdown. */
+static bool may_skip_checkpoint(const struct core *core)
+{
+    const struct record *record = &core->record;
+    const uint32_t wanted = record_find(record, core->waiting.node);
+    const nodeset helpers = view_streaming(core) & ~core->stopping & ~fitness_impaired(core);
+    bool may = core->waiting.kind == REQUEST_SWITCHOVER && core->format >= 3 && record->settings.acks > 0 &&
+               (core->stopping & NODE_BIT(record->primary)) == 0;
+    for (unsigned i = 0; i < record->n_rules; i++) {
+        may &= record->rules[i].acks > 0;
+    }
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        if (wanted != NO_NODE ? i == wanted : i != record->primary && view_may_lead(core, i)) {
+            may &= view_has_enough(core, i, helpers & ~NODE_BIT(record->primary));
+        }
+    }
+    return may;
+}
+
 /* What can be found out, or done, before clients are held: the `check` hooks may object, and a checkpoint now
  * makes the clean stop short. A dry run only asks. */
 static bool switchover_is_prepared(struct core *core, struct commands *out)
@@ -512,10 +532,15 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
     if (core->waiting.flag) {
         return check->state == TASK_DONE;
     }
+    struct task *last = &core->tasks[COMMAND_CHECKPOINT][core->record.primary];
+    if (last->state == TASK_DONE && last->unwritten_bytes != 0 && !may_skip_checkpoint(core)) {
+        task_reset(last);
+    }
     const struct task *checkpoint =
         task_run(core, out, COMMAND_CHECKPOINT, core->record.primary, core->waiting.id, &command);
     if (command != NULL) {
         command->deadline_ms = REQUEST_DEADLINE_MS;
+        command->may_skip = may_skip_checkpoint(core);
     }
     if (checkpoint->state == TASK_FAILED) {
         return give_up_after(
@@ -650,6 +675,13 @@ static void describe_move(struct core *core, const struct request *request, stru
     (void)snprintf(recovery->operator_name, OPERATOR_SIZE, "%s", request->operator_name);
     (void)snprintf(recovery->cause, TEXT_SIZE, "%srequested by %s", recovery->restarts ? "restart " : "",
                    request->operator_name);
+    const uint64_t unwritten_bytes = core->tasks[COMMAND_CHECKPOINT][core->record.primary].unwritten_bytes;
+    recovery->skips_checkpoint = planned && unwritten_bytes != 0;
+    if (recovery->skips_checkpoint) {
+        (void)snprintf(recovery->cause, TEXT_SIZE, "requested by %s; %s skips a checkpoint of up to %llu MB",
+                       request->operator_name, view_name(core, core->record.primary),
+                       (unsigned long long)(unwritten_bytes >> 20) + 1);
+    }
     if (recovery->accept_loss) {
         recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }

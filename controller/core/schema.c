@@ -87,6 +87,7 @@ static const struct field settings_fields[] = {
     FIELD_ENUM(struct settings, commit_site, commit_site_names, .since = 3),
     FIELD_TEXT(struct settings, preferred_site, .since = 3),
     FIELD_U64(struct settings, return_after_ms, .since = 3),
+    FIELD_U64(struct settings, max_checkpoint_bytes, .since = 3),
     FIELD_END,
 };
 const struct schema settings_schema = SCHEMA("settings", struct settings, settings_fields);
@@ -220,6 +221,7 @@ static const struct field recovery_fields[] = {
     FIELD_BOOL(struct recovery, restarts, .since = 2),
     FIELD_BOOL(struct recovery, is_asynchronous, .since = 2),
     FIELD_BOOL(struct recovery, is_unattended, .since = 3),
+    FIELD_BOOL(struct recovery, skips_checkpoint, .since = 3),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);
@@ -429,6 +431,7 @@ static const struct field result_fields[] = {
     FIELD_STRUCT(struct result, survey, survey_schema),
     FIELD_TEXT(struct result, text),
     FIELD_STRUCT(struct result, problem, problem_schema, .since = 3),
+    FIELD_U64(struct result, unwritten_bytes, .since = 3),
     FIELD_END,
 };
 const struct schema result_schema = SCHEMA("result", struct result, result_fields);
@@ -450,6 +453,7 @@ static const struct field command_fields[] = {
     FIELD_STRUCT(struct command, rule, rule_schema),
     FIELD_ENUM(struct command, hook, hook_event_names),
     FIELD_BOOL(struct command, was_empty),
+    FIELD_BOOL(struct command, may_skip, .since = 3),
     FIELD_U64(struct command, deadline_ms),
     FIELD_ENUM(struct command, code, error_names),
     FIELD_TEXT(struct command, text),

@@ -192,6 +192,7 @@ void task_done(struct core *core, const struct event *event)
     keep_failure(core, task, &result->problem);
     task->position = result->position;
     task->parent = result->parent;
+    task->unwritten_bytes = result->unwritten_bytes;
     task->diverged = result->diverged;
     task->needs_clone = result->needs_clone;
     for (unsigned i = 0;

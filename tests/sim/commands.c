@@ -598,6 +598,28 @@ static int serve_epoch(const struct world *world, const struct run *run, enum ho
     return GO_ON;
 }
 
+static int prepare_switchover(struct world *world, struct run *run)
+{
+    if (run->step == 0 && run->command.may_skip && world->options.dirty != 0 &&
+        world->options.stop_hook != 0) {
+        command_result.unwritten_bytes = 1 << 30;
+        return ERR_OK;
+    }
+    return run->step == 0 ? checkpoint(world, run->server) : ERR_OK;
+}
+
+/* A stop without a checkpoint does not wait long for the other standbys. */
+static bool has_sent_enough(const struct run *run, const struct server *server)
+{
+    for (unsigned i = 0; run->record->recovery.skips_checkpoint && i < SENDERS; i++) {
+        const struct walsender *sender = &server->senders[i];
+        if (sender->pid != 0 && sender->priority > 0 && sender->flush >= server->disk.flushed) {
+            return true;
+        }
+    }
+    return is_drained(server);
+}
+
 static int halt(struct world *world, struct run *run, struct server *server)
 {
     if (world->options.stop_hook != 0) { /* A clean stop sends all there is to whoever is attached. */
@@ -606,8 +628,10 @@ static int halt(struct world *world, struct run *run, struct server *server)
         if (next == GO_ON) {
             server->n_waiters = 0;
             server->stopped = true;
-            next = is_drained(server) && !server->deaf && postgres_stop(world, run->server) ? ERR_OK
-                                                                                            : LOOK_AGAIN;
+            next = has_sent_enough(run, server) && !server->deaf && postgres_stop(world, run->server)
+                       ? ERR_OK
+                       : LOOK_AGAIN;
+            world->marks.skipped_checkpoints += next == ERR_OK && run->record->recovery.skips_checkpoint;
         }
         return next;
     }
@@ -941,7 +965,7 @@ int command_step(struct world *world, struct run *run)
     case COMMAND_REJOIN: return rejoin(world, run, server);
     case COMMAND_HOOKS: return hooks(world, run);
     case COMMAND_SURVEY: return survey(world, run);
-    case COMMAND_CHECKPOINT: return run->step == 0 ? checkpoint(world, run->server) : ERR_OK;
+    case COMMAND_CHECKPOINT: return prepare_switchover(world, run);
     case COMMAND_RELEASE: return release(world, run, server);
     case COMMAND_PROPOSE:
     case COMMAND_REPLY:
@@ -959,6 +983,7 @@ void command_begin(const struct run *run)
     command_result.diverged = command_result.needs_clone = false;
     command_result.position = (struct position){0, 0};
     command_result.parent = 0;
+    command_result.unwritten_bytes = 0;
     command_result.n_hooks = run->command.kind == COMMAND_HOOKS || run->command.kind == COMMAND_REJOIN;
     command_result.hooks[0] = (struct hook_result){
         .event = run->command.hook, .epoch = run->command.epoch, .name = "hook", .exit_code = 1};

@@ -35,6 +35,7 @@ static unsigned print_all(const struct marks *marks, bool reached)
         n += print("failed", command_names[kind], marks->failures[kind], reached);
     }
     n += print("log", "batched", marks->batched, reached);
+    n += print("checkpoint", "skipped", marks->skipped_checkpoints, reached);
     return n + print("log", "torn", marks->torn_logs, reached);
 }
 

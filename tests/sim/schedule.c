@@ -27,6 +27,7 @@ enum { LAYOUT_TRIES = 16 };
     X(north)                                                                                                 \
     X(other)                                                                                                 \
     X(format)                                                                                                \
+    X(dirty)                                                                                                 \
     X(moved)                                                                                                 \
     X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands) X(agents)
 
@@ -138,6 +139,7 @@ static void draw_sites(uint64_t random, const char *given, struct options *optio
     options->sites = random_below(&random, 4) == 0;
     options->other = random_below(&random, 8) != 0;
     options->west = options->north = 0;
+    options->dirty = (uint32_t)(random >> 63);
     read_options(given, options);
     if (options->sites != 0) {
         options->block |= options->aside == 0 && random_below(&random, 4) == 0;

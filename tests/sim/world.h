@@ -77,6 +77,7 @@ struct options {
     uint32_t north;     /* Without a server it is a witness's. */
     uint32_t other;     /* durability.site: other */
     uint32_t stop_hook; /* A host can be stopped and started by hooks. */
+    uint32_t dirty;     /* With stop_hook: a switchover skips the checkpoints where it may. */
     uint32_t fence;     /* No failover without the `fence` hook. */
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
     uint32_t hold;      /* rejoin.on_loss: hold */
@@ -337,6 +338,7 @@ struct marks {
     uint64_t moves[MOVES_MAX];
     uint64_t batched;   /* Entries that were proposed together with the one before. */
     uint64_t torn_logs; /* That a controller started with. */
+    uint64_t skipped_checkpoints; /* By a primary that was halted. */
 };
 
 /* --- Clients. */

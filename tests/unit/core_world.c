@@ -90,6 +90,7 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         server->follows = NO_NODE;
         ret_result->position = server->position;
         break;
+    case COMMAND_CHECKPOINT: ret_result->unwritten_bytes = command->may_skip ? w->dirty_bytes : 0; break;
     case COMMAND_FORWARD: server->position = ret_result->position = command->position; break;
     case COMMAND_INSTALL:
         if (server->is_unfit) {

@@ -51,6 +51,7 @@ struct world {
     struct server servers[SERVERS_MAX];
     unsigned silent; /* Controllers that report nothing, by bits like those of cut_from. */
     struct command last[COMMAND_KIND_NR];
+    uint64_t dirty_bytes;          /* Of the primary, which skips its checkpoint if it has any and may. */
     uint64_t halt_ms;              /* What it takes to stop a primary. */
     unsigned ran[COMMAND_KIND_NR]; /* How often each kind of command was given. */
     unsigned hooks[HOOK_EVENT_NR];

@@ -286,7 +286,7 @@ static void test_displayed_defaults_are_those_that_apply(void **state)
     struct spec plain, spelt;
     parse("cluster: main\nnodes: [{name: a, host: a}]\n", &plain);
     spelt = plain;
-    assert_int_equal(spell_out_defaults(spec_keys, &spelt), 11); /* A further one needs a line below. */
+    assert_int_equal(spell_out_defaults(spec_keys, &spelt), 12); /* A further one needs a line below. */
     const struct settings *a = &plain.settings, *b = &spelt.settings;
     assert_int_equal(spelt.nodes[0].agent_port, AGENT_PORT);
     assert_int_equal(plain.nodes[0].no_reads, spelt.nodes[0].no_reads);
@@ -294,6 +294,7 @@ static void test_displayed_defaults_are_those_that_apply(void **state)
     assert_int_equal(a->on_loss, b->on_loss);
     assert_int_equal(a->commit_site, b->commit_site);
     assert_int_equal(settings_return_after_ms(a), settings_return_after_ms(b));
+    assert_int_equal(settings_max_checkpoint_bytes(a), settings_max_checkpoint_bytes(b));
     assert_int_equal(a->slots_mode, b->slots_mode);
     assert_int_equal(settings_reads_max_lag_ms(a), settings_reads_max_lag_ms(b));
     assert_int_equal(settings_reads_hysteresis_ms(a), settings_reads_hysteresis_ms(b));

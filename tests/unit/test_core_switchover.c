@@ -257,6 +257,72 @@ static void test_switchover_supersedes_a_failover_whose_hooks_never_succeed(void
     assert_string_equal(w->core.record.recovery.skip_hooks, "hook");
 }
 
+static struct world *new_dirty_world(uint32_t format)
+{
+    struct world *w = new_world();
+    feed(w, &(struct event){
+                .kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}, .format = format});
+    w->dirty_bytes = (UINT64_C(700) << 20) - 1;
+    return w;
+}
+
+static void expect_checkpoint(struct world *w, enum request_kind kind)
+{
+    ask(w, kind, "", false);
+    assert_int_equal(w->core.record.recovery.id, 1);
+    assert_false(w->last[COMMAND_CHECKPOINT].may_skip);
+    assert_false(w->core.record.recovery.skips_checkpoint);
+}
+
+static void test_a_skipped_checkpoint_is_recorded_for_one_switchover(void **state)
+{
+    (void)state;
+    struct world *w = new_dirty_world(3);
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    assert_true(w->core.record.recovery.skips_checkpoint);
+    assert_non_null(strstr(w->core.record.recovery.cause, "; pg1 skips a checkpoint of up to 700 MB"));
+    pass(w, 10000);
+    w->dirty_bytes = 0;
+    submit(w, (struct request){.kind = REQUEST_SWITCHOVER, .node = "pg1"});
+    assert_int_equal(w->core.record.recovery.id, 2);
+    assert_false(w->core.record.recovery.skips_checkpoint);
+}
+
+static void test_no_checkpoint_is_skipped_if_crash_recovery_would_be_in_the_way(void **state)
+{
+    (void)state;
+    expect_checkpoint(new_dirty_world(2), REQUEST_SWITCHOVER);
+    expect_checkpoint(new_dirty_world(3), REQUEST_RESTART_PRIMARY);
+
+    struct world *w = new_dirty_world(3);
+    w->servers[PG3].alive = false;
+    pass(w, 10000);
+    expect_checkpoint(w, REQUEST_SWITCHOVER);
+
+    w = new_dirty_world(3);
+    feed(w, &(struct event){.kind = EVENT_STOPPING, .nodes = NODE_BIT(PG1)});
+    expect_checkpoint(w, REQUEST_SWITCHOVER);
+
+    w = new_dirty_world(3);
+    struct spec spec = the_spec();
+    spec.settings.acks = 0;
+    apply(w, spec);
+    pass(w, 1000);
+    expect_checkpoint(w, REQUEST_SWITCHOVER);
+}
+
+static void test_the_checkpoint_is_made_after_all_if_a_standby_leaves_meanwhile(void **state)
+{
+    (void)state;
+    struct world *w = new_dirty_world(3);
+    w->slow = HOOK_CHECK;
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    assert_true(w->last[COMMAND_CHECKPOINT].may_skip);
+    feed(w, &(struct event){.kind = EVENT_STOPPING, .nodes = NODE_BIT(PG3)});
+    assert_int_equal(w->ran[COMMAND_CHECKPOINT], 2);
+    assert_false(w->last[COMMAND_CHECKPOINT].may_skip);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +337,9 @@ int main(void)
         cmocka_unit_test(test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure),
         cmocka_unit_test(test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run),
         cmocka_unit_test(test_rollback_gives_its_reason),
+        cmocka_unit_test(test_a_skipped_checkpoint_is_recorded_for_one_switchover),
+        cmocka_unit_test(test_no_checkpoint_is_skipped_if_crash_recovery_would_be_in_the_way),
+        cmocka_unit_test(test_the_checkpoint_is_made_after_all_if_a_standby_leaves_meanwhile),
         cmocka_unit_test(test_dry_run_meets_the_refusals_of_the_real_switchover),
         cmocka_unit_test(test_skipped_hooks_need_format_2_and_last_for_one_switchover),
         cmocka_unit_test(test_switchover_supersedes_a_failover_whose_hooks_never_succeed),

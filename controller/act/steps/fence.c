@@ -17,7 +17,7 @@
  * PostgreSQL 15 on, which is how LIFT does. All of it survives restarts.
  *
  * HALT: where hooks can stop the server, and start it again should the move be rolled back, it is stopped
- * cleanly and needs no rewind. Elsewhere its writes are stopped, and the standbys get what there is. */
+ * and needs no rewind. Elsewhere its writes are stopped, and the standbys get what there is. */
 
 void run_fence(struct action *action, int step)
 {
@@ -125,7 +125,8 @@ void run_halt(struct action *action, int step)
                     .hint = "Check its host_ops."));
         return;
     case IS_DOWN:
-        if (action->error.code == ERR_NOT_LISTENING) {
+        /* An agent answers once the standbys have all WAL. Until the postmaster exits, it rejects or drops logins. */
+        if (action->error.code == ERR_NOT_LISTENING || hooks_are_agents(action, HOOK_DEMOTE)) {
             action_return(action);
         } else {
             action_fail_again(action);

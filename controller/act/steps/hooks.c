@@ -96,6 +96,17 @@ bool hooks_configured(const struct action *action, enum hook_event event)
     return false;
 }
 
+bool hooks_are_agents(const struct action *action, enum hook_event event)
+{
+    for (unsigned i = 0; i < action->executor->options.n_hooks; i++) {
+        const struct hook_config *hook = &action->executor->options.hooks[i];
+        if (applies(action, hook, event) && !hook->is_agent) {
+            return false;
+        }
+    }
+    return hooks_configured(action, event);
+}
+
 /* Each controller's own run has its own line in the ledger. */
 static void name_run(const struct action *action, const struct hook_config *hook, char *ret_name)
 {
@@ -410,6 +421,8 @@ static int start_run(struct hook_job *job, const struct repair *repair)
             job->event == HOOK_PAUSE && skip_list_has(action->command.skip_hooks, SKIP_OPEN_TRANSACTIONS),
         .rolls_back = job->event == HOOK_START && record_is_recovering(record),
         .switchover_deadline_ms = switchover_deadline_ms(job),
+        .is_handing_over = action->command.kind == COMMAND_HALT && !record->recovery.restarts,
+        .skips_checkpoint = action->command.kind == COMMAND_HALT && record->recovery.skips_checkpoint,
         .is_asynchronous = is_asynchronous(record),
         .configured = configured,
     };

@@ -11,6 +11,8 @@ void run_hooks(struct action *action, int step);
  * @conninfo: for who rejoins, else NULL. */
 void action_hooks(struct action *action, enum hook_event event, const char *conninfo, int next);
 bool hooks_configured(const struct action *action, enum hook_event event);
+/* Is @event left to the agents alone? */
+bool hooks_are_agents(const struct action *action, enum hook_event event);
 /* False: one did not, and the action has failed for it. */
 bool hooks_succeeded(struct action *action);
 void hooks_cancel(struct action *action);

@@ -87,7 +87,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
     uint32_t first_epoch = recovery->epoch + 1 - recovery->attempts;
     const struct task *failing =
         is_open && recovery->step == STEP_COMMITTED ? find_failing_hooks(core) : NULL;
-    return json_pack("{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, "
+    return json_pack("{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, s:b, "
                      "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
                      "id", (json_int_t)recovery->id, "kind", recovery_kind_names[recovery->kind], "step",
                      step_names[recovery->step], "over", !is_open || failing != NULL, "unfinished",
@@ -96,7 +96,8 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
                      show_evidence(api, recovery), "again", SHOW_TEXT(recovery->again), "operator",
                      SHOW_TEXT(recovery->operator_name), "accept_loss", recovery->accept_loss, "loss",
                      SHOW_TEXT(recovery->loss), "rolled_back", recovery->rolled_back && !recovery->restarts,
-                     "restart", recovery->restarts, "asynchronous",
+                     "restart", recovery->restarts, "skips_checkpoint", recovery->skips_checkpoint,
+                     "asynchronous",
                      recovery->is_asynchronous && recovery->candidate != recovery->old_primary, "old_primary",
                      SHOW_TEXT(recovery->old_primary_name), "new_primary",
                      SHOW_TEXT(recovery->candidate_name), "rule", (json_int_t)recovery->rule_number,

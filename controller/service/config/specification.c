@@ -287,6 +287,7 @@ static const struct key switchover_keys[] = {
         .most = HOUR_MS),
     KEY("pause_deadline", struct spec, settings.pause_deadline_ms, DURATION, "3s", .least = 100,
         .most = HOUR_MS),
+    KEY_IMPLIED("max_checkpoint", struct spec, settings.max_checkpoint_bytes, SIZE, "256MB", .least = 1),
     KEY("preferred_site", struct spec, settings.preferred_site, NAME, ""),
     KEY_IMPLIED("return_after", struct spec, settings.return_after_ms, DURATION, "10min", .least = SECOND_MS,
                 .most = YEAR_MS),
