@@ -62,7 +62,8 @@ static bool fits_format(struct proposals *proposals, const struct entry *entry)
 
 static int submit_entries(struct proposal *proposal, const struct core *core, const struct commands *commands)
 {
-    struct raftlog_command texts[1 + FURTHER_ENTRIES_MAX];
+    char *texts[1 + FURTHER_ENTRIES_MAX];
+    struct raftlog_command contents[1 + FURTHER_ENTRIES_MAX];
     struct entry entry;
     const unsigned n = 1 + commands->n_further;
     const int64_t time_ms = clock_wall_ms();
@@ -70,19 +71,19 @@ static int submit_entries(struct proposal *proposal, const struct core *core, co
     for (unsigned i = 0; i < n; i++) {
         commands_entry(commands, i, &entry);
         entry.time_ms = time_ms;
-        char *text = fields_to_text(&entry_schema, &entry);
-        if (text == NULL) {
+        texts[i] = fields_to_text(&entry_schema, &entry);
+        if (texts[i] == NULL) {
             abort(); /* Out of memory: another controller goes on. */
         }
-        texts[i] = (struct raftlog_command){.bytes = text, .length = strlen(text)};
+        contents[i] = (struct raftlog_command){.bytes = texts[i], .length = strlen(texts[i])};
         log_debug("entry.proposed", "cluster=%s kind=%s epoch=%u row=%u", core->cluster,
                   entry_names[entry.kind], core->record.epoch, entry.row);
         fits = fits && fits_format(proposal->proposals, &entry);
     }
     struct raftlog *raftlog = proposal->proposals->membership->raftlog;
-    int rv = fits ? raftlog_submit_all(raftlog, &proposal->submit, texts, n, on_proposed) : ERR_REFUSED;
+    int rv = fits ? raftlog_submit_all(raftlog, &proposal->submit, contents, n, on_proposed) : ERR_REFUSED;
     for (unsigned i = 0; i < n; i++) {
-        free((void *)texts[i].bytes);
+        free(texts[i]);
     }
     return rv;
 }
