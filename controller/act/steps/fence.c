@@ -107,11 +107,18 @@ void run_halt(struct action *action, int step)
         return;
     }
     case STOP:
-        server_release(action->server); /* A clean stop waits for sessions. */
+        if (!hooks_are_agents(action, HOOK_DEMOTE)) {
+            server_release(action->server); /* A hook's smart shutdown would wait for it. */
+        }
         action_hooks(action, HOOK_DEMOTE, NULL, STOPPED);
         return;
     case STOPPED:
-        if (hooks_succeeded(action)) {
+        if (!hooks_succeeded(action)) {
+            return;
+        }
+        if (hooks_are_agents(action, HOOK_DEMOTE) && action->server->session == NULL) {
+            action_return(action); /* The stop has ended the claimed session, so it was of this server. */
+        } else {
             action_rescue(action, IS_DOWN);
             action_open(action, action->spec, IS_UP);
         }
