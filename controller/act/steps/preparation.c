@@ -57,14 +57,16 @@ static void start_hooks(const struct executor_options *options, const struct cor
     }
 }
 
-/* NO_NODE: it is too early. A switchover prepares before it holds the clients, when that costs them nothing. */
+/* NO_NODE: it is too early. A switchover prepares before it holds the clients, when that costs them nothing. A failover
+ * prepares during the promotion, which waits for the disk: the steps before it need the processors. */
 static uint32_t find_likely_primary(const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
-    if (recovery->step >= STEP_CHOSEN) {
+    if (recovery->step >= STEP_PROMOTING) {
         return recovery->candidate;
     }
-    if (recovery->kind != RECOVERY_SWITCHOVER || recovery->attempts > 1 || recovery->restarts) {
+    if (recovery->kind != RECOVERY_SWITCHOVER || recovery->attempts > 1 || recovery->restarts ||
+        recovery->step != STEP_BEGUN) {
         return NO_NODE;
     }
     return recovery->wanted != NO_NODE ? recovery->wanted : core_switchover_candidate(core, 0);

@@ -43,6 +43,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
     if (daemon->everywhere != NULL) { /* Not while the log is being opened. */
         everywhere_go_on(daemon->everywhere, core);
         delegate_prepare_source(daemon->executor, core);
+        preparation_tick(daemon->executor, core);
     }
 }
 
@@ -424,7 +425,6 @@ static void on_tick(uv_timer_t *timer)
                       &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});
         executor_attend(daemon->executor, daemon->clusters.cores[i]);
         delegation_tick(&daemon->delegation, daemon->clusters.cores[i]);
-        preparation_tick(daemon->executor, daemon->clusters.cores[i]);
         reconcilers_tick(daemon->reconcilers, daemon->clusters.cores[i]);
     }
     delegate_tick(&daemon->delegate);
