@@ -30,8 +30,8 @@ enum {
     ALERT_TICK_MS = 50,
     FIRST_TICK_MS = 10,   /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
     FIRST_TICKS_MS = 150, /* On a busy host, whose processes all exit at once, they may take this long. */
-    /* A probe costs a server 1 to 5 ms, which a recovery needs. The leader has its own answers. */
-    FOLLOWER_READ_EVERY_MS = 200,
+    /* A probe costs a server 1 to 5 ms, which a recovery needs. For followers, and while a switchover stops the primary. */
+    RELAXED_READ_EVERY_MS = 200,
     /* So many clusters get the full pace. More share it, or an overload would cause alerts that add to it. */
     FULL_ALERTS = 3,
     ALERT_MS = 5000, /* After each change of a verdict in the cluster. */
@@ -145,10 +145,20 @@ static uint64_t slower_pace_ms(const struct cluster *cluster, uint64_t least_ms)
     return pace > least_ms ? pace : least_ms;
 }
 
+static bool expects_stop(const struct cluster *cluster)
+{
+    const struct watched *node = cluster->nodes;
+    while (node != NULL && !node->is_stop_expected) {
+        node = node->next;
+    }
+    return node != NULL;
+}
+
 /* A failover waits for the leader to learn that no standby hears from the primary any more. Nothing else is so urgent. */
 static uint64_t read_pace_ms(const struct watched *node)
 {
-    const uint64_t least_ms = node->cluster->health->is_follower     ? FOLLOWER_READ_EVERY_MS
+    const bool is_relaxed = node->cluster->health->is_follower || expects_stop(node->cluster);
+    const uint64_t least_ms = is_relaxed                             ? RELAXED_READ_EVERY_MS
                               : node->observation.receiver_streaming ? FIRST_TICK_MS
                                                                      : ALERT_TICK_MS;
     return slower_pace_ms(node->cluster, least_ms);
