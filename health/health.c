@@ -390,7 +390,10 @@ static void on_read(struct pg_query *query, const struct error *err)
     } else {
         link->memory = (struct probe_memory){.prepared = false};
     }
-    judge(node, err == NULL);
+    /* Otherwise the session has ended, and would count as an idle one until on_kept_end(). */
+    if (err == NULL || err->code == ERR_REJECTED) {
+        judge(node, err == NULL);
+    }
 }
 
 static void ask_read(struct watched *node)
@@ -422,7 +425,9 @@ static void on_kept_end(struct pg_session *session, void *data, const struct err
     } else if (node->fresh == NULL) {
         log_in(node);
     }
-    raise_alert(node->cluster);
+    if (node->observation.verdict != VERDICT_DOWN) {
+        raise_alert(node->cluster);
+    }
     judge(node, false);
 }
 
