@@ -124,6 +124,11 @@ static uint64_t loop_ms(const struct watched *node)
 
 static void on_tick(uv_timer_t *timer);
 
+static uint64_t share_pace_ms(const struct health *health, uint64_t full_ms)
+{
+    return health->n_alerts > FULL_ALERTS ? full_ms * health->n_alerts / FULL_ALERTS : full_ms;
+}
+
 /* How often to look at the nodes of @cluster: very often at first, often while something is new. */
 static uint64_t pace_ms(const struct cluster *cluster)
 {
@@ -131,7 +136,7 @@ static uint64_t pace_ms(const struct cluster *cluster)
     uint64_t left_ms = cluster->alert_until_ms > now ? cluster->alert_until_ms - now : 0;
     uint64_t calm_ms = cluster->settings.probe_interval_ms, n_alerts = cluster->health->n_alerts;
     if (left_ms > 0 && n_alerts > FULL_ALERTS) {
-        uint64_t shared_ms = ALERT_TICK_MS * n_alerts / FULL_ALERTS;
+        uint64_t shared_ms = share_pace_ms(cluster->health, ALERT_TICK_MS);
         return shared_ms < calm_ms ? shared_ms : calm_ms;
     }
     return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - FIRST_TICKS_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
@@ -158,7 +163,7 @@ static bool expects_stop(const struct cluster *cluster)
 static uint64_t read_pace_ms(const struct watched *node)
 {
     const bool is_relaxed = node->cluster->health->is_follower || expects_stop(node->cluster);
-    const uint64_t least_ms = is_relaxed                             ? RELAXED_READ_EVERY_MS
+    const uint64_t least_ms = is_relaxed ? share_pace_ms(node->cluster->health, RELAXED_READ_EVERY_MS)
                               : node->observation.receiver_streaming ? FIRST_TICK_MS
                                                                      : ALERT_TICK_MS;
     return slower_pace_ms(node->cluster, least_ms);
@@ -629,6 +634,17 @@ static bool has_worry(const struct watched *node, uint64_t now)
            (kept->waiting && now - kept->asked_ms >= node->cluster->settings.probe_interval_ms / 2);
 }
 
+/* A read is late, but the node has just answered something else. It is probably busy, and each login adds to that. The
+ * next one can wait only if it may still take its whole timeout before the node would be called down. */
+static bool is_only_slow(const struct watched *node, uint64_t now)
+{
+    const struct settings *settings = &node->cluster->settings;
+    const struct detector *detector = &node->detector;
+    return node->kept != NULL && !detector->refused && !detector->given_up &&
+           now - detector->alive_ms < settings->probe_interval_ms / 2 &&
+           settings->probe_interval_ms + settings->probe_timeout_ms <= settings->down_after_ms;
+}
+
 /* The name of its host led to the server of another node, and may lead to the right one any moment. */
 static bool is_misled(const struct watched *node)
 {
@@ -679,9 +695,9 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         calm_pace = PRIMARY_LOGIN_EVERY_MS;
     }
     uint64_t pace = slower_pace_ms(cluster, node->observation.verdict == VERDICT_DOWN ? ALERT_TICK_MS : 0);
-    uint64_t login_pace = worried                       ? pace
-                          : rejected || is_misled(node) ? cluster->settings.probe_interval_ms
-                                                        : calm_pace;
+    uint64_t login_pace = worried && !is_only_slow(node, now) ? pace
+                          : rejected || is_misled(node)       ? cluster->settings.probe_interval_ms
+                                                              : calm_pace;
     if (strcmp(node->detector.complaints[QUESTION_LOGIN].sqlstate, "57P03") == 0 &&
         login_pace < REFUSED_LOGIN_EVERY_MS) {
         login_pace = REFUSED_LOGIN_EVERY_MS;
