@@ -20,12 +20,13 @@ static const char facts_sql[] =
     " FROM pg_control_system() LEFT JOIN pg_stat_wal_receiver ON true";
 
 /* The role of the node's replication login. An adoption replaces a superuser by the specification's role. With
- * the default role, the primary inherits the role of its standbys. */
-#define REPLICATOR_SQL                                                                                        \
-    "SELECT CASE WHEN (SELECT rolsuper FROM pg_roles WHERE rolname = own) THEN specified"                     \
-    " WHEN own = 'replicator' AND NOT pg_is_in_recovery() THEN coalesce((SELECT usename"                      \
-    " FROM pg_stat_replication JOIN pg_roles ON rolname = usename JOIN pg_stat_activity USING (pid, usename)" \
-    " WHERE NOT rolsuper AND datid IS NULL AND flush_lsn IS NOT NULL ORDER BY usename <> own LIMIT 1), own)"  \
+ * the default role, the primary inherits the role of its standbys. The pg_stat views would take long to plan. */
+#define REPLICATOR_SQL                                                                                       \
+    "SELECT CASE WHEN (SELECT rolsuper FROM pg_roles WHERE rolname = own) THEN specified"                    \
+    " WHEN own = 'replicator' AND NOT pg_is_in_recovery() THEN coalesce((SELECT rolname"                     \
+    " FROM pg_stat_get_wal_senders() JOIN pg_stat_get_activity(NULL) USING (pid)"                            \
+    " JOIN pg_roles ON pg_roles.oid = usesysid"                                                              \
+    " WHERE NOT rolsuper AND datid IS NULL AND flush_lsn IS NOT NULL ORDER BY rolname <> own LIMIT 1), own)" \
     " ELSE own END FROM (SELECT %s::name AS own, %s::name AS specified) AS given"
 
 /* Databases, roles and subscriptions whose commits do not wait for a standby's flush: the object, the value
@@ -61,8 +62,8 @@ static unsigned count_nodes(const struct record *record)
     return n;
 }
 
-/* One row, with a column for each requirement. */
-static void ask(struct action *action, const struct requirement *table, int next)
+/* One row, with a column for each requirement. Each scan of @view costs a millisecond, so they share one. */
+static void ask(struct action *action, const struct requirement *table, const char *view, int next)
 {
     const struct settings *settings = &action->record.settings;
     char sql[SQL_SIZE - 1024];
@@ -76,13 +77,15 @@ static void ask(struct action *action, const struct requirement *table, int next
     }
     (void)pg_literal_format(facts_of(action)->replicator, replicator, sizeof replicator);
     (void)pg_literal_format(settings->rewind_user, rewinder, sizeof rewinder);
-    action_ask(
-        action, action->look, next,
-        "SELECT %s FROM (SELECT %u AS nodes, %" PRIu32 " AS acks, '%s' AS node, %s::name AS replicator,"
-        " %s::name AS rewinder, %s AS may_lead, %s AS may_sync,"
-        " current_setting('server_version_num')::int AS version) AS given",
-        sql, count_nodes(&action->record), settings->acks, action->spec->name, replicator, rewinder,
-        action->spec->promote == PROMOTE_NEVER ? "false" : "true", action->spec->sync ? "true" : "false");
+    action_ask(action, action->look, next,
+               "WITH %s AS MATERIALIZED (TABLE pg_catalog.%s)"
+               " SELECT %s FROM (SELECT %u AS nodes, %" PRIu32
+               " AS acks, '%s' AS node, %s::name AS replicator,"
+               " %s::name AS rewinder, %s AS may_lead, %s AS may_sync,"
+               " current_setting('server_version_num')::int AS version) AS given",
+               view, view, sql, count_nodes(&action->record), settings->acks, action->spec->name, replicator,
+               rewinder, action->spec->promote == PROMOTE_NEVER ? "false" : "true",
+               action->spec->sync ? "true" : "false");
 }
 
 static void ask_for_replicator(struct action *action, int next)
@@ -273,11 +276,11 @@ void run_inspection(struct action *action, int step)
         return;
     case REPLICATOR:
         (void)snprintf(facts->replicator, sizeof facts->replicator, "%s", action_text(action, 0, 0));
-        ask(action, rights_for(facts), RIGHTS);
+        ask(action, rights_for(facts), "pg_settings", RIGHTS);
         return;
     case RIGHTS:
         add_answers(action, rights_for(facts));
-        ask(action, required_settings, SETTINGS);
+        ask(action, required_settings, "pg_settings", SETTINGS);
         return;
     case SETTINGS:
         add_answers(action, required_settings);
@@ -287,7 +290,7 @@ void run_inspection(struct action *action, int step)
             action_call(action, run_primary_questions, ASK_FILES);
         }
         return;
-    case ASK_FILES: ask(action, required_files, FILES); return;
+    case ASK_FILES: ask(action, required_files, "pg_file_settings", FILES); return;
     case FILES:
         add_answers(action, required_files);
         action_ask(action, action->look, READ, "%s", settings_sql);
