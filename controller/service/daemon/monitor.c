@@ -23,7 +23,11 @@ enum {
     LEAST_GAP_MS = 500,
     SLOW_CHECK_MS =
         3000, /* The next one waits so long for its end. A node that hangs must not hold up all. */
+    REST_MAX_MS =
+        1000, /* After a check, for as long as it took. A round of 32 clusters must end before it is stale. */
     STALE_MS = 60000,
+    OVERDUE_MS =
+        45000, /* Well above the longest interval, or some check would always run during a failover. */
     CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
 };
 
@@ -57,6 +61,7 @@ struct watch {
 struct lane {
     uint64_t started_ms;       /* Of the latest. */
     const struct job *running; /* The latest, until it ends. */
+    uint64_t rested_ms;        /* The next does not start before this. */
 };
 
 struct monitor {
@@ -205,7 +210,11 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
     const struct core *core =
         options->membership->is_stopping ? NULL : clusters_find(options->clusters, watch->cluster);
     struct lane *lane = job == &watch->nodes ? &watch->monitor->nodes : &watch->monitor->hooks;
-    lane->running = lane->running == job ? NULL : lane->running;
+    if (lane->running == job) {
+        const uint64_t now_ms = clock_now_ms(), took_ms = now_ms - job->started_ms;
+        lane->rested_ms = now_ms + (took_ms < REST_MAX_MS ? took_ms : REST_MAX_MS);
+        lane->running = NULL;
+    }
     job->is_running = false;
     if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
         job->due_ms = 0;
@@ -272,7 +281,8 @@ static bool start_job(struct job *job, struct lane *lane, const struct core *cor
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t gap_ms = lane->running != NULL ? SLOW_CHECK_MS : LEAST_GAP_MS;
-    if (job->is_running || now_ms < lane->started_ms + gap_ms || (now_ms < job->due_ms && !has_changed)) {
+    if (job->is_running || now_ms < lane->started_ms + gap_ms || now_ms < lane->rested_ms ||
+        (now_ms < job->due_ms && !has_changed)) {
         return false;
     }
     job->is_running = true;
@@ -296,9 +306,9 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
     return streaming;
 }
 
-static bool is_result_old(const struct watch *watch)
+static bool is_result_older(const struct watch *watch, uint64_t age_ms)
 {
-    return watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > STALE_MS / 2;
+    return watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > age_ms;
 }
 
 static void attend(struct watch *watch, const struct core *core)
@@ -312,7 +322,7 @@ static void attend(struct watch *watch, const struct core *core)
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
     every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
-    if ((is_primary_up || (is_result_old(watch) && nodes != 0)) &&
+    if ((is_primary_up || (is_result_older(watch, STALE_MS / 2) && nodes != 0)) &&
         start_job(&watch->nodes, &monitor->nodes, core, has_changed, every_ms)) {
         watch->version = core->record.version;
         watch->checked = nodes;
@@ -363,7 +373,7 @@ void monitor_tick(struct monitor *monitor)
             (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
         }
         /* The clusters share the controller, and often their hosts. */
-        bool is_overdue = is_result_old(watch) && !record_is_recovering(&core->record);
+        bool is_overdue = is_result_older(watch, OVERDUE_MS) && !record_is_recovering(&core->record);
         if (is_overdue || !clusters_are_recovering(options->clusters, core)) {
             attend(watch, core);
         }
