@@ -121,7 +121,8 @@ void probe_format(const struct probe_memory *memory, uint64_t timeout_ms, char *
     int length = 0;
     if (!memory->prepared) {
         length = snprintf(ret_sql, size,
-                          "SET statement_timeout = %" PRIu64 "; DEALLOCATE ALL; PREPARE probe (text) AS %s;",
+                          "SET statement_timeout = %" PRIu64 "; SET plan_cache_mode = force_generic_plan;"
+                          " DEALLOCATE ALL; PREPARE probe (text) AS %s;",
                           timeout_ms, question);
     }
     assert(length >= 0 && (size_t)length < size);

@@ -1,7 +1,7 @@
 /* The one SELECT that asks a node for everything an observation holds, and its answer.
  *
  * It touches no table, so that no lock keeps it waiting, and is prepared once for each
- * connection: 0.1 ms of the server. The files with the settings are read only when they may have
+ * connection, with one plan. The files with the settings are read only when they may have
  * changed, or were not read for a while. */
 #ifndef HEALTH_PROBE_H
 #define HEALTH_PROBE_H
