@@ -52,6 +52,8 @@ struct reconciler_host {
                                     uint64_t *ret_asked_ms);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
+    /* Has the failover or switchover of another cluster than @core's just begun? Periodic work then waits. */
+    bool (*is_other_recovering)(void *data, const struct core *core);
     /* The members of the group, this one included. Fills at most @max. */
     unsigned (*list_controllers)(void *data, struct raftlog_member *ret_members, unsigned max);
     /* The site of one of them, and whether it is a witness (diagnosis/quorum.h). */

@@ -138,7 +138,8 @@ static void tick(void *self, const struct core *core)
         look(watch, core);
     } else if (!watch->is_looking && now >= watch->due_ms && now >= *watch->started_ms + LEAST_GAP_MS) {
         /* Without the primary a failover may be about to begin. */
-        if ((recheck_nodes(core) & NODE_BIT(core->record.primary)) == 0 || is_change_spreading(watch)) {
+        if ((recheck_nodes(core) & NODE_BIT(core->record.primary)) == 0 || is_change_spreading(watch) ||
+            watch->host->is_other_recovering(watch->host->data, core)) {
             watch->due_ms = now + SETTLE_MS;
         } else {
             *watch->started_ms = now;

@@ -385,6 +385,12 @@ static const json_t *get_agent_settings(void *data, const struct core *core, uin
     return reconcilers_agent_settings(parts->reconcilers, core, node, ret_asked_ms);
 }
 
+static bool is_other_recovering(void *data, const struct core *core)
+{
+    const struct api_parts *parts = data;
+    return clusters_are_recovering(parts->clusters, core);
+}
+
 static bool has_leader(void *data)
 {
     const struct api_parts *parts = data;
@@ -438,5 +444,6 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .list_controllers = list_members,
                                     .placement = get_placement,
                                     .tell_controllers = tell_controllers,
+                                    .is_other_recovering = is_other_recovering,
                                     .has_leader = has_leader};
 }
