@@ -15,7 +15,8 @@ enum { URGENT_RECOVERY_MS = 15000 };
 struct cluster {
     struct core core; /* First: a cluster is listed and freed by its core. */
     struct story story;
-    struct format1 *format1; /* Owned; NULL until it is asked for. */
+    struct format1 *format1;  /* Owned; NULL until it is asked for. */
+    uint64_t trimmed_version; /* Of the record. */
 };
 
 struct core *clusters_find(const struct clusters *clusters, const char *name)
@@ -152,6 +153,17 @@ bool clusters_are_recovering(const struct clusters *clusters, const struct core 
         }
     }
     return false;
+}
+
+void clusters_trim(struct clusters *clusters)
+{
+    for (unsigned i = 0; i < clusters->n_cores; i++) {
+        struct cluster *cluster = (struct cluster *)clusters->cores[i];
+        if (cluster->trimmed_version != cluster->core.record.version) {
+            cluster->trimmed_version = cluster->core.record.version;
+            heap_release_zeroes(cluster, sizeof *cluster);
+        }
+    }
 }
 
 void clusters_drop(struct clusters *clusters, struct core *core)

@@ -54,6 +54,9 @@ unsigned clusters_count(const struct clusters *clusters);
  * should. A recovery that is blocked counts only for its first seconds. */
 bool clusters_are_recovering(const struct clusters *clusters, const struct core *except);
 
+/* A change of a cluster copies whole records, which are mostly unused room. This gives those pages back to the kernel. */
+void clusters_trim(struct clusters *clusters);
+
 /* One that the log does not know yet. */
 struct core *clusters_add(struct clusters *clusters, const char *name);
 

@@ -436,8 +436,8 @@ static void on_tick(uv_timer_t *timer)
     transfer(daemon);
     place_leadership(daemon);
     monitor_tick(daemon->monitor);
-    if (!clusters_are_recovering(&daemon->clusters, NULL)) {
-        heap_trim(clock_now_ms());
+    if (!clusters_are_recovering(&daemon->clusters, NULL) && heap_trim(clock_now_ms())) {
+        clusters_trim(&daemon->clusters);
     }
 }
 

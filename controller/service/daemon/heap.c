@@ -32,11 +32,13 @@ void heap_release_zeroes(void *memory, size_t size)
     }
 }
 
-void heap_trim(uint64_t now_ms)
+bool heap_trim(uint64_t now_ms)
 {
     static uint64_t due_ms;
-    if (now_ms >= due_ms) {
-        due_ms = now_ms + TRIM_EVERY_MS;
-        (void)malloc_trim(0);
+    if (now_ms < due_ms) {
+        return false;
     }
+    due_ms = now_ms + TRIM_EVERY_MS;
+    (void)malloc_trim(0);
+    return true;
 }

@@ -3,6 +3,7 @@
 #ifndef DAEMON_HEAP_H
 #define DAEMON_HEAP_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,7 +14,7 @@ void heap_configure(void);
  * The contents do not change. */
 void heap_release_zeroes(void *memory, size_t size);
 
-/* Returns free pages to the kernel now and then. That takes milliseconds, so do not call it during a recovery. */
-void heap_trim(uint64_t now_ms);
+/* Returns free pages to the kernel now and then. That takes milliseconds, so do not call it during a recovery. Returns whether it was time. */
+bool heap_trim(uint64_t now_ms);
 
 #endif
