@@ -6,6 +6,7 @@
 
 enum {
     MISROUTED_MS = 2000,     /* The hook needs a tenth of this. */
+    HOOK_START_MS = 1000,    /* What is left of that, at least, when a recovery settles. */
     HOOK_MS = 10000,         /* While it is at work, and may be holding clients. */
     MINORITY_MS = 1000,      /* After the evidence has expired. */
     UNREACHABLE_MS = 2000,   /* By then the others have noticed if the primary is down for them too. */
@@ -156,6 +157,12 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
     return is_confirmed(routing, target, now_ms) ? GUARD_OPEN : GUARD_UNCONFIRMED;
 }
 
+/* Its new primary may already commit, but no hook runs before the leader has settled it. */
+static bool is_recovery_running(const struct routing *routing, uint64_t now_ms)
+{
+    return routing_is_fresh(routing->leader_ms, now_ms) && routing->controller_ms == 0;
+}
+
 void guard_judge(struct guard *guard, const struct routing *routing, const struct guard_facts *facts,
                  uint64_t now_ms)
 {
@@ -165,6 +172,10 @@ void guard_judge(struct guard *guard, const struct routing *routing, const struc
     if (found != guard->doubt || guard->doubt_ms < facts->awake_ms) {
         guard->doubt = found;
         guard->doubt_ms = now_ms;
+    }
+    if (found == GUARD_MISROUTED && is_recovery_running(routing, now_ms) &&
+        now_ms - guard->doubt_ms > MISROUTED_MS - HOOK_START_MS) {
+        guard->doubt_ms = now_ms - (MISROUTED_MS - HOOK_START_MS);
     }
     if (found == GUARD_OPEN || (found != GUARD_UNCONFIRMED &&
                                 (guard->state != GUARD_OPEN || now_ms - guard->doubt_ms >= patience_ms))) {

@@ -130,6 +130,19 @@ static void test_the_new_primarys_agent_is_evidence_enough(void **state)
     assert_int_equal(after(2200), GUARD_MISROUTED);
 }
 
+static void test_the_hook_gets_its_turn_however_long_the_new_primary_takes_to_settle(void **state)
+{
+    (void)state;
+    lose_standbys();
+    leader = "{'settled': false}";
+    pg2 = PRIMARY(6);
+    pg3 = STANDBY(6);
+    assert_int_equal(after(20000), GUARD_OPEN);
+    leader = LEADER("pg2", 6);
+    assert_int_equal(after(900), GUARD_OPEN);
+    assert_int_equal(after(200), GUARD_MISROUTED);
+}
+
 static void test_a_running_hook_gets_more_time(void **state)
 {
     (void)state;
@@ -293,6 +306,8 @@ int main(void)
         cmocka_unit_test_setup(test_a_takeover_closes_it_whatever_the_former_leader_says, as_primary),
         cmocka_unit_test_setup(test_a_takeover_that_only_the_former_leader_has_seen_closes_it, as_primary),
         cmocka_unit_test_setup(test_the_new_primarys_agent_is_evidence_enough, as_primary),
+        cmocka_unit_test_setup(test_the_hook_gets_its_turn_however_long_the_new_primary_takes_to_settle,
+                               as_primary),
         cmocka_unit_test_setup(test_a_running_hook_gets_more_time, as_standby),
         cmocka_unit_test_setup(test_an_isolated_primary_closes_within_five_seconds_and_opens_again,
                                as_primary),
