@@ -2,6 +2,8 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +27,7 @@ enum {
     /* The kernel repeats an unanswered SYN after 1, 3 and 7 s. A new one finds a network that is back sooner,
      * and the host's other address. */
     DIAL_PATIENCE_MS = 500,
+    LOGIN_ROUND_TRIPS = 8, /* TCP, TLS and SCRAM, and one to spare. */
 };
 
 /* On the heap by itself: libpq changes sockets, and libuv lets go of a handle only later. */
@@ -47,6 +50,7 @@ struct pg_session {
     uv_timer_t timer;
     unsigned open_handles; /* uv handles whose close callback is outstanding. */
     uint64_t deadline;     /* uv_now() of what is under way; UINT64_MAX: none. */
+    uint64_t nearby_ms;    /* The login's limit, while it may still be extended for the distance; else 0. */
     bool overdue;
     bool reached;             /* The socket was connected: libpq must not begin again. */
     bool heard;               /* Then something came. */
@@ -475,9 +479,25 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     }
 }
 
+/* Once, when a login has used up its time, and the round trips alone have taken half of that. */
+static void allow_for_distance(struct pg_session *session)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    if (session->state != CONNECTING || !session->heard || session->nearby_ms == 0 ||
+        uv_now(session->loop) < session->deadline ||
+        getsockopt(PQsocket(session->conn), IPPROTO_TCP, TCP_INFO, &info, &size) != 0) {
+        return;
+    }
+    const uint64_t travel_ms = (uint64_t)LOGIN_ROUND_TRIPS * info.tcpi_rtt / 1000;
+    session->deadline += travel_ms >= session->nearby_ms / 2 ? travel_ms : 0;
+    session->nearby_ms = 0;
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct pg_session *session = timer->data;
+    allow_for_distance(session);
     if (session->state == STARTING) {
         start(session);
     } else if (session->state == READY) {
@@ -523,6 +543,7 @@ int pg_session_open(uv_loop_t *loop, const struct pg_target *target, uint64_t de
     (void)uv_timer_init(loop, &session->timer);
     (void)uv_timer_start(&session->timer, on_timer, 0, 0);
     set_deadline(session, deadline_ms);
+    session->nearby_ms = target->allows_for_distance ? deadline_ms : 0;
     *ret_session = session;
     return 0;
 }

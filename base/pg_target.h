@@ -20,6 +20,7 @@ struct pg_target {
     const char *application_name;
     /* Only SCRAM over TLS. Before libpq 16, nothing else keeps a server from asking for the clear password. */
     bool requires_binding;
+    bool allows_for_distance; /* At a distant server, the login's round trips are added to its time limit. */
     bool replication; /* A walsender that also takes SQL: of max_wal_senders, not max_connections. */
     const char *dsn;  /* For front doors; what it says precedes the rest. */
 };

@@ -298,6 +298,7 @@ static void open_link(struct watched *node, struct link **slot, pg_session_cb on
                                      .passfile = health->passfile,
                                      .sslmode = health->sslmode,
                                      .requires_binding = health->requires_binding,
+                                     .allows_for_distance = true,
                                      .application_name = health->application_name};
     struct link *link = allocate(sizeof *link);
     link->node = node;

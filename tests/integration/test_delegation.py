@@ -149,3 +149,16 @@ def fail_over_without_delegate(sites, leader, step):
     sites.judge()
     assert sites.receivers() == before[1]
     assert leader.term != before[2] or claims(sites, leader) == before[0]
+
+
+@pytest.mark.on_request
+def test_probes_log_in_although_the_round_trips_outlast_their_timeout(sites):
+    """A login without TLS takes at least four of them."""
+    far, pg2 = sites.group["c3"], sites["pg2"]
+    far.kill()
+    sites.lab.wires.spoil([(far.host.name, pg2.host.name), (pg2.host.name, far.host.name)], delay_ms=130)
+    pg2_time = pg2.value("SELECT now()")
+    far.start()
+    wait_for(lambda: pg2.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'pgregent-probe/c3'"
+                             " AND query LIKE 'EXECUTE probe%%' AND backend_start > %s", [pg2_time]),
+             "c3 probes pg2", every=0.2)
