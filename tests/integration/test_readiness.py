@@ -1,6 +1,7 @@
 """"can fail over now: yes" is true: prerequisites are re-checked, nodes are compared, and switchovers are gated."""
 import contextlib
 
+import psycopg2.extras
 import pytest
 
 from lab import hosts, postgres
@@ -154,6 +155,15 @@ def test_without_the_grant_a_trial_login_reveals_a_different_pg_hba_conf(site):
         site.wait_ready()
     finally:
         primary.sql(f"GRANT {HBA_GRANT} TO pgregent")
+
+
+def test_a_candidate_whose_wal_senders_are_taken_is_unfit(site):
+    _, unfit, _ = site.roles()
+    with contextlib.ExitStack() as sessions, unfit.host.network():
+        for _ in range(int(unfit.value("SHOW max_wal_senders")) - 4):
+            sessions.enter_context(contextlib.closing(psycopg2.connect(
+                unfit.dsn("replicator", "postgres"), connection_factory=psycopg2.extras.PhysicalReplicationConnection)))
+        wait_for(lambda: "so many of its WAL senders" in site.problems(), "the check counts them", every=0.5)
 
 
 def test_a_read_only_candidate_is_unfit_until_it_is_drained(site):

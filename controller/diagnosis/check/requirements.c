@@ -113,6 +113,16 @@ const struct requirement required_settings[] = {
      "max_wal_senders is less than the number of nodes plus 6, too few for standbys and controllers",
      "ALTER SYSTEM SET max_wal_senders = 24; -- then restart the servers, standbys first",
      .code = "too_few_wal_senders"},
+    /* After a promotion: the other standbys, the leader and two delegates. */
+    {MUST, EFFECT_UNFIT,
+     "CASE WHEN may_lead AND pg_is_in_recovery() AND current_setting('max_wal_senders')::int >= nodes + 6"
+     " THEN current_setting('max_wal_senders')::int >= nodes + 2 + (SELECT count(*)"
+     " FROM pg_stat_get_wal_senders() JOIN pg_stat_get_activity(NULL) USING (pid)"
+     " WHERE application_name NOT LIKE 'pgregent%' AND application_name !~ '_(e[0-9]+|cascade)$') END",
+     "enough WAL senders are free for a promotion",
+     "other programs use so many of its WAL senders that the standbys could not connect after a promotion",
+     "End some of those in pg_stat_replication, or raise max_wal_senders on all nodes.",
+     .code = "too_few_wal_senders"},
     {MUST, 0, "current_setting('hot_standby')::bool", "hot_standby is on",
      "hot_standby is off, so this node would refuse the controllers as a standby",
      "ALTER SYSTEM SET hot_standby = on;" RESTART, .code = "replication_not_possible"},
