@@ -12,6 +12,13 @@
  *
  * pg_promote() itself looks every 100 ms whether it is done; we look more often. */
 
+enum { LOOKS_BEFORE_WAKING = 20 };
+
+/* The startup process can miss the request while a WAL receiver fails, and then sleeps for wal_retrieve_retry_interval
+ * (seen in 18). A reload wakes it. A second pg_promote() could leave its signal file behind. */
+static const char wake_sql[] = "SELECT pg_is_in_recovery(), (SELECT pg_reload_conf() FROM pg_stat_get_activity(NULL)"
+                               " WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval')";
+
 static void run_ending(struct action *action, int step)
 {
     enum { START, SEEN };
@@ -59,7 +66,10 @@ void run_promote(struct action *action, int step)
     case PROMOTE:
         action_ask(action, session, LOOK, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_promote(false) END");
         return;
-    case LOOK: action_ask(action, session, SEEN, "SELECT pg_is_in_recovery()"); return;
+    case LOOK:
+        action_ask(action, session, SEEN, "%s",
+                   ++action->count % LOOKS_BEFORE_WAKING == 0 ? wake_sql : "SELECT pg_is_in_recovery()");
+        return;
     case SEEN:
         if (action_true(action, 0, 0)) {
             action_wait(action, POLL_MS, LOOK, "its promotion has not finished; see its PostgreSQL log");
