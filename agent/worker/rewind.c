@@ -395,6 +395,14 @@ static void remove_slots_of_standbys(struct job *job)
     names_release(&slots);
 }
 
+/* Without one, the controllers have no right to remove an empty restore_command, which would override a later one. */
+static bool may_have_archive(struct job *job)
+{
+    struct program program;
+    const char *command = server_show(job, "restore_command", &program);
+    return command == NULL || *command != '\0';
+}
+
 static void prepare(struct rejoin *rejoin)
 {
     struct job *job = rejoin->job;
@@ -428,7 +436,7 @@ static void prepare(struct rejoin *rejoin)
     }
     journal_make_standby(job, job->data, rejoin->primary.conninfo);
     /* Its old primary may have archived what it wrote alone. The controllers give the archive back later (R9). */
-    if (rejoin->timeline != rejoin->primary.position.timeline) {
+    if (rejoin->timeline != rejoin->primary.position.timeline && may_have_archive(job)) {
         journal_set_restore_command(job, job->data, "");
     }
 }

@@ -86,6 +86,7 @@ def test_nothing_is_lost_or_rewound(lab, servers, group):
     assert recovery["skips_checkpoint"] and "pg1 skips a checkpoint of up to" in recovery["cause"]
     log = group.agents["pg1"].log
     assert SKIPPED in log and "rewound" not in log and "discarded.found" not in log and "verb=reclone" not in log
+    assert "restore_command" not in (servers[0].data / "postgresql.auto.conf").read_text()  # It never had one.
 
     servers[1].sql("INSERT INTO kept VALUES (-1)")
     last = servers[1].value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
