@@ -257,6 +257,13 @@ def give(*paths):
 def hold_up_replay(obstacle, standby, primary):
     """@obstacle: what the startup process of @standby will wait for. Needs a table t with a row, which `app` may read.
     Returns a session that has to live as long as the obstacle."""
+    def is_held_up():
+        return standby.value("SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'") == obstacle
+
+    def vacuum():
+        primary.sql("VACUUM t")
+        return is_held_up()
+
     reader = standby.connect(user="app", options="-c default_transaction_isolation=repeatable\\ read")
     if obstacle == "RecoveryPause":
         standby.sql("SELECT pg_wal_replay_pause()")
@@ -266,7 +273,8 @@ def hold_up_replay(obstacle, standby, primary):
         standby.configure(max_standby_streaming_delay=-1)
         reader.cursor().execute("BEGIN; SELECT count(*) FROM t")
         primary.sql("DELETE FROM t")
-        primary.sql("VACUUM t")
+        # VACUUM keeps the deleted rows while an older transaction runs, such as a probe's or a client's.
+        wait_for(vacuum, "VACUUM removes rows that the reader sees")
     elif obstacle == "relation":
         standby.configure(max_standby_streaming_delay=-1)
         reader.cursor().execute("BEGIN; SELECT count(*) FROM t")
@@ -278,8 +286,7 @@ def hold_up_replay(obstacle, standby, primary):
             session.cursor().execute("BEGIN; INSERT INTO t SELECT 3 FROM generate_series(1, 100); ROLLBACK")
         primary.sql("VACUUM t")
     primary.sql("INSERT INTO t VALUES (2)")
-    wait_for(lambda: standby.value("SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'") == obstacle,
-             f"startup waits for {obstacle}")
+    wait_for(is_held_up, f"startup waits for {obstacle}")
     return reader
 
 
