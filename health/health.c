@@ -12,7 +12,9 @@
 #include "cluster/reasons.h"
 #include "health/detector.h"
 #include "health/lag.h"
+#include "health/pace.h"
 #include "health/probe.h"
+#include "health/watched.h"
 
 /* One timer looks after all nodes; everything else follows from answers. A node's connections:
  *
@@ -27,24 +29,12 @@
 
 enum {
     CALM_TICK_MS = 100,
-    ALERT_TICK_MS = 50,
-    FIRST_TICK_MS = 10,   /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
-    FIRST_TICKS_MS = 150, /* On a busy host, whose processes all exit at once, they may take this long. */
-    /* A probe costs a server 1 to 5 ms, which a recovery needs. For followers, and while a switchover stops the primary. */
-    RELAXED_READ_EVERY_MS = 200,
-    /* So many clusters get the full pace. More share it, or an overload would cause alerts that add to it. */
-    FULL_ALERTS = 3,
-    ALERT_MS = 5000, /* After each change of a verdict in the cluster. */
     LOGIN_EVERY_MS = 30000,
-    /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
-    PRIMARY_LOGIN_EVERY_MS = 4000,
     WRITE_EVERY_MS = 2000,
     /* A server with hundreds of databases is tested less often, so that it costs no more. */
     TEST_MS_PER_DIRECTORY = 10,
     TEST_REST_MIN_MS = FAULT_CONFIRMED_MS,
     TEST_REST_MAX_MS = 20000,
-    /* Each login to a server that is starting or stopping forks a process, which delays it. */
-    REFUSED_LOGIN_EVERY_MS = 200,
     /* With write_probe: on_demand. The WAL writer flushes asynchronous commits within 600 ms by default. */
     UNFLUSHED_PATIENCE_MS = 1000,
     SLOW_ANSWER_MS = 100,
@@ -56,118 +46,9 @@ enum {
     "SET LOCAL lock_timeout = 1000; SET LOCAL synchronous_commit = local; "                                  \
     "SELECT pg_logical_emit_message(true, 'pgregent-probe', '')"
 
-struct link {
-    struct watched *node; /* NULL: dropped; frees itself when what is owed has been called back. */
-    struct pg_session *session;
-    struct pg_query query;
-    struct probe_memory memory;
-    uint64_t asked_ms;
-    uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
-    bool waiting; /* For a callback. */
-};
-
-struct watched {
-    struct watched *next;
-    struct cluster *cluster;
-    bool dropped; /* Swept by the next tick: its callers may still be looking at it. */
-    char host[HOST_SIZE];
-    uint32_t port;
-    bool may_lead;
-    struct link *kept, *fresh, *writer;
-    struct detector detector;
-    uint64_t login_ms, write_ms; /* When it was last tried. */
-    uint64_t flushing_ms;        /* When it last had flushed all its WAL, or more than before. */
-    struct storage_round round;
-    uint64_t next_test_ms;
-    bool worried;
-    bool is_stop_expected;
-    uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
-    uint64_t reported_ms; /* When another controller last called it down; 0: none has. */
-    uint64_t told_ms;
-    uint64_t answered_clock_ms;
-    struct observation observation;
-};
-
-struct cluster {
-    struct cluster *next;
-    struct health *health;
-    bool dropped;
-    struct settings settings;
-    uint64_t alert_until_ms;
-    struct lag_history history;
-    struct watched *nodes;
-};
-
-struct health {
-    uv_loop_t *loop;
-    uv_timer_t timer;
-    uint64_t due_clock_ms; /* The next tick. */
-    char application_name[64];
-    char passfile[PATH_SIZE_MAX];
-    char sslmode[16];
-    bool requires_binding;
-    uint64_t login_every_ms;
-    bool is_follower;
-    unsigned n_alerts; /* Clusters that had one at the last tick. */
-    void (*observed)(void *data, const struct observation *observation);
-    void (*closed)(void *data);
-    void *data;
-    struct cluster *clusters;
-};
-
-static uint64_t loop_ms(const struct watched *node)
-{
-    return uv_now(node->cluster->health->loop);
-}
-
 /* --- The verdict */
 
 static void on_tick(uv_timer_t *timer);
-
-static uint64_t share_pace_ms(const struct health *health, uint64_t full_ms)
-{
-    return health->n_alerts > FULL_ALERTS ? full_ms * health->n_alerts / FULL_ALERTS : full_ms;
-}
-
-/* How often to look at the nodes of @cluster: very often at first, often while something is new. */
-static uint64_t pace_ms(const struct cluster *cluster)
-{
-    uint64_t now = uv_now(cluster->health->loop);
-    uint64_t left_ms = cluster->alert_until_ms > now ? cluster->alert_until_ms - now : 0;
-    uint64_t calm_ms = cluster->settings.probe_interval_ms, n_alerts = cluster->health->n_alerts;
-    if (left_ms > 0 && n_alerts > FULL_ALERTS) {
-        uint64_t shared_ms = share_pace_ms(cluster->health, ALERT_TICK_MS);
-        return shared_ms < calm_ms ? shared_ms : calm_ms;
-    }
-    return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - FIRST_TICKS_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
-}
-
-/* The same, but no more often than every @least_ms, unless detection.interval says so. */
-static uint64_t slower_pace_ms(const struct cluster *cluster, uint64_t least_ms)
-{
-    const uint64_t pace = pace_ms(cluster), calm_ms = cluster->settings.probe_interval_ms;
-    least_ms = least_ms < calm_ms ? least_ms : calm_ms;
-    return pace > least_ms ? pace : least_ms;
-}
-
-static bool expects_stop(const struct cluster *cluster)
-{
-    const struct watched *node = cluster->nodes;
-    while (node != NULL && !node->is_stop_expected) {
-        node = node->next;
-    }
-    return node != NULL;
-}
-
-/* A failover waits for the leader to learn that no standby hears from the primary any more. Nothing else is so urgent. */
-static uint64_t read_pace_ms(const struct watched *node)
-{
-    const bool is_relaxed = node->cluster->health->is_follower || expects_stop(node->cluster);
-    const uint64_t least_ms = is_relaxed ? share_pace_ms(node->cluster->health, RELAXED_READ_EVERY_MS)
-                              : node->observation.receiver_streaming ? FIRST_TICK_MS
-                                                                     : ALERT_TICK_MS;
-    return slower_pace_ms(node->cluster, least_ms);
-}
 
 static void raise_alert(struct cluster *cluster)
 {
@@ -635,43 +516,6 @@ static bool has_worry(const struct watched *node, uint64_t now)
            (kept->waiting && now - kept->asked_ms >= node->cluster->settings.probe_interval_ms / 2);
 }
 
-/* A read is late, but the node has just answered something else. It is probably busy, and each login adds to that. The
- * next one can wait only if it may still take its whole timeout before the node would be called down. */
-static bool is_only_slow(const struct watched *node, uint64_t now)
-{
-    const struct settings *settings = &node->cluster->settings;
-    const struct detector *detector = &node->detector;
-    return node->kept != NULL && !detector->refused && !detector->given_up &&
-           now - detector->alive_ms < settings->probe_interval_ms / 2 &&
-           settings->probe_interval_ms + settings->probe_timeout_ms <= settings->down_after_ms;
-}
-
-/* The name of its host led to the server of another node, and may lead to the right one any moment. */
-static bool is_misled(const struct watched *node)
-{
-    struct stamp stamp;
-    return stamp_parse(node->observation.stamp, &stamp) && stamp.epoch != 0 &&
-           strcmp(stamp.node, node->observation.node) != 0;
-}
-
-static bool has_broken_logins(const struct cluster *cluster)
-{
-    for (const struct watched *node = cluster->nodes; node != NULL; node = node->next) {
-        if (!node->dropped && node->detector.faults[QUESTION_LOGIN].first_ms != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A server that shuts down refuses a login only after the TLS handshake. Those of all controllers would take much of the
- * processor from a shutdown that clients wait for, and tell nothing new. */
-static bool is_left_to_stop(const struct watched *node, uint64_t now)
-{
-    return node->is_stop_expected && node->stopped_ms != 0 &&
-           now - node->stopped_ms < node->cluster->settings.down_after_ms / 3;
-}
-
 /* @stalled: we did not run, and what was answered meanwhile has not been read yet. Until it
  * is, this says nothing about the node; and to look more closely would only take more of a
  * machine that is too busy as it is. */
@@ -683,28 +527,11 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         raise_alert(cluster);
     }
     node->worried = worried;
-    if (node->kept != NULL && !node->kept->waiting && now - node->kept->asked_ms >= read_pace_ms(node)) {
+    if (node->kept != NULL && !node->kept->waiting && now - node->kept->asked_ms >= pace_read_ms(node)) {
         ask_read(node);
     }
-    /* A login that hangs is not repeated soon: each would hold a slot of the server
-     * for as long as its lock lasts. */
-    bool rejected = node->detector.complaints[QUESTION_LOGIN].code == ERR_REJECTED;
-    uint64_t calm_pace = cluster->health->login_every_ms;
-    /* Whether the standbys' logins fail as well decides about a failover. */
-    if ((!node->observation.in_recovery || has_broken_logins(cluster)) &&
-        calm_pace > PRIMARY_LOGIN_EVERY_MS) {
-        calm_pace = PRIMARY_LOGIN_EVERY_MS;
-    }
-    uint64_t pace = slower_pace_ms(cluster, node->observation.verdict == VERDICT_DOWN ? ALERT_TICK_MS : 0);
-    uint64_t login_pace = worried && !is_only_slow(node, now) ? pace
-                          : rejected || is_misled(node)       ? cluster->settings.probe_interval_ms
-                                                              : calm_pace;
-    if (strcmp(node->detector.complaints[QUESTION_LOGIN].sqlstate, "57P03") == 0 &&
-        login_pace < REFUSED_LOGIN_EVERY_MS) {
-        login_pace = REFUSED_LOGIN_EVERY_MS;
-    }
-    if (!is_left_to_stop(node, now)) {
-        if (node->fresh == NULL && now - node->login_ms >= login_pace) {
+    if (!pace_leaves_to_stop(node, now)) {
+        if (node->fresh == NULL && now - node->login_ms >= pace_login_ms(node, now)) {
             log_in(node);
         }
         look_after_writer(node, now);
@@ -755,7 +582,7 @@ static void on_tick(uv_timer_t *timer)
         health->n_alerts += cluster->alert_until_ms > now;
     }
     for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
-        tick_ms = pace_ms(cluster) < tick_ms ? pace_ms(cluster) : tick_ms;
+        tick_ms = pace_tick_ms(cluster) < tick_ms ? pace_tick_ms(cluster) : tick_ms;
     }
     health->due_clock_ms = clock_ms + tick_ms;
     (void)uv_timer_start(timer, on_tick, tick_ms, 0); /* Now, because an alert below brings it forward. */

@@ -1,0 +1,121 @@
+#include "health/pace.h"
+
+#include <string.h>
+
+enum {
+    ALERT_TICK_MS = 50,
+    FIRST_TICK_MS = 10,   /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
+    FIRST_TICKS_MS = 150, /* On a busy host, whose processes all exit at once, they may take this long. */
+    /* A probe costs a server 1 to 5 ms, which a recovery needs. For followers, and while a switchover stops the primary. */
+    RELAXED_READ_EVERY_MS = 200,
+    /* So many clusters get the full pace. More share it, or an overload would cause alerts that add to it. */
+    FULL_ALERTS = 3,
+    /* Only a login reveals a smart shutdown, and such a primary has to be replaced within 10 s. */
+    PRIMARY_LOGIN_EVERY_MS = 4000,
+    /* Each login to a server that is starting or stopping forks a process, which delays it. */
+    REFUSED_LOGIN_EVERY_MS = 200,
+};
+
+static uint64_t share_pace_ms(const struct health *health, uint64_t full_ms)
+{
+    return health->n_alerts > FULL_ALERTS ? full_ms * health->n_alerts / FULL_ALERTS : full_ms;
+}
+
+uint64_t pace_tick_ms(const struct cluster *cluster)
+{
+    uint64_t now = uv_now(cluster->health->loop);
+    uint64_t left_ms = cluster->alert_until_ms > now ? cluster->alert_until_ms - now : 0;
+    uint64_t calm_ms = cluster->settings.probe_interval_ms, n_alerts = cluster->health->n_alerts;
+    if (left_ms > 0 && n_alerts > FULL_ALERTS) {
+        uint64_t shared_ms = share_pace_ms(cluster->health, ALERT_TICK_MS);
+        return shared_ms < calm_ms ? shared_ms : calm_ms;
+    }
+    return left_ms == 0 ? calm_ms : left_ms > ALERT_MS - FIRST_TICKS_MS ? FIRST_TICK_MS : ALERT_TICK_MS;
+}
+
+/* As pace_tick_ms(), but no more often than every @least_ms, unless detection.interval says so. */
+static uint64_t slower_pace_ms(const struct cluster *cluster, uint64_t least_ms)
+{
+    const uint64_t pace = pace_tick_ms(cluster), calm_ms = cluster->settings.probe_interval_ms;
+    least_ms = least_ms < calm_ms ? least_ms : calm_ms;
+    return pace > least_ms ? pace : least_ms;
+}
+
+static bool expects_stop(const struct cluster *cluster)
+{
+    const struct watched *node = cluster->nodes;
+    while (node != NULL && !node->is_stop_expected) {
+        node = node->next;
+    }
+    return node != NULL;
+}
+
+/* A failover waits for the leader to learn that no standby hears from the primary any more. Nothing else is so urgent. */
+uint64_t pace_read_ms(const struct watched *node)
+{
+    const bool is_relaxed = node->cluster->health->is_follower || expects_stop(node->cluster);
+    const uint64_t least_ms = is_relaxed ? share_pace_ms(node->cluster->health, RELAXED_READ_EVERY_MS)
+                              : node->observation.receiver_streaming ? FIRST_TICK_MS
+                                                                     : ALERT_TICK_MS;
+    return slower_pace_ms(node->cluster, least_ms);
+}
+
+/* A read is late, but the node has just answered something else. It is probably busy, and each login adds to that. The
+ * next one can wait only if it may still take its whole timeout before the node would be called down. */
+static bool is_only_slow(const struct watched *node, uint64_t now)
+{
+    const struct settings *settings = &node->cluster->settings;
+    const struct detector *detector = &node->detector;
+    return node->kept != NULL && !detector->refused && !detector->given_up &&
+           now - detector->alive_ms < settings->probe_interval_ms / 2 &&
+           settings->probe_interval_ms + settings->probe_timeout_ms <= settings->down_after_ms;
+}
+
+/* The name of its host led to the server of another node, and may lead to the right one any moment. */
+static bool is_misled(const struct watched *node)
+{
+    struct stamp stamp;
+    return stamp_parse(node->observation.stamp, &stamp) && stamp.epoch != 0 &&
+           strcmp(stamp.node, node->observation.node) != 0;
+}
+
+static bool has_broken_logins(const struct cluster *cluster)
+{
+    for (const struct watched *node = cluster->nodes; node != NULL; node = node->next) {
+        if (!node->dropped && node->detector.faults[QUESTION_LOGIN].first_ms != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t pace_login_ms(const struct watched *node, uint64_t now)
+{
+    const struct cluster *cluster = node->cluster;
+    /* A login that hangs is not repeated soon: each would hold a slot of the server
+     * for as long as its lock lasts. */
+    bool rejected = node->detector.complaints[QUESTION_LOGIN].code == ERR_REJECTED;
+    uint64_t calm_pace = cluster->health->login_every_ms;
+    /* Whether the standbys' logins fail as well decides about a failover. */
+    if ((!node->observation.in_recovery || has_broken_logins(cluster)) &&
+        calm_pace > PRIMARY_LOGIN_EVERY_MS) {
+        calm_pace = PRIMARY_LOGIN_EVERY_MS;
+    }
+    uint64_t pace = slower_pace_ms(cluster, node->observation.verdict == VERDICT_DOWN ? ALERT_TICK_MS : 0);
+    uint64_t login_pace = node->worried && !is_only_slow(node, now) ? pace
+                          : rejected || is_misled(node)             ? cluster->settings.probe_interval_ms
+                                                                    : calm_pace;
+    if (strcmp(node->detector.complaints[QUESTION_LOGIN].sqlstate, "57P03") == 0 &&
+        login_pace < REFUSED_LOGIN_EVERY_MS) {
+        login_pace = REFUSED_LOGIN_EVERY_MS;
+    }
+    return login_pace;
+}
+
+/* A server that shuts down refuses a login only after the TLS handshake. Those of all controllers would take much of the
+ * processor from a shutdown that clients wait for, and tell nothing new. */
+bool pace_leaves_to_stop(const struct watched *node, uint64_t now)
+{
+    return node->is_stop_expected && node->stopped_ms != 0 &&
+           now - node->stopped_ms < node->cluster->settings.down_after_ms / 3;
+}

@@ -1,0 +1,20 @@
+/* How often the health monitor probes. A probe costs its server processor time, so the pace is quick only during an
+ * alert, and only where a failover waits for the answer. */
+#ifndef HEALTH_PACE_H
+#define HEALTH_PACE_H
+
+#include "health/watched.h"
+
+enum { ALERT_MS = 5000 }; /* An alert lasts this long after each change of a verdict in the cluster. */
+
+/* How often to look at the nodes of @cluster: very often at first, often while something is new. */
+uint64_t pace_tick_ms(const struct cluster *cluster);
+
+/* The time between two reads on the kept connection, and between two logins. */
+uint64_t pace_read_ms(const struct watched *node);
+uint64_t pace_login_ms(const struct watched *node, uint64_t now);
+
+/* Whether @node is to get no login for now, because a switchover is stopping it. */
+bool pace_leaves_to_stop(const struct watched *node, uint64_t now);
+
+#endif

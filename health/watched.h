@@ -1,0 +1,75 @@
+/* What the health monitor keeps about the clusters and nodes that it watches. Private to this directory. */
+#ifndef HEALTH_WATCHED_H
+#define HEALTH_WATCHED_H
+
+#include "base/pg_session.h"
+#include "health/detector.h"
+#include "health/health.h"
+#include "health/lag.h"
+#include "health/probe.h"
+
+struct link {
+    struct watched *node; /* NULL: dropped; frees itself when what is owed has been called back. */
+    struct pg_session *session;
+    struct pg_query query;
+    struct probe_memory memory;
+    uint64_t asked_ms;
+    uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
+    bool waiting;            /* For a callback. */
+};
+
+struct watched {
+    struct watched *next;
+    struct cluster *cluster;
+    bool dropped; /* Swept by the next tick: its callers may still be looking at it. */
+    char host[HOST_SIZE];
+    uint32_t port;
+    bool may_lead;
+    struct link *kept, *fresh, *writer;
+    struct detector detector;
+    uint64_t login_ms, write_ms; /* When it was last tried. */
+    uint64_t flushing_ms;        /* When it last had flushed all its WAL, or more than before. */
+    struct storage_round round;
+    uint64_t next_test_ms;
+    bool worried;
+    bool is_stop_expected;
+    uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
+    uint64_t reported_ms; /* When another controller last called it down; 0: none has. */
+    uint64_t told_ms;
+    uint64_t answered_clock_ms;
+    struct observation observation;
+};
+
+struct cluster {
+    struct cluster *next;
+    struct health *health;
+    bool dropped;
+    struct settings settings;
+    uint64_t alert_until_ms;
+    struct lag_history history;
+    struct watched *nodes;
+};
+
+struct health {
+    uv_loop_t *loop;
+    uv_timer_t timer;
+    uint64_t due_clock_ms; /* The next tick. */
+    char application_name[64];
+    char passfile[PATH_SIZE_MAX];
+    char sslmode[16];
+    bool requires_binding;
+    uint64_t login_every_ms;
+    bool is_follower;
+    unsigned n_alerts; /* Clusters that had one at the last tick. */
+    void (*observed)(void *data, const struct observation *observation);
+    void (*closed)(void *data);
+    void *data;
+    struct cluster *clusters;
+};
+
+static inline uint64_t loop_ms(const struct watched *node)
+{
+    return uv_now(node->cluster->health->loop);
+}
+
+#endif
