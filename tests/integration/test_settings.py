@@ -1,10 +1,11 @@
 """Declared settings go from node to node or are rolled back, and no transaction through PgBouncer fails meanwhile."""
 import contextlib
 import json
+import shutil
 
 import pytest
 
-from lab.controllers import CLUSTER, Controllers
+from lab.controllers import BUILD, CLUSTER, Controllers
 from lab.hosts import Lab
 from lab.installation import Installation
 from lab.waits import wait_for
@@ -226,6 +227,8 @@ def lead_with(site, failpoint):
     site.wait_healthy(can_fail_over=True)
     leader = json.loads(site.machines[0].run("pgregent controller list --output json"))["leader"]
     machine = next(machine for machine in site.machines if machine.name != leader)
+    machine.path("/usr/sbin/pgregentd").unlink()
+    shutil.copy(BUILD / "controller/pgregentd", machine.path("/usr/sbin/pgregentd"))  # The package's has no failpoints.
     machine.run(f"systemctl reset-failed pgregentd; systemctl set-environment PGREGENT_FAILPOINT={failpoint}:crash; "
                 "systemctl restart pgregentd; systemctl unset-environment PGREGENT_FAILPOINT")
     wait_for(lambda: machine.run(f"pgregent controller transfer {machine.name}") or True, "it leads", every=0.5)
