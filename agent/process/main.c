@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/anchor.h"
 #include "agent/lock.h"
 #include "agent/worker/planned_stop.h"
 #include "agent/process/agent.h"
@@ -184,6 +185,7 @@ static int run(void)
     }
     revocations_load(&agent.config);
     expiry_load(&agent.config);
+    anchor_resume(&agent.config);
     recover_files();
     health_open(&agent);
     pooler_configure(&agent);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/anchor.h"
 #include "agent/answer.h"
 #include "agent/worker/job.h"
 #include "base/json_stream.h"
@@ -84,6 +85,7 @@ static void on_worker_exit(uv_process_t *process, int64_t status, int signal)
                     "pid=%d status=%d signal=%d reason_code=worker_failed "
                     "msg=\"a worker process ended unexpectedly\"",
                     process->pid, (int)status, signal);
+        anchor_resume(&((struct operation *)process->data)->config);
 #ifdef PGREGENT_FAILPOINTS
         (void)unsetenv("PGREGENT_FAILPOINT"); /* The next worker has to get past it. */
 #endif

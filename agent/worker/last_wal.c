@@ -1,16 +1,13 @@
 #include "agent/worker/last_wal.h"
 
 #include <signal.h>
-#include <stdlib.h>
-#include <unistd.h>
 #include <uv.h>
 
+#include "agent/anchor.h"
 #include "agent/postmaster.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/pg_blocking.h"
-
-#define ANCHOR_PATH(job) TEXT("%s/anchor", (job)->config->run_dir)
 
 enum {
     ANSWER_MS = 1000,
@@ -104,8 +101,7 @@ bool last_wal_open(struct job *job, struct last_wal *ret_last)
 /* An idle backend holds no lock. */
 void last_wal_hold_shutdown(const struct job *job, const struct last_wal *last, pid_t postmaster)
 {
-    (void)file_replace(ANCHOR_PATH(job), TEXT("%d", PQbackendPID(last->anchor)), false);
-    (void)kill(PQbackendPID(last->anchor), SIGSTOP);
+    anchor_suspend(job->config, PQbackendPID(last->anchor));
     (void)kill(postmaster, SIGINT);
 }
 
@@ -140,16 +136,6 @@ void last_wal_close(struct last_wal *last)
     (void)kill(PQbackendPID(last->anchor), SIGCONT);
     PQfinish(last->anchor);
     PQfinish(last->walsender);
-}
-
-void last_wal_resume_shutdown(const struct job *job)
-{
-    char text[16];
-    pid_t anchor = (pid_t)strtol(file_head(ANCHOR_PATH(job), text, sizeof text), NULL, 10);
-    if (process_runs_in(anchor, job->data)) {
-        (void)kill(anchor, SIGCONT);
-    }
-    (void)unlink(ANCHOR_PATH(job));
 }
 
 void verb_can_skip_checkpoint(struct job *job)

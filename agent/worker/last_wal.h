@@ -30,9 +30,6 @@ bool last_wal_send(struct job *job, const struct last_wal *last, uint64_t end_ms
 /* Lets the shutdown go on. */
 void last_wal_close(struct last_wal *last);
 
-/* The same for a worker that has died. Its shutdown would otherwise be escalated before the WAL is flushed. */
-void last_wal_resume_shutdown(const struct job *job);
-
 /* Before a switchover. The result has "possible": `demote` could skip the checkpoint now. */
 void verb_can_skip_checkpoint(struct job *job);
 

@@ -2,6 +2,7 @@
 #include <signal.h>
 #include <string.h>
 
+#include "agent/anchor.h"
 #include "agent/activity.h"
 #include "agent/postmaster.h"
 #include "agent/settings.h"
@@ -258,7 +259,7 @@ static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patien
 {
     struct obstacles obstacles = {0};
     struct postmaster postmaster;
-    last_wal_resume_shutdown(job);
+    anchor_resume(job->config); /* A held shutdown would be escalated before the WAL is flushed. */
     if (budget_ms > 0) {
         vip_pause(&job->config->vip, VIP_SERVER);
     }
