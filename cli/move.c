@@ -232,6 +232,9 @@ static int conclude(const struct watch *watch)
     if (is_as_asked && is_set(recovery, "skips_checkpoint")) {
         say("%s had more to write than switchover.max_checkpoint, so it runs crash recovery before it follows\n",
             old);
+    } else if (has_stayed && is_set(recovery, "skips_checkpoint")) {
+        say("if %s was stopped, it has run crash recovery, which empties unlogged tables and resets statistics\n",
+            old);
     }
     warn_of_hooks(watch);
     if (cli->options[OPTION_WAIT] == NULL) {

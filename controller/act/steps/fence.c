@@ -97,15 +97,31 @@ static const char drained_sql[] =
 static const char would_lose_sql[] = "SELECT EXISTS (SELECT FROM pg_subscription WHERE subenabled"
                                      " AND lower(subsynccommit) NOT IN ('on', 'remote_apply'))";
 
+/* 57P03 includes "shutting down": a `demote` that was cut off leaves that, and `start` ends the shutdown. */
+static bool needs_start(const struct error *err)
+{
+    return err->code == ERR_NOT_LISTENING ||
+           (err->code == ERR_REJECTED && strcmp(err->sqlstate, "57P03") == 0);
+}
+
 void run_halt(struct action *action, int step)
 {
-    enum { START, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
+    enum { START, UNCLAIMED, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
     switch (step) {
     case START: {
         bool can_stop = hooks_configured(action, HOOK_DEMOTE) && hooks_configured(action, HOOK_START);
+        action_rescue(action, UNCLAIMED);
         action_call(action, run_claim, can_stop ? STOP : ASK);
         return;
     }
+    case UNCLAIMED:
+        if (needs_start(&action->error)) { /* Nothing shows that its standbys got all its WAL. */
+            action_fail(action, action->error.code,
+                        "it was down already, after a crash or a stop by the previous leader");
+        } else {
+            action_fail_again(action);
+        }
+        return;
     case STOP:
         if (!hooks_are_agents(action, HOOK_DEMOTE)) {
             server_release(action->server); /* A hook's smart shutdown would wait for it. */
@@ -168,13 +184,6 @@ void run_halt(struct action *action, int step)
         return;
     default: return;
     }
-}
-
-/* 57P03 includes "shutting down": a `demote` that was cut off leaves that, and `start` ends the shutdown. */
-static bool needs_start(const struct error *err)
-{
-    return err->code == ERR_NOT_LISTENING ||
-           (err->code == ERR_REJECTED && strcmp(err->sqlstate, "57P03") == 0);
 }
 
 /* The list stays: the next rule, or the next upstream, brings its own. Before it is chosen it only has to be there: the
