@@ -137,6 +137,21 @@ def test_a_rollback_loses_nothing(servers, group, victim):
         group.agents["pg1"].stop()
         group.agents["pg1"].start(failpoint="server.held:crash")
     wait_whole(group)
-    switch_over_under_load(group, servers)
+    done = switch_over_under_load(group, servers)
     recovery = group.ask("history", CLUSTER)[-1]
     assert recovery["skips_checkpoint"] and recovery["rolled_back"]
+    assert "empties unlogged tables" in done.stdout
+    assert victim != "leader" or "it was down already" in recovery["again"]
+
+
+@pytest.mark.on_request
+def test_a_rollback_ends_a_shutdown_that_a_backend_holds_up(servers, group):
+    """The leader's own session outlives the start of that shutdown, and so proves nothing."""
+    group.agents["pg1"].stop()
+    group.agents["pg1"].start(failpoint="server.held:crash")
+    wait_whole(group)
+    with contextlib.closing(servers[0].connect()) as hung:
+        os.kill(hung.info.backend_pid, signal.SIGSTOP)
+        assert group.run("switchover", CLUSTER, "--to", "pg2").returncode == 1
+    wait_whole(group)
+    assert group.status()["primary"] == "pg1"

@@ -193,6 +193,9 @@ void run_lift(struct action *action, int step)
     enum { START, WRITE, IS_DOWN, STARTED, DONE };
     switch (step) {
     case START:
+        if (record_is_unsettled(&action->record)) {
+            server_release(action->server); /* Our walsender outlives the start of a shutdown. */
+        }
         action_rescue(action, IS_DOWN);
         action_call(action, run_claim, WRITE);
         return;
