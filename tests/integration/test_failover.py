@@ -3,6 +3,7 @@
 Each test is named for the rule of docs/protocol.md that it shows, and ends before the judge of lab/cluster.py: nothing that
 was acknowledged is lost, and never did two servers acknowledge.
 """
+import concurrent.futures
 import contextlib
 
 import psycopg2
@@ -10,6 +11,7 @@ import pytest
 
 from lab import postgres
 from lab.cluster import POLL, SETTINGS, Cluster
+from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
@@ -97,10 +99,11 @@ def test_r13_lost_site_of_the_primary_takes_no_commit_along(cluster):
     cluster.judge()
 
 
-def add_hook(cluster, name, command, *events):
+def add_hook(cluster, name, command, *events, **keys):
     """One that every controller runs."""
     for controller in cluster.group:
-        controller.config["hooks"].append({"name": name, "command": str(command), "events": events, "run_on": "every"})
+        controller.config["hooks"].append({"name": name, "command": str(command), "events": events, "run_on": "every",
+                                           **keys})
         controller.kill()
         controller.start()
 
@@ -141,6 +144,28 @@ def test_r1_explain_names_the_controllers_whose_hooks_are_missing(cluster):
     cluster.wait_successor(old)
     wait_for(lambda: f"not run their hooks: {absent.name}" in cluster.group.reason(), "it is named", every=POLL)
     absent.start()
+    cluster.judge()
+
+
+@pytest.mark.loopback
+def test_r1_a_switchover_does_not_wait_for_the_pause_hook_of_a_restarted_controller(cluster):
+    flags = cluster.lab.directory / "flags"
+    flags.mkdir()
+    script = flags / "hook"
+    script.write_text(f"#!/bin/sh\nrm {flags}/$PGREGENT_CONTROLLER || exit 0\nwhile kill -0 $PPID; do sleep 0.1; done\n")
+    script.chmod(0o755)
+    add_hook(cluster, "hanging", script, "pause", "resume", timeout="2min")
+    cluster.wait_whole()
+    leader, old = cluster.group.leader(), cluster.primary
+    restarted = next(controller for controller in cluster.group if controller is not leader)
+    (flags / restarted.name).touch()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        switchover = pool.submit(cluster.group.cli, "switchover", CLUSTER)
+        wait_for(lambda: not (flags / restarted.name).exists(), "its hook hangs")
+        restarted.kill()
+        restarted.start()
+        switchover.result()
+    cluster.wait_successor(old)
     cluster.judge()
 
 

@@ -120,29 +120,25 @@ bool everywhere_is_silent(const struct everywhere_options *options, uint32_t con
     return false;
 }
 
-static void on_timer(uv_timer_t *timer)
-{
-    struct round *round = timer->data;
-    bool is_waiting = round->needs_all;
-    for (unsigned i = 0; i < round->n_missing; i++) {
-        is_waiting |= !everywhere_is_silent(&round->everywhere->options, round->missing[i].id);
-    }
-    if (!is_waiting || uv_now(timer->loop) >= round->deadline) {
-        conclude_round(round);
-    }
-}
-
-/* One that is not waited for, or not any more, changes nothing. */
-static void add_result(struct round *round, uint32_t controller_id, int code, const struct result *result)
+/* False: it is not waited for, or not any more. */
+static bool remove_missing(struct round *round, uint32_t controller_id)
 {
     unsigned at = 0;
     while (at < round->n_missing && round->missing[at].id != controller_id) {
         at++;
     }
     if (at == round->n_missing) {
-        return;
+        return false;
     }
     round->missing[at] = round->missing[--round->n_missing];
+    return true;
+}
+
+static void add_result(struct round *round, uint32_t controller_id, int code, const struct result *result)
+{
+    if (!remove_missing(round, controller_id)) {
+        return;
+    }
     const unsigned room = sizeof round->result.hooks / sizeof round->result.hooks[0];
     for (unsigned i = 0; i < result->n_hooks && round->result.n_hooks < room; i++) {
         round->result.hooks[round->result.n_hooks++] = result->hooks[i];
@@ -155,6 +151,33 @@ static void add_result(struct round *round, uint32_t controller_id, int code, co
     /* What happens once is not repeated by those who did it, so who was out of reach is soon asked again.
      * Readers are worth no such haste: all would tell their frontends the same every few seconds. */
     if (--round->n_awaited == 0 && (round->n_missing == 0 || round->event != HOOK_REPLICAS)) {
+        conclude_round(round);
+    }
+}
+
+/* A controller that was restarted has forgotten the request, and is never silent for long. */
+static void do_without_disconnected(struct round *round)
+{
+    struct raftlog_status status;
+    raftlog_status(round->everywhere->options.membership->raftlog, &status);
+    for (unsigned i = 0; i < status.n_peers; i++) {
+        if (!status.peers[i].connected && remove_missing(round, status.peers[i].member.id)) {
+            round->n_awaited--;
+        }
+    }
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct round *round = timer->data;
+    bool is_waiting = round->needs_all;
+    if (round->event == HOOK_PAUSE) { /* The others are holding clients. */
+        do_without_disconnected(round);
+    }
+    for (unsigned i = 0; i < round->n_missing; i++) {
+        is_waiting |= !everywhere_is_silent(&round->everywhere->options, round->missing[i].id);
+    }
+    if (!is_waiting || uv_now(timer->loop) >= round->deadline) {
         conclude_round(round);
     }
 }
