@@ -331,7 +331,10 @@ static bool rejoin(struct core *core, struct commands *out)
             (void)reason_wait_for(
                 core, last,
                 PROBLEM(.code = "repair_failed", .subject = view_name(core, i),
-                        .message = PHRASE("%s has to be %s, and the last attempt failed", view_name(core, i),
+                        .message = PHRASE(last->state == TASK_RUNNING
+                                              ? "%s is being %s again; the attempt before this one failed"
+                                              : "%s has to be %s, and the last attempt failed",
+                                          view_name(core, i),
                                           node->duty == DUTY_RECLONE ? "re-cloned" : "rewound")));
         }
     }

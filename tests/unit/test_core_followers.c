@@ -446,6 +446,9 @@ static void test_row_630_says_why_a_repair_fails(void **state)
     ask(w, REQUEST_RECLONE, "pg3", false);
     pass(w, 1000);
     expect_reason(w, "pg3 has to be re-cloned, and the last attempt failed: it refuses");
+    w->stuck = COMMAND_REJOIN;
+    pass(w, 60000);
+    expect_reason(w, "pg3 is being re-cloned again; the attempt before this one failed");
 }
 
 /* Each has the stamp that the primary got. */
