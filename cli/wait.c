@@ -233,6 +233,7 @@ static int follow(struct wait *wait, const char *suffix,
                 EXIT_FAILED,
                 PROBLEM(.message =
                             "stopped waiting: the operation makes no progress, but pgregent keeps trying",
+                        .detail = text_of(reply.json, "reason"),
                         .hint = PHRASE("Run \"pgregent explain %s\".", wait->cluster)));
         }
         reply_release(&reply);
