@@ -96,6 +96,12 @@ bool pause_within(uint64_t start_ms, uint64_t limit_ms)
     return clock_now_ms() - start_ms < limit_ms;
 }
 
+uv_loop_t *current_loop(void)
+{
+    uv_update_time(uv_default_loop());
+    return uv_default_loop();
+}
+
 int api_read(struct cli *cli, const char *target, json_t **ret_json, struct error *err)
 {
     uint64_t start_ms = clock_now_ms();

@@ -2,6 +2,8 @@
 #ifndef CLI_SETUP_INTERNAL_H
 #define CLI_SETUP_INTERNAL_H
 
+#include <uv.h>
+
 #include "cli/cli.h"
 #include "setup/container.h"
 #include "setup/setup.h"
@@ -83,6 +85,9 @@ const char *endpoints_of(const json_t *group);
 
 /* Pauses. false: @limit_ms have passed since @start_ms. */
 bool pause_within(uint64_t start_ms, uint64_t limit_ms);
+
+/* The default loop, for one call. Its clock stood still while the command blocked, and would end a timeout early. */
+uv_loop_t *current_loop(void);
 
 struct spec_change {
     const char *cluster, *node;

@@ -71,7 +71,7 @@ static int64_t ask_agent(const struct cli *cli, const char *cluster, const char 
         return 0;
     }
     (void)tls_agent_name(cluster, node, look.name);
-    if (tls_stream_connect(&look.stream, uv_default_loop(), context, host_and_port(address, AGENT_PORT),
+    if (tls_stream_connect(&look.stream, current_loop(), context, host_and_port(address, AGENT_PORT),
                            AGENT_PROTOCOL, &options, &callbacks) == ERR_OK) {
         (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
     }

@@ -153,7 +153,7 @@ static int call_agent(const struct rotation *rotation, const struct node_spec *n
                                       .node = node,
                                       .arguments = json_incref(message),
                                       .timeout_ms = CALL_MS};
-    agent_call_start(&call, uv_default_loop(), &order, on_called);
+    agent_call_start(&call, current_loop(), &order, on_called);
     (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
     if (call.error == ERR_REJECTED) {
         return error_report(err, ERR_REJECTED,
@@ -247,7 +247,7 @@ static int check_loaded(const struct rotation *rotation, const char *program, co
     static const struct tls_callbacks callbacks = {.opened = on_opened, .closed = on_closed};
     static const struct tls_stream_options options = {.timeout_ms = HANDSHAKE_MS, .silence_ms = HANDSHAKE_MS};
     struct look look = {.stream.data = &look, .issued_s = issued_s};
-    if (tls_stream_connect(&look.stream, uv_default_loop(), rotation->tls, address, protocol, &options,
+    if (tls_stream_connect(&look.stream, current_loop(), rotation->tls, address, protocol, &options,
                            &callbacks) == ERR_OK) {
         (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
     }
