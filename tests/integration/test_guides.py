@@ -14,8 +14,8 @@ from lab.writer import check
 
 pytestmark = [pytest.mark.on_request, pytest.mark.newest, pytest.mark.timeout(600)]
 
-# From 15, pgregent's role needs further grants. 17.12 gives each column the option pg_attver, which 18.6 refuses.
-OLD = "15"
+# From 16, pgregent's role needs further grants. 15.20 and 17.12 give each column the option pg_attver, which 18.6 refuses.
+OLD = "16"
 ARCHIVING = "archive_mode = on\narchive_command = 'test ! -f /backup/wal/%f && cp %p /backup/wal/%f'\n"
 
 
