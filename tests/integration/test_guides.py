@@ -14,7 +14,7 @@ from lab.writer import check
 
 pytestmark = [pytest.mark.on_request, pytest.mark.newest, pytest.mark.timeout(600)]
 
-# From 16, pgregent's role needs further grants. 15.20 and 17.12 give each column the option pg_attver, which 18.6 refuses.
+# From 16, pgregent's role needs further grants. 15.20 and 17.12 dump the option pg_attver, which 18.6 refuses.
 OLD = "16"
 ARCHIVING = "archive_mode = on\narchive_command = 'test ! -f /backup/wal/%f && cp %p /backup/wal/%f'\n"
 
