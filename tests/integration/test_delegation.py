@@ -135,7 +135,7 @@ def test_r8_a_late_freeze_detaches_nothing(sites, failpoint):
 def fail_over_without_delegate(sites, leader, step):
     sites["pg1"].kill()
     sites.wait_successor(sites["pg1"])
-    assert step in steps(leader, "taken_back")
+    wait_for(lambda: step in steps(leader, "taken_back"), f"the leader has taken {step} back")
     late = next(member for member in sites.group if " failpoint name=delegate." in member.log)
     wait_for(lambda: sites.history()[-1]["step"] == "closed", "the end of the recovery", every=0.1)
     sites.wait_whole()
