@@ -175,8 +175,8 @@ static void on_proposed(void *ctx, int code, struct problem answer)
 void change_settings(struct exchange *exchange)
 {
     char file[PATH_SIZE_MAX], version[NAME_SIZE];
-    const struct core *core = exchange_cluster(exchange);
     (void)argument(exchange, "file", file, sizeof file);
+    const struct core *core = exchange_cluster(exchange);
     if (core == NULL || !section_take(exchange, *file == '\0' ? "settings" : file)) {
         return;
     }
