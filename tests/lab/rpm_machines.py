@@ -65,6 +65,7 @@ END
 """
 
 # Only some builds of the unit have Restart=. Up to PostgreSQL 15, it runs the server under the name postmaster.
+# The server of conda-forge does not notify systemd.
 SERVER = r"""
 bin=/usr/pgsql-$version/bin data=/var/lib/pgsql/$version/data
 install -d -o postgres -g postgres -m 700 ${data%/*} $data
@@ -81,13 +82,16 @@ test "\$1" = initdb
 runuser -u postgres -- $bin/initdb -D $data -A scram-sha-256 --auth-local=peer --no-sync \$PGSETUP_INITDB_OPTIONS
 sed -i "s/^#logging_collector = off/logging_collector = on/; s/^#log_filename = .*/log_filename = 'postgresql.log'/" \
     $data/postgresql.conf
+echo "unix_socket_directories = '/var/run/postgresql, /tmp'" >>$data/postgresql.conf
 install -d -o postgres -g postgres -m 700 $data/log
 END
 chmod +x $bin/postgresql-$version-*
 
+ready=Type=notify
+grep -q sd_notify $bin/postgres || ready="ExecStartPost=sh -c 'until $bin/pg_isready -q; do sleep 0.1; done'"
 cat >/lib/systemd/system/postgresql-$version.service <<END
 [Service]
-Type=notify
+$ready
 User=postgres
 Group=postgres
 Environment=PGDATA=$data/
