@@ -340,4 +340,5 @@ char *action_stamp(const struct action *action, char *ret_text, size_t size)
 void action_place(struct action *action)
 {
     action->notes->stamp.rule_number = action->command.rule_number;
+    action->notes->settings[SETTING_STAMP].is_wanted = false; /* An earlier write has wanted the old one. */
 }

@@ -38,6 +38,19 @@ def test_r11_who_lacks_wal_that_its_primary_has_removed_needs_a_clone(servers):
         assert leader.run("follow", PG3, upstream=PG1, deadline_ms=2000)["code"] != "REFUSED"
 
 
+def test_r10_a_standby_that_was_restarted_while_detached_gets_the_stamp_of_its_place(servers):
+    """Otherwise the next failover would take its timeline for that of another promotion."""
+    pg3 = servers[PG3]
+    with Leader(servers) as leader:
+        leader.freeze(PG3)
+    pg3.stop()
+    pg3.start()
+    assert pg3.value("SELECT pg_last_wal_receive_lsn() IS NULL")
+    with Leader(servers) as leader:
+        leader.do("follow", PG3, upstream=PG1, rule_number=5)
+    wait_for(lambda: pg3.value("SHOW pgregent.stamp") == "group/main/pg3/e1/r5", "it has the new stamp")
+
+
 @pytest.mark.versions
 def test_standby_keeps_the_wal_and_rows_that_its_own_slot_retains(servers):
     """Here it cannot connect, so the slot stays where it was."""
