@@ -164,7 +164,7 @@ def test_r1_a_switchover_does_not_wait_for_the_pause_hook_of_a_restarted_control
         wait_for(lambda: not (flags / restarted.name).exists(), "its hook hangs")
         restarted.kill()
         restarted.start()
-        switchover.result()
+        switchover.result(timeout=20)  # Waiting for that hook would end in a switchover too, much later.
     cluster.wait_successor(old)
     cluster.judge()
 
