@@ -32,7 +32,7 @@ CAMPAIGNS = {
     "damage": Plan(kinds=["D7", "D7b", "D7c", "D7d", "D7e", "D8", "D8b", "D8c", "D8d", "D10", "G7", "G10", "G11b",
                          "G5c", "P13b"]),
     "matrix": Plan(kinds=[kind for kind in FAULTS if "→" in kind or "↔" in kind], part=10, each_s=12),
-    "failpoints": Plan(kinds=[kind for kind, fault in FAULTS.items() if fault.needs == "failpoints"], part=28,
+    "failpoints": Plan(kinds=[kind for kind, fault in FAULTS.items() if fault.needs == "failpoints"], part=34,
                        is_chained=True),
     "cdc": Plan(kinds=["O1", "F1", "P1", "N9", "P4", "N6", "O1", "N5"], each_s=8, patience_s=90, failovers=3,
                 world=CdcWorld, since=17),
