@@ -95,7 +95,9 @@ serve_epoch() { # FILE [later]: as for replace_file
         give_up "ignored an outdated event: its epoch is $PGREGENT_EPOCH, and epoch $served was already handled." \
             "If the cluster was re-adopted, remove $1."
     elif ((PGREGENT_EPOCH > served)) && [[ ${2:-} == later && -w $1 ]] && ((${#served} <= ${#PGREGENT_EPOCH})); then
-        echo "$PGREGENT_EPOCH" 1<>"$1" # Clients may be waiting. One write covers the old number, and needs no process.
+        # Clients may be waiting. One write covers the old number, and needs no process. For print_script, `declare -f`
+        # would turn `1<>` into `<>`.
+        echo "$PGREGENT_EPOCH" 8<>"$1" >&8
     elif ((PGREGENT_EPOCH > served)); then
         replace_file "$1" "${2:-}" <<<"$PGREGENT_EPOCH"
     fi

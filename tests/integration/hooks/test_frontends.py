@@ -143,6 +143,7 @@ def test_pgbouncer_changes_only_what_it_was_told_to(trio, pooler):
 
 def test_pgbouncer_refuses_a_lower_epoch(trio, pooler):
     pg1, pg2, _ = trio
+    assert run(pooler.host, pooler.hook(), "switch", 7, pg1) == 0
     assert run(pooler.host, pooler.hook(), "switch", 8, pg2) == 0
     before = pooler.databases.read_text()
     for event in ("pause", "switch", "resume", "replicas"):

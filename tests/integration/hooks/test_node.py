@@ -669,6 +669,9 @@ def test_a_switchover_is_rolled_back_by_starting_the_old_primary(servers):
     assert len(options) == 1
     assert act(pg1, "demote", 2, pg2) == 2  # Late, from a leader that is none any more.
     pg1.sql("CREATE TABLE goes_on ()")
+    assert act(pg1, "demote", 6, pg2) == 0
+    assert act(pg1, "start", 5, pg1) == 2
+    assert not (pg1.data / "postmaster.pid").exists()
 
 
 @both_in_ci
