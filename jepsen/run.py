@@ -92,6 +92,7 @@ class Nemesis:
         if self.plan.rhythm_s:
             self.on_and_off()
             self.make_up()
+            self.top_up()
         elif self.plan.seconds:
             self.at_random()
             self.make_up()
