@@ -20,6 +20,7 @@ class Floor(Contender):
         super().__init__(site)
         site.spread()
         self.sessions: list[Any] = []
+        self.has_diverged = False
         for server in site.servers:  # As pgregent sets them.
             server.configure(synchronous_standby_names="ANY 1 (*)", wal_retrieve_retry_interval="200ms")
 
@@ -37,6 +38,13 @@ class Floor(Contender):
     def prepare(self, old: Any) -> None:
         self.sessions = [server.connect() for server in self.standbys(old)]
 
+    def run(self, case: str) -> dict[str, int]:
+        """A run does not count if the follower had more WAL than the promoted standby, and so needed a clone."""
+        while True:
+            run = super().run(case)
+            if not self.has_diverged:
+                return run
+
     def kill(self, old: Any) -> None:
         successor, follower = self.standbys(old)
         old.kill()
@@ -46,7 +54,12 @@ class Floor(Contender):
                  "the promotion", every=0.002)
         following.execute("ALTER SYSTEM SET primary_conninfo = %s",
                           [postgres.standby_source(self.site.lab, successor, follower.name)])
-        following.execute("SELECT pg_reload_conf()")
+        following.execute("SELECT pg_last_wal_receive_lsn(), pg_reload_conf()")
+        promoting.execute("SELECT pg_last_wal_replay_lsn() < %s::pg_lsn", following.fetchone()[:1])
+        self.has_diverged = promoting.fetchone()[0]
+        if self.has_diverged:
+            follower.stop()
+            self.clone(follower, successor)
 
     def finish(self, old: Any, began: float, resumed: float) -> dict[str, float]:
         for session in self.sessions:
