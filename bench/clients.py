@@ -61,8 +61,6 @@ class Bench:
 
         outcome = self.crowd.write_during(move, rate)
         print(f"| {name} | {outcome.gap_s:.1f} s | {outcome.on_server} | {outcome.bystanders} |", flush=True)
-        if name == "crash":
-            old.start(wait=False)
         return outcome
 
 
