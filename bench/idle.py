@@ -1,4 +1,4 @@
-"""What idle clusters cost: ./dev bench idle [--clusters N] [--minutes N] [--write-probe always|on_demand]
+"""What idle clusters cost: ./dev bench idle [--clusters N] [--minutes N] [--write-probe MODE] [--interval SECONDS]
 
 Prints each controller's memory and share of a core, the share of the servers, and how many WAL segments the first
 cluster finishes with archive_timeout = 60, beside a server that pgregent does not manage.
@@ -36,9 +36,9 @@ def start_servers(lab: Lab, number: int) -> list[Any]:
     return servers
 
 
-def adopt(group: Controllers, name: str, servers: list[Any], write_probe: str) -> None:
+def adopt(group: Controllers, name: str, servers: list[Any], detection: dict[str, str]) -> None:
     path = group.operator.directory / f"{name}.yaml"
-    path.write_text(json.dumps(group.specification(*servers, cluster=name, detection={"write_probe": write_probe})))
+    path.write_text(json.dumps(group.specification(*servers, cluster=name, detection=detection)))
     wait_for(lambda: group.cli("apply", "-f", path) or True, f"{name} is applied", every=0.5, tolerates=(Refused,))
     wait_for(lambda: group.cli("status", name)["failover_ready"]["ready"], f"{name} is ready", every=0.5)
 
@@ -48,14 +48,19 @@ def main() -> int:
     parser.add_argument("--clusters", type=int, default=30)
     parser.add_argument("--minutes", type=float, default=5)
     parser.add_argument("--write-probe", choices=("always", "on_demand"), default="always")
+    parser.add_argument("--interval", type=int, choices=range(1, 31), metavar="SECONDS",
+                        help="between probes, for a machine that the default overloads; the timeouts grow with it")
     options = parser.parse_args()
+    detection = {"write_probe": options.write_probe}
+    if interval := options.interval:
+        detection.update(interval=f"{interval}s", timeout=f"{2 * interval}s", down_after=f"{3 * interval}s")
     with Lab() as lab:
         clusters = {f"cluster{number}": start_servers(lab, number) for number in range(1, options.clusters + 1)}
         compared = {"managed": clusters["cluster1"][0], "unmanaged": start_servers(lab, 0)[0]}
         group = Controllers(lab, keeps_journal=False, log={"level": "info"})
         group.start()
         for name, servers in clusters.items():
-            adopt(group, name, servers, options.write_probe)
+            adopt(group, name, servers, detection)
         for server in compared.values():
             server.configure(archive_timeout=60)
             server.sql("CHECKPOINT")
