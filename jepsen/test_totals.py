@@ -22,7 +22,7 @@ def fixture_commit(tmp_path, monkeypatch):
 
     git("init")
     monkeypatch.setattr(totals, "ROOT", tmp_path)
-    totals.is_same_product.cache_clear()
+    totals.is_current.cache_clear()
     return commit
 
 
@@ -32,15 +32,15 @@ def run(commit, verdict, campaign="mixed"):
             "reasons": [] if verdict == "valid" else [f"why it is {verdict}"]}
 
 
-def test_runs_of_the_current_code_are_detailed_and_earlier_ones_counted(commit):
+def test_all_runs_are_detailed_and_those_of_the_current_code_counted(commit):
     old, new, documented = commit("base/a.c", "1"), commit("base/a.c", "2"), commit("hooks/README.md", "text")
-    text = totals.describe([run("unknown", "valid"), run(old, "invalid"), run(new, "valid"), run(new, "invalid"),
-                            run(new, "invalid", "positive"), run(documented, "unknown")])
-    assert "These runs tested the current code." in text
-    assert "| **total** | 3 | 1 | 1 | 1 | 3 | 3,000 | 3 | 0 | 6 |" in text
-    assert "| invalid | why it is invalid |" in text and "| unknown | why it is unknown |" in text
+    current = [run(new, "valid"), run(new, "invalid", "positive"), run(documented, "unknown")]
+    text = totals.describe([run("unknown", "valid"), run(old, "invalid"), *current])
+    assert "2 of these 4 runs tested the current code." in text
+    assert "| **total** | 4 | 2 | 1 | 1 | 4 | 4,000 | 4 | 0 | 8 |" in text
+    assert "is invalid: why it is invalid" in text and "is unknown: why it is unknown" in text
     assert "must be invalid: 0 valid, 1 invalid, 0 unknown" in text
-    assert "2 runs of earlier code: 1 valid, 1 invalid, 0 unknown. They took 2 minutes." in text
+    assert "These runs tested the current code." in totals.describe(current)
 
 
 def test_a_change_after_the_last_run_is_stated(commit):

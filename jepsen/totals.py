@@ -1,5 +1,5 @@
-"""The results section of docs/verification.md, computed from the ledger. It details the runs of the newest code
-that was tested, says whether that is still the current code, and counts all earlier runs."""
+"""The results section of docs/verification.md, computed from the ledger. It details every run, and says
+how many of them tested the current code."""
 import collections
 import functools
 import re
@@ -45,9 +45,9 @@ def table(head, rows):
 
 
 @functools.cache
-def is_same_product(*commits):
-    """Compares two commits, or one with the working tree. A commit that Git does not know differs from all others."""
-    done = subprocess.run(["git", "-C", ROOT, "diff", "--quiet", *commits, "--", *PRODUCT], capture_output=True, check=False)
+def is_current(commit):
+    """Whether its product is that of the working tree. A commit that Git does not know is not."""
+    done = subprocess.run(["git", "-C", ROOT, "diff", "--quiet", commit, "--", *PRODUCT], capture_output=True, check=False)
     return done.returncode == 0
 
 
@@ -88,38 +88,39 @@ def coverage(lines):
                if not plan.is_control and all(line["campaign"] != name for line in lines)]
     counts = "; ".join(f"{name} {count}" for name, count in faults.most_common()) or "none"
     return paragraph(f"Faults that took effect: {counts}. Failpoints reached: {len(reached)} of {len(points)}."
-                     + (f" Campaigns not run on this code: {', '.join(missing)}." if missing else ""))
+                     + (f" Campaigns not run: {', '.join(missing)}." if missing else ""))
 
 
-def failure_table(lines):
-    def first_reason(line):
-        return textwrap.shorten("".join(line["reasons"][:1]), REASON_WIDTH, placeholder=" …").replace("|", "/")
+def list_failures(lines):
+    def item(line):
+        reason = textwrap.shorten("".join(line["reasons"][:1]), REASON_WIDTH, placeholder=" …")
+        return textwrap.fill(f"- {line['campaign']}, seed {line['seed']}, is {line['verdict']}: {reason}", 110,
+                             subsequent_indent="  ") + "\n"
 
-    return table(["run", "verdict", "first reason"], [
-        [f"{line['campaign']}, PostgreSQL {line['postgres']}, seed {line['seed']}", line["verdict"], first_reason(line)]
-        for line in lines])
+    return "".join(map(item, lines))
+
+
+def describe_code(lines):
+    current = sum(is_current(line["commit"]) for line in lines)
+    if current == len(lines):
+        return "These runs tested the current code."
+    if not current:
+        return "**The current code has no run in the ledger.** These runs tested earlier commits, which it names."
+    return f"{current} of these {len(lines)} runs tested the current code. The ledger names the commits of the others."
 
 
 def describe(ledger):
     """@ledger: its lines, oldest first."""
     if not ledger:
         return "The ledger has no runs.\n"
-    newest = ledger[-1]["commit"]
-    latest = [line for line in ledger if line["commit"] == newest or is_same_product(line["commit"], newest)]
-    real = [line for line in latest if not is_control(line)]
-    controls = [line for line in latest if is_control(line)]
+    real = [line for line in ledger if not is_control(line)]
+    controls = [line for line in ledger if is_control(line)]
     failed = [line for line in real if line["verdict"] != "valid"]
-    earlier = [line for line in ledger if line not in latest and not is_control(line)]
-    parts = [paragraph("These runs tested the current code." if is_same_product(newest) else
-                       "**The current code has no run in the ledger.** These runs tested the last version that has any."),
-             campaign_table(real), coverage(real)]
+    parts = [paragraph(describe_code(real)), campaign_table(real), coverage(real)]
     if failed:
-        parts.append(failure_table(failed))
+        parts += ["Runs that did not pass:\n", list_failures(failed)]
     if controls:
         parts.append(paragraph(f"Control runs, which must be invalid: {verdicts(controls)}."))
-    if earlier:
-        parts.append(paragraph(f"The ledger also has {len(earlier)} runs of earlier code: {verdicts(earlier)}. "
-                               f"They took {add_up(earlier)['seconds'] / 60:.0f} minutes."))
     return "\n".join(parts)
 
 
