@@ -10,6 +10,8 @@ from contenders.site import Site
 from lab import postgres
 from lab.hosts import wait_for
 
+ATTEMPTS = 10
+
 
 class Floor(Contender):
     cases = ("kill",)
@@ -40,10 +42,11 @@ class Floor(Contender):
 
     def run(self, case: str) -> dict[str, int]:
         """A run does not count if the follower had more WAL than the promoted standby, and so needed a clone."""
-        while True:
+        for _ in range(ATTEMPTS):
             run = super().run(case)
             if not self.has_diverged:
                 return run
+        raise SystemExit(f"The floor promoted the standby with less WAL {ATTEMPTS} times in a row.")
 
     def kill(self, old: Any) -> None:
         successor, follower = self.standbys(old)
