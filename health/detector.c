@@ -108,24 +108,27 @@ bool detector_wants_retest(const struct detector *detector)
     return fault->first_ms != 0 && fault->last_ms - fault->first_ms < FAULT_CONFIRMED_MS;
 }
 
+static void note_load(struct load *load, bool is_present, uint64_t now_ms)
+{
+    load->seen_ms = is_present || load->is_present ? now_ms : load->seen_ms;
+    load->is_present = is_present;
+}
+
 void detector_storage(struct detector *detector, bool is_standby, uint64_t flush_lsn, bool is_loaded,
                       uint64_t now_ms)
 {
     if (detector->flush_lsn != 0 && flush_lsn > detector->flush_lsn) {
         detector->flushed_ms = now_ms;
     }
-    if (is_loaded || detector->is_loaded) {
-        detector->loaded_ms = now_ms;
-    }
+    note_load(&detector->bulk_io, is_loaded, now_ms);
     detector->is_standby = is_standby;
     detector->flush_lsn = flush_lsn;
-    detector->is_loaded = is_loaded;
 }
 
 void detector_disks(struct detector *detector, bool is_wal_busy, bool is_data_busy, uint64_t now_ms)
 {
-    detector->wal_busy_ms = is_wal_busy ? now_ms : detector->wal_busy_ms;
-    detector->data_busy_ms = is_data_busy ? now_ms : detector->data_busy_ms;
+    note_load(&detector->wal_busy, is_wal_busy, now_ms);
+    note_load(&detector->data_busy, is_data_busy, now_ms);
 }
 
 /* A login that came to nothing in its time is no answer: the next one goes on waiting. */
@@ -194,15 +197,10 @@ static bool is_shutting_down(const struct detector *detector)
            (is_english ? strstr(login->message, "shutting down") != NULL : detector->was_serving);
 }
 
-static bool is_recent(uint64_t at_ms, const struct settings *settings, uint64_t now_ms)
+static bool excuses(const struct load *load, const struct settings *settings, uint64_t now_ms)
 {
-    return at_ms != 0 && now_ms < at_ms + settings->storage_hung_after_ms;
-}
-
-static bool is_under_bulk_io(const struct detector *detector, const struct settings *settings,
-                             uint64_t now_ms)
-{
-    return detector->is_loaded || is_recent(detector->loaded_ms, settings, now_ms);
+    return load->is_present ||
+           (load->seen_ms != 0 && now_ms < load->seen_ms + settings->storage_hung_after_ms);
 }
 
 /* A write waits, and no WAL has been flushed for storage_hung_after. Bulk I/O extends that time, up to a limit. */
@@ -213,7 +211,7 @@ static bool storage_hangs(const struct detector *detector, const struct settings
     uint64_t stalled_ms =
         now_ms - (detector->all_stalled_ms > since_ms ? detector->all_stalled_ms : since_ms);
     bool is_excused =
-        is_under_bulk_io(detector, settings, now_ms) || is_recent(detector->wal_busy_ms, settings, now_ms);
+        excuses(&detector->bulk_io, settings, now_ms) || excuses(&detector->wal_busy, settings, now_ms);
     return asked_ms != 0 && stalled_ms >= patience_ms * (is_excused ? LOADED_STORAGE_FACTOR : 1);
 }
 
@@ -233,8 +231,8 @@ bool detector_is_stalled(const struct detector *detector, const struct settings 
 static bool data_hangs(const struct detector *detector, const struct settings *settings, char *ret_why,
                        size_t size)
 {
-    bool is_excused = is_under_bulk_io(detector, settings, detector->alive_ms) ||
-                      is_recent(detector->data_busy_ms, settings, detector->alive_ms);
+    bool is_excused = excuses(&detector->bulk_io, settings, detector->alive_ms) ||
+                      excuses(&detector->data_busy, settings, detector->alive_ms);
     uint64_t factor = is_excused ? LOADED_STORAGE_FACTOR : detector->is_standby ? 1 : DATA_STORAGE_FACTOR;
     uint64_t patience_ms = factor * settings->storage_hung_after_ms;
     const char *place = test_waited_ms(detector) >= patience_ms ? detector->tested_place

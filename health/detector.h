@@ -35,6 +35,13 @@ struct fault {
     char text[TEXT_SIZE];
 };
 
+/* A load that can stall healthy storage. Only a read tells of it, and the same load can stall the reads. So it holds
+ * until a read says otherwise. */
+struct load {
+    bool is_present;  /* At the last answer. */
+    uint64_t seen_ms; /* The last answer that showed it, or showed its end. */
+};
+
 struct detector {
     uint64_t since_ms;                /* Watching without a gap of our own. */
     uint64_t alive_ms;                /* Last sign of life; 0: none yet. */
@@ -45,12 +52,11 @@ struct detector {
     bool refused;                         /* Nobody listened at the last login. */
     bool given_up;                        /* The last login was not answered in its time. */
     bool is_standby;                      /* At its last answer. */
-    bool was_serving;    /* It accepted a login, and its postmaster has listened ever since. */
-    uint64_t flush_lsn;  /* Of a primary, at its last answer. */
-    uint64_t flushed_ms; /* When that position last advanced. */
-    uint64_t loaded_ms;  /* When a forced checkpoint, a base backup or a rewind was last seen to load it. */
-    bool is_loaded;      /* The same, at its last answer. */
-    uint64_t wal_busy_ms, data_busy_ms; /* When that disk was last known to get much done. */
+    bool was_serving;                /* It accepted a login, and its postmaster has listened ever since. */
+    uint64_t flush_lsn;              /* Of a primary, at its last answer. */
+    uint64_t flushed_ms;             /* When that position last advanced. */
+    struct load bulk_io;             /* A forced checkpoint, a base backup or a rewind. */
+    struct load wal_busy, data_busy; /* That disk gets much done. */
 
     struct fault faults[QUESTION_NR];
     uint64_t logged_in_ms;          /* When a login last succeeded. */

@@ -1,4 +1,5 @@
 """Data that is missing, or on a disk that hangs or fails, while the server runs and writes its WAL."""
+import concurrent.futures
 import contextlib
 import re
 import shutil
@@ -168,16 +169,33 @@ def test_primary_whose_data_disk_hangs_is_replaced_unless_all_disks_hang():
         group.stop()
 
 
+def stall_reads(cursor):
+    """Once the controllers know that the disk is busy, they need new sessions, which wait for a catalog."""
+    def find(sql):
+        cursor.execute(f"SELECT pg_stat_clear_snapshot(); {sql}")
+        return cursor.fetchone()[0]
+    probes = "FROM pg_stat_activity WHERE starts_with(query, 'EXECUTE probe')"
+    reported = wait_for(lambda: find("SELECT max(clock_timestamp()) FROM pg_stat_activity "
+                                     "WHERE application_name ~ 'wal-busy'"), "the agent reports a busy disk")
+    wait_for(lambda: find(f"SELECT count(*) >= 3 {probes} AND state = 'idle' AND query_start > '{reported}'"),
+             "all controllers have read that")
+    assert find(f"BEGIN; LOCK pg_proc; SELECT count(pg_terminate_backend(pid)) {probes}") >= 2
+
+
 @pytest.mark.skipif(not guard.THROTTLE.exists(), reason="this machine cannot throttle a disk")
-def test_primary_whose_wal_waits_behind_other_writes_is_not_replaced():
-    with Lab(disks=True) as lab:
+@pytest.mark.parametrize("reads", ["are answered", "wait too"])
+def test_primary_whose_wal_waits_behind_other_writes_is_not_replaced(reads):
+    with Lab(disks=True) as lab, concurrent.futures.ThreadPoolExecutor() as background:
         servers = pg1, _, _ = postgres.cluster(lab)
         group = manage(lab, servers)
         pg1.host.disk.sync()
         for number in range(3 * PATIENCE_S * 8):  # In pieces: the throttle holds a large request back as a whole.
             (pg1.host.storage / f"bulk{number}").write_bytes(bytes(256 << 10))
-        with pg1.host.disk.slow(2 << 20):
-            pg1.host.disk.sync()
+        with contextlib.closing(pg1.connect()) as session, pg1.host.disk.slow(2 << 20):
+            flush = background.submit(pg1.host.disk.sync)
+            if reads == "wait too":
+                stall_reads(session.cursor())
+            flush.result()
 
         def longest_write_s():
             log = "".join(member.log for member in group)
