@@ -267,7 +267,8 @@ void run_claim(struct action *action, int step)
             server->is_contested = false;
             action_go(action, READ);
         } else {
-            action_wait(action, POLL_MS, END_AGAIN, "another controller's session on it has not ended");
+            action_wait(action, POLL_MS, END_AGAIN,
+                        "another controller's session on it has not ended, as when its storage hangs");
         }
         return;
     case READ: action_ask(action, server->session, CHECK, "%s", settings_sql); return;
