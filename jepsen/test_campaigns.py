@@ -32,6 +32,7 @@ def proven(result):
     return [fault["fault"] for fault in result["faults"] if "proof" in fault]
 
 
+@pytest.mark.alone
 def test_mixed_faults_break_no_promise(tmp_path):
     """Those that this machine can inject: the header of the report names what it lacks."""
     possible = [kind for kind in campaigns.CAMPAIGNS["mixed"].kinds if FAULTS[kind].needs not in capabilities.missing()]
@@ -39,6 +40,7 @@ def test_mixed_faults_break_no_promise(tmp_path):
 
 
 @pytest.mark.on_request
+@pytest.mark.alone
 def test_whole_campaign_on_agents(tmp_path):
     assert proven(run_campaign("agents", tmp_path)) == campaigns.CAMPAIGNS["agents"].kinds
 
@@ -52,6 +54,7 @@ def test_positive_control_reports_loss(tmp_path, campaign):
 
 
 @pytest.mark.on_request
+@pytest.mark.alone
 def test_each_site_is_lost_cut_off_and_returns(tmp_path):
     if "disks" in capabilities.missing():
         pytest.skip(capabilities.describe())
@@ -68,6 +71,8 @@ def test_commits_in_one_site_are_reported(tmp_path):
 
 
 @pytest.mark.on_request
+@pytest.mark.alone
+@pytest.mark.needs("build-sanitized")
 def test_leaders_meet_failpoints_one_after_the_other():
     """In a process of its own, for it needs another build."""
     points = {f"failover/{point}" for point in ("promote:crash", "promote.done:crash", "follow:stop", "prove:stop")}

@@ -2,7 +2,7 @@
 import pytest
 
 from lab.cluster import Cluster
-from lab import hosts, loopback, postgres
+from lab import controllers, hosts, loopback, postgres
 
 TAIL_BYTES = 4000
 WRITE_INTERVAL_S = 0.03  # At 100 commits a second, the client causes two thirds of a cluster's load.
@@ -45,6 +45,8 @@ def pytest_runtest_setup(item):
     hosts.Lab.allows_loopback = item.get_closest_marker("loopback") is not None
     if loopback.IS_USED and not hosts.Lab.allows_loopback and {"lab", "servers", "cluster"} & set(item.fixturenames):
         pytest.skip(str(loopback.NeedsNamespaces("network namespaces")))
+    if item.get_closest_marker("sanitized") and not controllers.has_failpoints():
+        pytest.fail("this test needs failpoints: run it with ./dev test -k, or set PGREGENT_BUILD=build/asan", pytrace=False)
     for mark in item.iter_markers("since"):
         if int(postgres.version()) < mark.args[0]:
             pytest.skip(f"needs PostgreSQL {mark.args[0]}")

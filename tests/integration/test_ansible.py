@@ -17,7 +17,7 @@ from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = [pytest.mark.on_request, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.on_request, pytest.mark.timeout(900), pytest.mark.own_version]
 
 COPY, HOSTS, VARIABLES, PLAYBOOK, PLAY, CREATE_APPLICATION, SAVE_CA = blocks("ansible.md", "Set up a cluster")
 NEW_LINE, ADD = blocks("ansible.md", "Add a host")
@@ -145,6 +145,7 @@ def test_sites_a_failed_join_and_an_upgrade(lab):
     assert "south" not in witness.path("/etc/pgregent/pgregent.yaml").read_text()
 
 
+@pytest.mark.needs("portable")
 def test_rpm_hosts_with_a_virtual_address(lab):
     package, = packages.portable("rpm")
     db1, db2, db3 = machines = [RpmMachine(lab, f"db{n}", f"10.0.0.{10 + n}", package=package) for n in range(1, 4)]

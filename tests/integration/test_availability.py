@@ -12,7 +12,7 @@ from lab.hosts import Lab
 from lab.installation import DSN, Installation, ask
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.newest
+pytestmark = pytest.mark.needs("release-0.2.0")
 
 
 def pids(machine):

@@ -11,7 +11,7 @@ from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
-pytestmark = [pytest.mark.newest, pytest.mark.since(17), pytest.mark.extras]
+pytestmark = [pytest.mark.since(17), pytest.mark.extras, pytest.mark.sanitized]
 SETTINGS = {"failover": {"cooldown": "0s"}, "switchover": {"deadline": "60s"}}
 
 

@@ -39,7 +39,6 @@ def stored_certificates(machine):
             for name in ("controller", "agent", "server", "server")]
 
 
-@pytest.mark.newest
 @pytest.mark.on_request
 def test_certificates_are_renewed_and_the_ca_is_replaced_while_a_client_writes(lab):
     site = Installation(lab)

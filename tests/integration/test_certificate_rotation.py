@@ -9,7 +9,7 @@ from lab.controllers import BUILD
 from lab.installation import DSN, Installation, ask
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.newest, pytest.mark.on_request]
+pytestmark = pytest.mark.on_request
 
 TLS, CA = "/etc/pgregent/tls", "/etc/pgregent/ca"
 PAIRS = ("controller", "agent", "server", "operator")
@@ -67,6 +67,7 @@ def shorten_certificates(db1, db2):
             "-out short; mv short operator.crt; systemctl reload pgregent-agent")
 
 
+@pytest.mark.sanitized
 def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
@@ -124,6 +125,7 @@ def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
     db3.run("pgregent leave --yes --force; ! systemctl is-active pgregent-certificates.socket")
 
 
+@pytest.mark.needs("release-0.2.0")
 def test_host_of_the_previous_release_is_renewed_once_it_is_upgraded(lab):
     site = Installation(lab, release="0.2.0")
     db1, db2, db3 = site.machines

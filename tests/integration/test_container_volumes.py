@@ -9,7 +9,7 @@ from lab.containers import Compose
 from lab.hosts import Lab
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.on_request
+pytestmark = [pytest.mark.on_request, pytest.mark.needs("image")]
 
 IDENTIFIER = "SELECT system_identifier FROM pg_control_system()"
 

@@ -10,7 +10,7 @@ from lab import guides, hosts, images, installation
 from lab.containers import Compose
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.on_request
+pytestmark = [pytest.mark.on_request, pytest.mark.needs("image")]
 PAGE = "containers.md"
 DEFAULT_STOP_S = 10
 

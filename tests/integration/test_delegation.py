@@ -13,6 +13,8 @@ from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
 from lab.wires import Switch
 
+pytestmark = pytest.mark.sanitized
+
 ACTING = "SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'pgregent/%%' AND client_addr = %s"
 
 

@@ -13,6 +13,8 @@ from lab.controllers import CLUSTER, Controllers
 from lab.hosts import Lab, NotYet, wait_for
 from lab.writer import Writer
 
+pytestmark = pytest.mark.sanitized
+
 PAST_THE_FENCE = {"dbname": "app", "options": "-c session_preload_libraries="}
 
 

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan"))
+BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build"))
 PROGRAMS = {"pgregent": BUILD / "cli/pgregent", "pgregentd": BUILD / "controller/pgregentd"}
 FOLDERS = ("base", "cluster", "yaml", "raftlog", "health", "hooks", "controller", "cli", "agent", "setup", "vip")
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").glob("*.md"))]

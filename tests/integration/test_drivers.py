@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 
-import pytest
 
 from lab import installation
 from lab.controllers import ROOT
@@ -166,7 +165,6 @@ def test_quick_start_has_the_same_string():
     assert installation.DSN == f"{block('libpq')} password={PASSWORD}"
 
 
-@pytest.mark.newest
 def test_drivers_survive_a_lost_host_and_spare_a_slow_one(lab):
     site = Installation(lab)
     db1 = site.machines[0]

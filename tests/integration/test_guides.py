@@ -12,7 +12,7 @@ from lab.machines import Machine, wait_until_healthy
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = [pytest.mark.on_request, pytest.mark.newest, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
 
 # From 16, pgregent's role needs further grants. 15.20 and 17.12 dump the option pg_attver, which 18.6 refuses.
 OLD = "16"
@@ -257,6 +257,7 @@ class Upgrade:
         return time.monotonic()
 
 
+@pytest.mark.needs("postgres-16")
 def test_major_upgrade(lab):
     guide = Upgrade(lab)
     site, client, paste = guide.site, guide.client, guide.paste
@@ -308,6 +309,7 @@ def test_major_upgrade(lab):
         assert verdict.sound, verdict
 
 
+@pytest.mark.needs("postgres-16")
 def test_going_back_from_a_major_upgrade(lab):
     guide = Upgrade(lab)
     site, client, paste = guide.site, guide.client, guide.paste

@@ -5,7 +5,7 @@ import yaml
 from lab.hosts import Lab, wait_for
 from lab.installation import TOKEN, Installation
 
-pytestmark = [pytest.mark.on_request, pytest.mark.newest]
+pytestmark = pytest.mark.on_request
 
 FRONTENDS = 16
 
@@ -69,6 +69,7 @@ def test_join_and_clone_copy_the_standby_of_their_site():
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.needs("release-0.2.0")
 def test_a_fifth_frontend_waits_for_the_last_controller(lab):
     installation = Installation(lab, release="0.2.0")
     db1, db2, db3 = installation.machines

@@ -99,8 +99,8 @@ def leave_and_return(client, machines):
     wait_until_healthy(db1, machines)
 
 
-@pytest.mark.newest
 @pytest.mark.timeout(600)
+@pytest.mark.sanitized
 def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
     machines = db1, db2, db3 = [Machine(lab, f"db{n}", f"10.0.0.{10 + n}", choose_version()) for n in (1, 2, 3)]
     client = lab.host("client", "10.0.3.1")
@@ -136,6 +136,8 @@ def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
 
 @pytest.mark.on_request
 @pytest.mark.timeout(600)
+@pytest.mark.sanitized
+@pytest.mark.needs("release-0.2.0")
 def test_hosts_of_the_last_release_leave_after_a_failover_and_a_purge(lab):
     site = Installation(lab, release="0.2.0")
     db1, db2, db3 = site.machines

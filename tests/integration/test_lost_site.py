@@ -7,7 +7,7 @@ from lab.hosts import Lab, wait_for
 from lab.installation import Installation
 from lab.wires import Switch
 
-pytestmark = [pytest.mark.on_request, pytest.mark.newest]
+pytestmark = pytest.mark.on_request
 
 HOSTS = {"db1": "--durability-site other", "db2": "", "db3": "", "db4": "", "witness": "--witness"}
 

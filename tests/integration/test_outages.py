@@ -9,8 +9,6 @@ import pytest
 from lab.installation import Installation
 from lab.outages import EVENTS, endure
 
-pytestmark = pytest.mark.newest
-
 
 def check_events(site, events):
     """@events: pairs of an event and the machine that is the primary's when it happens."""

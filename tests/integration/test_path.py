@@ -172,8 +172,8 @@ def wait_tested_as(machine, role):
     return wait_for(look, f"all poolers admit {role}", every=0.5)
 
 
-@pytest.mark.newest
 @pytest.mark.on_request  # test_availability.py converts such hosts, too.
+@pytest.mark.needs("release-0.2.0")
 def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_passwords(lab):
     site = Installation(lab, release="0.2.0")
     db1, db2, db3 = site.machines

@@ -53,6 +53,7 @@ def start_patroni(machines):
 
 
 @pytest.mark.on_request
+@pytest.mark.own_version
 def test_migration_from_patroni_loses_no_commit(lab):
     machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3)]
     db1, db2, db3 = machines

@@ -13,9 +13,9 @@ from lab.installation import PAGE, Installation
 from lab.machines import Machine
 from test_debian_package import BOOTSTRAP, LIFE_CYCLE, needs_root, on_a_host, output
 
-pytestmark = pytest.mark.skipif(
+pytestmark = [pytest.mark.own_version, pytest.mark.needs("portable"), pytest.mark.skipif(
     platform.machine() != "x86_64" or platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm",
-    reason="needs Debian 12 on x86-64")
+    reason="needs Debian 12 on x86-64")]
 
 # The libraries that both RHEL 9.0 and Ubuntu 22.04 have, with the newest symbol version that both define.
 SYSTEM = {"ld-linux-x86-64.so.2": "GLIBC_2.34", "libc.so.6": "GLIBC_2.34", "libm.so.6": "GLIBC_2.34",
@@ -173,6 +173,7 @@ setpriv --reuid nobody pgregentd --version
 
 @pytest.mark.on_request
 @pytest.mark.parametrize("release", UBUNTU)
+@pytest.mark.needs("ubuntu")
 def test_ubuntu_has_the_dependencies_of_its_package(ubuntu, release):
     def is_met(dependency):
         name, least = re.fullmatch(r"(\S+)(?: \(>= (\S+)\))?", dependency).groups("0")
@@ -184,6 +185,7 @@ def test_ubuntu_has_the_dependencies_of_its_package(ubuntu, release):
 
 @needs_root
 @pytest.mark.on_request
+@pytest.mark.needs("ubuntu")
 def test_ubuntus_package_has_the_life_cycle_of_debians(ubuntu, tmp_path):
     output("lintian", "--allow-root", "--fail-on", "error", ubuntu)
     on_a_host(tmp_path, WITHOUT_DEBIANS_LIBRARIES + LIFE_CYCLE, package=ubuntu)
@@ -192,6 +194,7 @@ def test_ubuntus_package_has_the_life_cycle_of_debians(ubuntu, tmp_path):
 @needs_root
 @pytest.mark.on_request
 @pytest.mark.timeout(3600)
+@pytest.mark.needs("ubuntu")
 def test_ubuntus_package_runs_with_the_renamed_libraries_of_debian_13(ubuntu, tmp_path):
     root = postgres.CACHE / "debian-13"
     if not (root / "usr/sbin/adduser").exists():
@@ -236,6 +239,7 @@ def lose_the_primary(site, client):
 
 
 @pytest.mark.on_request
+@pytest.mark.needs("ubuntu")
 def test_quick_start_on_an_imitation_of_ubuntu_22_04_survives_a_host(lab, ubuntu):
     site = Installation(lab, version=postgres.version(), machine_type=Ubuntu, package=ubuntu)
     db1, db2, db3 = site.machines
@@ -250,6 +254,7 @@ def test_quick_start_on_an_imitation_of_ubuntu_22_04_survives_a_host(lab, ubuntu
 
 
 @pytest.mark.on_request
+@pytest.mark.needs("ubuntu")
 def test_init_refuses_a_pgbouncer_with_an_init_script_as_on_ubuntu_22_04(lab, ubuntu):
     db1 = Ubuntu(lab, "db1", "10.0.0.11", package=ubuntu)
     drop_in = db1.path("/etc/systemd/system/pgbouncer.service.d/lab.conf")

@@ -76,6 +76,7 @@ def check_a_forgotten_passfile_is_noticed(primary):
 
 @pytest.mark.main
 @pytest.mark.versions
+@pytest.mark.own_version
 def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     assert len(commands()) <= 10
     site = Installation(lab, version=postgres.version())

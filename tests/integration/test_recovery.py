@@ -20,6 +20,8 @@ from lab.postgres import RECEIVED, STANDBY_SETTINGS, give, hold_up_replay, large
 from lab.wires import Switch
 from lab.writer import check
 
+pytestmark = pytest.mark.sanitized
+
 SEGMENT = 16 << 20
 # `frozen` and `revoked` are committed together with `chosen`. The simulator also lets leaders die between them.
 RECORDS = ("begin", "chosen", "promoting", "promoted", "proven", "hooks", "closed", "duty", "rule")

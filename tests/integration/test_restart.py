@@ -14,6 +14,8 @@ from lab.hosts import Lab, process_state, wait_for
 from lab.session import Session
 from lab.writer import Writer, check
 
+pytestmark = pytest.mark.sanitized
+
 
 class Site:
     """Servers, their controllers and a pooler. The tests of this file use it one after the other."""

@@ -13,6 +13,8 @@ from lab.controllers import BUILD, CLUSTER, ROOT, Controllers, node_hooks
 from lab.hosts import wait_for
 from lab.writer import Writer, check
 
+pytestmark = [pytest.mark.sanitized, pytest.mark.needs("release-0.1.0")]
+
 FIRST_RELEASE = "48df57e"
 NO_HISTORY = 3  # Exit status of tools/release.
 CURRENT = BUILD / "controller/pgregentd"

@@ -8,7 +8,7 @@ from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.newest, pytest.mark.on_request]
+pytestmark = pytest.mark.on_request
 
 FILES = {"pgpass": "pgregent", "replication.pgpass": "pgregent_replicator", "probe-main.pgpass": "pgregent_probe",
          "console.pgpass": "pgregent_console"}

@@ -14,7 +14,7 @@ from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = [pytest.mark.on_request, pytest.mark.newest, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600), pytest.mark.needs("portable", "postgres-16")]
 
 OLD = "16"  # test_guides.py says why.
 PAGE = section("install.md", "RPM hosts")

@@ -13,6 +13,8 @@ from lab.writer import Writer, check
 from machines import Machine, wait_until_healthy
 from test_quick_start import TOKEN, ask
 
+pytestmark = pytest.mark.sanitized
+
 PRIMARY = r"""
 cat >>{etc}/postgresql.conf <<'END'
 listen_addresses = '*'

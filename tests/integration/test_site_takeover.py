@@ -8,7 +8,7 @@ import yaml
 from lab.hosts import Lab, wait_for
 from lab.installation import TOKEN, Installation
 
-pytestmark = [pytest.mark.on_request, pytest.mark.newest]
+pytestmark = pytest.mark.on_request
 
 HOSTS = {"db1": "", "db2": "", "db3": "", "db4": "--no-controller"}
 TAKEOVER = "pgregent site takeover --yes"
@@ -65,6 +65,7 @@ def bring_back(installation, machines, output):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.sanitized
 def test_the_west_takes_over_twice_and_loses_nothing():
     with Lab() as lab:
         east = lab.add_site("east", "db1", "db2", "app-east")

@@ -106,6 +106,7 @@ def test_a_logical_slot_gets_a_clean_shutdown(servers, group):
 
 
 @pytest.mark.on_request
+@pytest.mark.sanitized
 def test_a_standby_that_gets_no_wal_does_not_prevent_it(servers, group):
     sender = servers[0].value("SELECT pid FROM pg_stat_replication WHERE application_name LIKE 'pg3%'")
     agent = group.agents["pg1"]
@@ -126,6 +127,7 @@ def test_a_standby_that_gets_no_wal_does_not_prevent_it(servers, group):
 
 @pytest.mark.on_request
 @pytest.mark.parametrize("victim", ["leader", "worker"])
+@pytest.mark.sanitized
 def test_a_rollback_loses_nothing(servers, group, victim):
     if victim == "leader":
         leader = group.leader()
@@ -145,6 +147,7 @@ def test_a_rollback_loses_nothing(servers, group, victim):
 
 
 @pytest.mark.on_request
+@pytest.mark.sanitized
 def test_a_rollback_ends_a_shutdown_that_a_backend_holds_up(servers, group):
     """The leader's own session outlives the start of that shutdown, and so proves nothing."""
     group.agents["pg1"].stop()

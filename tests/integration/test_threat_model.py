@@ -75,7 +75,6 @@ def test_rejoin_calls_no_function_of_an_ordinary_role(lab, servers):
     group.stop()
 
 
-@pytest.mark.newest
 def test_plan_refuses_files_of_root_and_warns_of_new_access(lab):
     machine = Machine(lab, "db1", "10.0.0.11", choose_version())
     machine.install()
@@ -129,7 +128,6 @@ def status_of(site, connection, method, path):
         return connection.getresponse().status
 
 
-@pytest.mark.newest
 def test_api_gives_nothing_without_a_certificate(site):
     db1 = site.machines[0]
     connection = http.client.HTTPSConnection(db1.address, 7432, context=tls_context(db1), timeout=20)
@@ -140,14 +138,12 @@ def test_api_gives_nothing_without_a_certificate(site):
     assert status_of(site, connection, "GET", "/metrics") == 200
 
 
-@pytest.mark.newest
 def test_health_port_only_reads(site):
     connection = http.client.HTTPConnection(site.machines[0].address, 8008, timeout=20)
     for method, path in ("POST", "/switchover"), ("POST", "/restart"), ("PATCH", "/config"), ("DELETE", "/cluster"):
         assert status_of(site, connection, method, path) == 501
 
 
-@pytest.mark.newest
 def test_agent_answers_only_a_controller(site):
     _, db2, db3 = site.machines
 
@@ -168,14 +164,12 @@ def test_agent_answers_only_a_controller(site):
         assert ("only from the controllers" in answer["output"]) == (pair != "controller"), answer
 
 
-@pytest.mark.newest
 def test_specification_takes_no_hook(site):
     output = site.machines[0].run("(pgregent spec main; echo 'hooks: [{name: x, command: /bin/true}]') "
                                   "| pgregent apply -f -", expect=3)
     assert 'unknown key "hooks"' in output
 
 
-@pytest.mark.newest
 def test_each_secret_has_one_reader(site):
     first = site.machines[0]
     find = "cd /etc/pgregent; runuser -u {} -- find . -readable '(' -name '*.key' -o -name '*pgpass' -o -name " \
@@ -189,7 +183,6 @@ def test_each_secret_has_one_reader(site):
         machine.run(f"grep -rF -- '{key}' /etc/pgregent", expect=1)
 
 
-@pytest.mark.newest
 def test_console_password_is_valid_only_on_its_host(site):
     db1, db2, _ = site.machines
     console = "port=6432 dbname=pgbouncer user=pgregent_console"
@@ -202,7 +195,6 @@ def test_console_password_is_valid_only_on_its_host(site):
     assert "PgBouncer" in db1.run(f"cd /; {documented[1]}", "SHOW VERSION;")
 
 
-@pytest.mark.newest
 def test_privileged_roles_do_not_pass_pgbouncer(site):
     db1, db2, _ = site.machines
     db1.sql(f"ALTER ROLE postgres PASSWORD '{PASSWORD}'; CREATE ROLE later LOGIN PASSWORD '{PASSWORD}'")
@@ -218,7 +210,6 @@ def test_privileged_roles_do_not_pass_pgbouncer(site):
     db1.sql("ALTER ROLE postgres PASSWORD NULL; DROP ROLE later")
 
 
-@pytest.mark.newest
 def test_server_that_asks_for_the_clear_password_gets_none(site):
     """With the method `password`, a client that sent it would be logged in."""
     db1, _, db3 = site.machines

@@ -14,7 +14,7 @@ from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.newest, pytest.mark.on_request]
+pytestmark = pytest.mark.on_request
 
 GUIDE = "Two database hosts and a witness"
 

@@ -20,7 +20,7 @@ from lab import hosts, postgres
 from lab.hosts import wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan")).resolve()
+BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build")).resolve()
 PORT, HEALTH_PORT = hosts.port(7433), hosts.port(8008)
 CLUSTER = "main"
 CONTROLLER_KEYS = {"agents": {"enabled": True, "timeout": "5min"}}  # For pgregent.yaml.

@@ -7,7 +7,7 @@
     group.leader().host.pause()
     group.agents["pg1"].kill()
 
-The programs come from build/asan, or from PGREGENT_BUILD.
+The programs come from build/, or from PGREGENT_BUILD.
 """
 import functools
 import json
@@ -25,7 +25,7 @@ from lab.polling import Poller
 from lab.waits import Crashed, NotYet, reject_crash, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build/asan")).resolve()
+BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build")).resolve()
 PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
 SANITIZERS = {"ASAN_OPTIONS": "exitcode=99", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1:exitcode=99"}
 CLUSTER = "main"
@@ -54,6 +54,11 @@ def expect_exit_code(done, expect):
 def has_sanitizers():
     """Whether the programs are so slow that a busy machine would keep them from having a leader."""
     return b"__asan_init" in (BUILD / "controller/pgregentd").read_bytes()
+
+
+@functools.cache
+def has_failpoints():
+    return b"PGREGENT_FAILPOINT" in (BUILD / "controller/pgregentd").read_bytes()
 
 
 def node_hooks(lab):

@@ -39,7 +39,10 @@ def directory(lab):
 
 
 def cgroups():
-    """Where the machine has its version 2 hierarchy, also beside version 1; None where it has none."""
+    """Where the machine has its version 2 hierarchy, also beside version 1; None where it has none. Under
+    `./dev test` it is the job's own group there."""
+    if "PGREGENT_CGROUP" in os.environ:
+        return pathlib.Path(os.environ["PGREGENT_CGROUP"])
     for line in pathlib.Path("/proc/self/mounts").read_text().splitlines():
         _, path, kind, *_ = line.split()
         if kind == "cgroup2" and os.access(path, os.W_OK):

@@ -209,6 +209,7 @@ class Lab:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
         self.directory.mkdir(mode=0o755 if loopback.IS_ROOT else 0o700)
         (self.directory / "addresses").mkdir()
+        (self.directory / "cgroups").write_text(str(guard.cgroups()))  # For the script ssh.
         if loopback.IS_USED:
             (self.directory / guard.LOOPBACK).touch()
         self.wires = loopback.Loopback() if loopback.IS_USED else wires(self.name)

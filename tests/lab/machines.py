@@ -248,7 +248,7 @@ class Machine(Queries):
         return pathlib.Path(f"/proc/{self._init}/root{path}")
 
     def install(self):
-        """The package, but with the lab's `pgregent`, which has sanitizers and failpoints."""
+        """The package, but with the `pgregent` of PGREGENT_BUILD, which has failpoints in a test marked `sanitized`."""
         self.run("dpkg --install pgregent_*.deb")
         shutil.copy(BUILD / "cli/pgregent", self.path("/usr/bin/pgregent"))
 

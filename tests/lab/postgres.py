@@ -19,6 +19,7 @@ import secrets
 import shutil
 import signal
 import subprocess
+import sys
 
 import psycopg2
 
@@ -30,6 +31,8 @@ USER = "postgres" if loopback.IS_ROOT else pwd.getpwuid(os.geteuid()).pw_name
 PROGRAMS = pathlib.Path("/usr/lib/postgresql")
 CACHE = pathlib.Path(os.environ.get("PGREGENT_CACHE", "/var/cache/pgregent"))  # Where tools/postgres puts other versions.
 ROLES = ("pgregent", "replicator", "rewinder", "app", "writer")
+# With PostgreSQL's usual number, logins are most of a controller's work. Tests take fewer, as `pgregent init` does.
+SCRAM_ITERATIONS = 16 if "PYTEST_CURRENT_TEST" in os.environ or "pytest" in sys.modules else 4096
 NOBODY = "ANY 1 (pgregent_none)"  # A list is never empty on a standby: the promoted server would not wait (R13).
 
 # PostgreSQL's defaults, except for what docs/manual.md asks for, the lab's addresses and logs, and sizes.
@@ -122,9 +125,8 @@ def password(role):
 
 
 def verifier(role, iterations=None):
-    """What PostgreSQL stores of the password. Under AddressSanitizer, libpq's usual 4096 SCRAM iterations allocate so much
-    that logins are most of a controller's work, so that build gets fewer."""
-    iterations = iterations or (16 if "asan" in os.environ.get("PGREGENT_BUILD", "build/asan") else 4096)
+    """What PostgreSQL stores of the password."""
+    iterations = iterations or SCRAM_ITERATIONS
     salt = os.urandom(16)
     salted = hashlib.pbkdf2_hmac("sha256", password(role).encode(), salt, iterations)
     stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()

@@ -18,7 +18,6 @@ from lab.frontends import SCRIPTS, PgBouncer
 from lab.hosts import wait_for
 
 USER = "daemon"  # Stands for `pgregent`: ssh needs an account, and every Debian has this one.
-SSH_NODE_VERSION = "15"
 
 # The last five settings take back the lab's short timeouts and its ready-made synchronous_standby_names.
 SETTINGS = """
@@ -105,12 +104,12 @@ class ProductionServers:
 
 
 class Production(ProductionServers):
-    """@ssh_node: in place of agents. By default one of the versions that CI runs uses it, so both are tested."""
+    """@ssh_node: in place of agents."""
 
-    def __init__(self, lab, settings="", ssh_node=None, source=None):
+    def __init__(self, lab, settings="", ssh_node=False, source=None):
         super().__init__(lab, settings, source=source)
         self.lab = lab
-        self.uses_ssh = postgres.version() == SSH_NODE_VERSION if ssh_node is None else ssh_node
+        self.uses_ssh = ssh_node
         self.ssh = sshd.Access(lab, USER)
         hosts = [server.host for server in self.servers]
         self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca,

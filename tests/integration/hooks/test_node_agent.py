@@ -15,7 +15,7 @@ from node_ways import (Connection, act, agent_of, agent_only, certificates, comp
                        fixture_way, is_unstartable, make_group, prepare_agent, work_directory)
 from test_node import assert_follows, diverge, link_programs, promote, replace
 
-pytestmark = agent_only
+pytestmark = [agent_only, pytest.mark.sanitized]
 
 MOVING_OUT = ["journal.leaving", "journal.half_out", "journal.moved_out"]
 MOVING_IN = ["journal.half_in", "journal.moved_in"]

@@ -5,7 +5,7 @@ from lab import postgres
 from lab.hosts import wait_for
 from node_ways import Connection, act, agent_of, agent_only, fixture_way  # noqa: F401
 
-pytestmark = agent_only
+pytestmark = [agent_only, pytest.mark.sanitized]
 
 HUGE = "8191GB"
 REJECT_ALL = "host all pgregent_probe all reject"

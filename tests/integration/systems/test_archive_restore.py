@@ -108,7 +108,6 @@ def lose(lab, group, servers, old):
     return new
 
 
-@pytest.mark.newest
 @pytest.mark.extras
 @pytest.mark.parametrize("start_store", [start_directory, pytest.param(start_s3, marks=pytest.mark.on_request)])
 def test_restore_to_a_time_after_two_promotions_is_exact(lab, servers, start_store):

@@ -36,7 +36,6 @@ def rotate(server, number):
              f"{server.name} runs the job", every=0.2)
 
 
-@pytest.mark.newest
 @pytest.mark.since(17)
 @pytest.mark.extras
 def test_partitions_rotate_across_a_failover_and_the_old_primary_rejoins(lab, servers):
