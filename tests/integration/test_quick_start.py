@@ -79,7 +79,7 @@ def check_a_forgotten_passfile_is_noticed(primary):
 @pytest.mark.own_version
 def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     assert len(commands()) <= 10
-    site = Installation(lab, version=postgres.version())
+    site = Installation(lab, version=postgres.version(), typed=True)
     db1, db2, _ = machines = site.machines
     assert "can fail over now: yes" in site.last_output
     wait_for(lambda: check_without_warnings(db1), "a check that finds nothing", every=1)

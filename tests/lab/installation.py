@@ -22,9 +22,10 @@ import warnings
 
 import psycopg2
 
-from lab import packages, postgres
+from lab import packages, postgres, stock
 from lab.client import Client
 from lab.controllers import ROOT
+from lab.hosts import Lab
 from lab.machines import Machine, find_primary
 from lab.waits import NotYet, wait_for
 from lab.writer import check
@@ -108,11 +109,18 @@ class Installation:
     For another system: a @machine_type, its @package, and the text of a @page to type instead of the quick start.
     @without_poolers: that page sets up no PgBouncer.
 
+    Under `./dev test` the plain quick start is typed once, and each such installation boots from a copy of those hosts.
+    With @typed it is typed here all the same, and `last_output` has what it printed last.
+
     `machines` have a server, and `witnesses` have none."""
 
     def __init__(self, lab, release=None, version=None, hosts=None, *, machine_type=Machine, package=None, page=PAGE,
-                 without_poolers=False, **options):
+                 without_poolers=False, typed=False, **options):
         self.lab, self.version = lab, version or choose_version()
+        is_plain = (page, machine_type) == (PAGE, Machine) and not (release or package or hosts or options or lab.sites)
+        is_copy = is_plain and stock.DIRECTORY and not typed
+        if is_copy:
+            options["copy_of"] = stock.provide(f"installation-{self.version}", self._save_original)
         package = package or (packages.released(release) if release else packages.built())
         hosts = dict(hosts or QUICK_START)
         self.machines, self.witnesses = [], []
@@ -125,8 +133,9 @@ class Installation:
                 hosts[name] += f" --site {machine.host.site.name}"
         self.application = lab.host("client", "10.0.3.1")
         self._writers = []
-        self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses},
-                                  commands_for(hosts, page))
+        if not is_copy:
+            self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses},
+                                      commands_for(hosts, page))
         self.dsn, self._left_out = DSN, {}  # By a machine's name, the units that `join` has not set up there.
         if hosts != QUICK_START or without_poolers:
             self._left_out = {machine.name: [unit for unit, path in OPTIONAL_UNITS.items()
@@ -134,7 +143,20 @@ class Installation:
             self.dsn += f" host={','.join(machine.address for machine in self.poolers or self.machines)}"
             self.dsn += " port=5432 target_session_attrs=read-write" * without_poolers
         self.wait_healthy(can_fail_over=True)
-        ask(self.application, self.dsn, LEDGER)
+        if is_copy:
+            assert self.history() == []
+        else:
+            ask(self.application, self.dsn, LEDGER)
+
+    def _save_original(self, directory):
+        with Lab(keep_files=False) as lab:
+            original = Installation(lab, version=self.version, typed=True)
+            for unit in ("pgregentd", "pgregent-agent"):  # First, or they would move the primary.
+                for machine in original.machines:
+                    machine.run(f"systemctl stop {unit}")
+            for machine in original.machines:
+                machine.shut_down()
+                machine.save(directory)
 
     @property
     def poolers(self):

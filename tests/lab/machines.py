@@ -26,6 +26,8 @@ FOREIGN_POWERS = "-sys_module,-sys_time,-sys_boot,-sys_rawio,-syslog,-mknod,-aud
 COMMANDS = ("usr/share/perl5/PgCommon.pm", "usr/share/postgresql-common",
             "etc/postgresql-common/pg_upgradecluster.d",
             *(f"usr/bin/pg_{name}cluster" for name in ("create", "ctl", "drop", "upgrade")), "usr/bin/pg_lsclusters")
+# The overlay marks a replaced directory in an extended attribute.
+TAR = ["tar", "--numeric-owner", "--xattrs", "--xattrs-include=*"]
 
 BOOT = """
 cd {place}
@@ -129,10 +131,11 @@ class Queries:
 class Machine(Queries):
     """@version of PostgreSQL: by default the lab's. @package: another one than that of the code under test.
     @next_version: a later PostgreSQL whose programs it has too. @shared: directories of this machine, by its paths.
-    Without @has_database it lacks the PostgreSQL server and PgBouncer, as a witness does."""
+    Without @has_database it lacks the PostgreSQL server and PgBouncer, as a witness does.
+    With @copy_of it boots from what save() has left in that directory."""
 
     def __init__(self, lab, name, address, version=None, package=None, *, next_version=None, shared=None,
-                 has_database=True):
+                 has_database=True, copy_of=None):
         self.host = lab.host(name, address)
         self.name, self.address = name, self.host.address
         version = version or postgres.version()
@@ -145,12 +148,21 @@ class Machine(Queries):
         self._boots = 0
         self._place.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", self._place], check=True)
-        for directory in ("upper", "upper/root", "work", "root"):
+        for directory in ("work", "root"):
             (self._place / directory).mkdir()
-        shutil.copy(package or packages.built(), self._place / "upper/root")
-        (self._place / "upper/first-boot").write_text(
-            FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name) + self._arrange_database(versions))
+        if copy_of:
+            subprocess.run([*TAR, "--extract", "--file", copy_of / f"{name}.tar"], cwd=self._place, check=True)
+        else:
+            (self._place / "upper/root").mkdir(parents=True)
+            shutil.copy(package or packages.built(), self._place / "upper/root")
+            (self._place / "upper/first-boot").write_text(
+                FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name) + self._arrange_database(versions))
         self.power_on()
+
+    def save(self, directory):
+        """All that it has written. It must be off."""
+        subprocess.run([*TAR, "--create", "--file", directory / f"{self.name}.tar", "upper"], cwd=self._place,
+                       check=True)
 
     def _mount_releases(self, versions):
         return [release_mounts(self._place, version) for version in versions]

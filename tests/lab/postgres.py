@@ -23,7 +23,7 @@ import sys
 
 import psycopg2
 
-from lab import guard, loopback
+from lab import guard, loopback, stock
 from lab.hosts import Lab, NotYet, process_state, process_ticks, wait_for
 
 PORT = 5432  # On loopback each server has another: Postgres.port.
@@ -367,10 +367,19 @@ def cluster(lab, count=3, synchronous=True, prefix="pg", network="10.0.1", sourc
 
 
 @functools.cache
-def template(_which=""):
+def template(which=""):
     """A stopped server to copy. Made once, and kept here: its lab would end with it. Copies of another one are of another
     cluster."""
-    server = Postgres(Lab(keep_files=False).host("template", "10.9.9.9"))
+    host = Lab(keep_files=False).host("template", "10.9.9.9")
+    if loopback.IS_USED or not stock.DIRECTORY:  # On loopback, each process has its own passwords.
+        return initialize(Postgres(host))
+    place = stock.provide(f"server-{version()}-{which}", lambda directory: subprocess.run(
+        ["mv", initialize(Postgres(host)).data, directory], check=True))
+    return Postgres(host, place / "data")
+
+
+def initialize(server):
+    """Returns it, stopped."""
     made = subprocess.run([program("initdb"), "--pgdata", server.data, "--username=postgres", "--no-sync",
                            "--locale=C.UTF-8", "--encoding=UTF8"],
                           cwd="/", capture_output=True, text=True, check=False, **loopback.as_user(USER))
