@@ -56,10 +56,6 @@ class World(Cluster):
         self.balancer = HAProxy(self.lab.host("balancer", "10.0.2.2"), *self.servers)
         return [*super().make_frontends(), self.balancer]
 
-    def make_hooks(self):
-        """With the default timeout: nothing runs beside a fault test."""
-        return [frontend.hook() for frontend in self.frontends]
-
     def wait_replayed(self, standbys):
         """Until they have all that is written now."""
         written = self.primary.value("SELECT pg_current_wal_insert_lsn()")

@@ -15,7 +15,7 @@ import pytest
 
 from lab import postgres
 from lab.controllers import API_PORT, CLUSTER, Controllers, node_hooks
-from lab.frontends import HAProxy, PgBouncer, patient
+from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, wait_for
 
 NODE_CLIENT = "postgres@4.4.0"
@@ -32,7 +32,7 @@ class Service:
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), pg1, pg2)
         self.balancer = HAProxy(lab.host("balancer", "10.0.2.2"), pg1)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[*patient(self.pooler.hook(), self.balancer.hook()), *node_hooks(lab)],
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), self.balancer.hook(), *node_hooks(lab)],
                                  keeps_journal=False)
         self.group.start()
         self.nodes = {name: self.group.node(self.servers[name]) for name in ("pg1", "pg2", "pg3")}

@@ -9,7 +9,7 @@ import pytest
 
 from lab import agents, postgres
 from lab.controllers import CLUSTER, Controllers, Refused, expect_exit_code, node_hooks
-from lab.frontends import PgBouncer, patient
+from lab.frontends import PgBouncer
 from lab.hosts import Lab, process_state, wait_for
 from lab.session import Session
 from lab.writer import Writer, check
@@ -24,7 +24,7 @@ class Site:
         self.servers = postgres.cluster(lab, count)
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), *self.servers)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[*patient(self.pooler.hook()), *([] if has_agents else node_hooks(lab))],
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), *([] if has_agents else node_hooks(lab))],
                                  keeps_journal=False, **(agents.CONTROLLER_KEYS if has_agents else {}))
         self.agents = agents.start(self.servers, self.group.tls) if has_agents else {}
         self.group.start()

@@ -14,7 +14,7 @@ import contextlib
 
 from lab import postgres
 from lab.controllers import CLUSTER, Controllers, OutcomeUnknown, node_hooks
-from lab.frontends import PgBouncer, patient
+from lab.frontends import PgBouncer
 from lab.hosts import Lab, wait_for
 from lab.production import ProductionServers
 from lab.writer import Writer, check
@@ -41,7 +41,7 @@ class Cluster:
         self.server_ca = site.ca if site else None
         self.frontends = self.make_frontends()
         self.client = self.lab.host("client", "10.0.3.1")
-        hooks = [*self.make_hooks(), *(node_hooks(self.lab) if ssh_node else ())]
+        hooks = [*(frontend.hook() for frontend in self.frontends), *(node_hooks(self.lab) if ssh_node else ())]
         self.group = Controllers(self.lab, hooks=hooks, agents=not ssh_node)
         self.group.agent_settings["restarts"] = False  # A scenario decides how long a server stays down.
         for member in self.group if site else ():
@@ -61,9 +61,6 @@ class Cluster:
         """Whom pgregent has to lead to the primary."""
         self.pooler = PgBouncer(self.lab.host("pooler", "10.0.2.1"), self.servers[0], server_ca=self.server_ca)
         return [self.pooler]
-
-    def make_hooks(self):
-        return patient(*(frontend.hook() for frontend in self.frontends))
 
     def close(self):
         """Also looks at what the controllers' sanitizers have to say."""

@@ -22,7 +22,7 @@ os.environ["PGREGENT_LOOPBACK"] = "1"
 from lab import postgres
 from lab.cluster import SETTINGS
 from lab.controllers import BUILD, CLUSTER, Controllers, node_hooks
-from lab.frontends import HAProxy, PgBouncer, patient
+from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer, check
 
@@ -91,7 +91,7 @@ def play(lab, uses_ssh):
     servers = postgres.cluster(lab)
     pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0])
     balancer = HAProxy(lab.host("balancer", "10.0.2.2"), *servers)
-    hooks = [*patient(pooler.hook(local=True), balancer.hook()), *(node_hooks(lab) if uses_ssh else ())]
+    hooks = [pooler.hook(local=True), balancer.hook(), *(node_hooks(lab) if uses_ssh else ())]
     group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=not uses_ssh, log={"level": "info"},
                         raft={"election_timeout": "2s"})  # All hosts share this machine, which may be busy.
     group.start()

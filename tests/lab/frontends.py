@@ -92,11 +92,6 @@ class Frontend:
                 "env": {**ssh, **{f"{name.upper()}_{key}": str(value) for key, value in settings.items()}}}
 
 
-def patient(*hooks):
-    """For scenarios that share the machine with others. A hook starts many processes, and each waits for a processor."""
-    return [{"timeout": "20s", **hook} for hook in hooks]
-
-
 class PgBouncer(Frontend):
     """Transaction pooling; the database `app` is on the primary. With @standbys, `app_ro` is a read pool on them.
 

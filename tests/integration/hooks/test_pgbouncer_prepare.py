@@ -7,7 +7,7 @@ import pytest
 from fronts import USER, Hook, connect, edit, fixture_front, fixture_trio, who  # noqa: F401
 from lab import frontends
 from lab.controllers import CLUSTER, Controllers
-from lab.frontends import PgBouncer, patient
+from lab.frontends import PgBouncer
 from lab.hosts import wait_for
 
 
@@ -182,8 +182,8 @@ fi
     for name in hooks:
         (scripts / name).chmod(0o755)
     group = Controllers(lab, keeps_journal=False, agents=True, raft={"election_timeout": "3s"},
-                        hooks=patient({**pooler.hook(), "run_on": "every"}, hooks["own"]))
-    group["c3"].config["hooks"] = patient(hooks["slow"], hooks["own"])
+                        hooks=[{**pooler.hook(), "run_on": "every"}, hooks["own"]])
+    group["c3"].config["hooks"] = [hooks["slow"], hooks["own"]]
     group.start()
     group.apply(*servers, switchover={"deadline": "60s", "pause_deadline": "30s"})
     wait_for(group.is_whole, "all standbys stream", every=0.2)
