@@ -6,7 +6,7 @@ import socket
 
 import psycopg2
 
-from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.controllers import CLUSTER, Controllers
 from lab.crowd import Crowd
 from lab.frontends import PgBouncer, RelayedPgBouncer
 from lab.hosts import wait_for
@@ -27,8 +27,9 @@ def test_clients_without_a_transaction_stay_connected(lab, servers):
     fence.write_text(f"#!/bin/sh\nuntil [ -e {fenced} ]; do sleep 0.1; done\n")
     fence.chmod(0o755)
     slow = {"name": "fence", "command": str(fence), "events": ["fence"], "required": True, "timeout": "60s"}
-    hooks = [slow, *(pooler.hook() for pooler in poolers), *node_hooks(lab)]
-    group = Controllers(lab, hooks=hooks, keeps_journal=False)
+    hooks = [slow, *(pooler.hook() for pooler in poolers)]
+    group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=True)
+    group.agent_settings["restarts"] = False  # The failover is held up for longer than an agent waits.
     group.start()
     group.apply(*servers, failover={"cooldown": "0s"}, switchover={"deadline": "60s", "pause_deadline": "30s"})
     client = lab.host("client", "10.0.3.1")

@@ -5,7 +5,7 @@ import psycopg2.extras
 import pytest
 
 from lab import hosts, postgres
-from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.controllers import CLUSTER, Controllers
 from lab.hosts import wait_for
 
 HBA_GRANT = "EXECUTE ON FUNCTION pg_hba_file_rules()"
@@ -27,7 +27,8 @@ class Site:
         self.pooler.write_text(POOLER)
         self.pooler.chmod(0o755)
         hook = {"name": "pooler", "command": str(self.pooler), "events": ["check", "switch"]}
-        self.group = Controllers(lab, hooks=[hook, *node_hooks(lab)], keeps_journal=False)
+        self.group = Controllers(lab, hooks=[hook], keeps_journal=False, agents=True)
+        self.group.agent_settings["restarts"] = False  # A test decides how long a server stays down.
         self.group.start()
         self.group.apply(*self.servers)
 

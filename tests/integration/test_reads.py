@@ -14,7 +14,7 @@ import psycopg2
 import pytest
 
 from lab import postgres
-from lab.controllers import API_PORT, CLUSTER, Controllers, node_hooks
+from lab.controllers import API_PORT, CLUSTER, Controllers
 from lab.frontends import HAProxy, PgBouncer
 from lab.hosts import Lab, wait_for
 
@@ -32,8 +32,10 @@ class Service:
         self.pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), pg1, pg2)
         self.balancer = HAProxy(lab.host("balancer", "10.0.2.2"), pg1)
         self.client = lab.host("client", "10.0.3.1")
-        self.group = Controllers(lab, hooks=[self.pooler.hook(), self.balancer.hook(), *node_hooks(lab)],
-                                 keeps_journal=False)
+        self.group = Controllers(lab, hooks=[self.pooler.hook(), self.balancer.hook()],
+                                 keeps_journal=False, agents=True)
+        self.group.agent_settings["restarts"] = False  # A test decides how long a server stays down.
+        self.group.start_agents(*self.servers.values())
         self.group.start()
         self.nodes = {name: self.group.node(self.servers[name]) for name in ("pg1", "pg2", "pg3")}
         self.apply()

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from lab import postgres
-from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.controllers import CLUSTER, Controllers
 from lab.hosts import wait_for
 
 SECRET = "s3cret-of-shipper"
@@ -30,7 +30,8 @@ def append(path, text):
 
 
 def start_controllers(lab):
-    group = Controllers(lab, hooks=node_hooks(lab))
+    group = Controllers(lab, agents=True)
+    group.agent_settings["restarts"] = False  # A test decides how long a server stays down.
     group.start()
     return group
 

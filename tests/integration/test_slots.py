@@ -5,7 +5,7 @@ The tests share one cluster, in which only slots retain WAL, and nothing in Post
 import pytest
 
 from lab import postgres
-from lab.controllers import CLUSTER, Controllers, node_hooks
+from lab.controllers import CLUSTER, Controllers
 from lab.hosts import Lab, wait_for
 
 SETTINGS = {"failover": {"cooldown": "0s"}, "switchover": {"deadline": "60s"}}
@@ -51,7 +51,8 @@ class Site:
             server.start()
         wait_for(lambda: in_use(pg1) == {"third"}, "pg3 streams")
         self.backup = lab.host("backup", "10.0.3.2")
-        self.group = Controllers(lab, hooks=node_hooks(lab), keeps_journal=False)
+        self.group = Controllers(lab, keeps_journal=False, agents=True)
+        self.group.agent_settings["restarts"] = False  # A test decides how long a server stays down.
         self.group.start()
         self.apply()
 

@@ -15,7 +15,7 @@ from browser import Browser, Ui
 from described_api import DESCRIPTION, Api, resolve, strict, validate
 from lab import postgres
 from lab.cluster import SETTINGS
-from lab.controllers import ROOT, Controllers, node_hooks
+from lab.controllers import ROOT, Controllers
 from lab.frontends import PgBouncer
 from lab.hosts import Lab, wait_for
 from scraper import Prometheus
@@ -36,8 +36,9 @@ class Watched:
         first = self.servers["pg1"]
         first.sql("SELECT pg_create_physical_replication_slot('backup', true)")
         self.pooler = pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), first)
-        hooks = [{**pooler.hook(), "timeout": "30s"}, *node_hooks(lab)]  # The browser can starve a small machine.
-        self.group = Controllers(lab, hooks=hooks, keeps_journal=False)
+        hooks = [{**pooler.hook(), "timeout": "30s"}]  # The browser can starve a small machine.
+        self.group = Controllers(lab, hooks=hooks, keeps_journal=False, agents=True)
+        self.group.agent_settings["restarts"] = False  # A test decides how long a server stays down.
         self.group.start()
         self.api, self.prometheus = Api(self.group), Prometheus(self.group)
         frontend = {"name": "app", "dsn": f"host={pooler.host.address} port={pooler.port} user=pgregent dbname=app"}
@@ -310,8 +311,7 @@ def test_metrics_are_well_formed_and_documented(watched):
     names = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
     assert len(names) == len(set(names))
     assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == {
-        "pgregent_node_certificate_expiry_timestamp_seconds",  # It comes from agents, and this group has none.
-        "pgregent_site_loss_survived"}  # Nor has it sites.
+        "pgregent_site_loss_survived"}  # This group has no sites.
     page = (ROOT / "docs/monitoring.md").read_text()
     assert [name for name in names if f"`{name.removeprefix('pgregent_')}`" not in page] == []
 
