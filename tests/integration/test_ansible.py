@@ -17,7 +17,7 @@ from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = [pytest.mark.on_request, pytest.mark.timeout(900), pytest.mark.own_version]
+pytestmark = [pytest.mark.timeout(900), pytest.mark.own_version]
 
 COPY, HOSTS, VARIABLES, PLAYBOOK, PLAY, CREATE_APPLICATION, SAVE_CA = blocks("ansible.md", "Set up a cluster")
 NEW_LINE, ADD = blocks("ansible.md", "Add a host")
@@ -80,6 +80,31 @@ def assert_no_secrets(output, control, machines):
         assert not machine.path("/etc/pgregent/ca/invitation.json").exists()
 
 
+def prepare_sites(lab):
+    for site, name in (("east", "db1"), ("west", "db2"), ("north", "witness")):
+        lab.add_site(site, name)
+    machines = [Machine(lab, name, f"10.0.0.{number}", has_database=name != "witness")
+                for number, name in enumerate(("db1", "db2", "witness"), 11)]
+    control = prepare(lab, machines, packages.built())
+    write_inventory(control, SITES)
+    return control, machines
+
+
+def check_sites(db1, db2):
+    wait_until_healthy(db1, [db1, db2])
+    controllers = {each["name"]: (each["site"], each["witness"]) for each in db1.status()["controllers"]}
+    assert controllers == {"db1": ("east", False), "db2": ("west", False), "witness": ("north", True)}
+    assert "site: other" in db1.run("pgregent spec main")
+
+
+def test_the_playbook_sets_up_two_sites_and_a_witness(lab):
+    control, (db1, db2, _) = prepare_sites(lab)
+    assert_no_secrets(control.run(f"{PLAY} -vvvv"), control, [db1, db2])
+    check_sites(db1, db2)
+    assert_nothing_lost(start_client(lab, db1, f"{DSN} host={db2.address}"), db1, [db1, db2])
+
+
+@pytest.mark.on_request
 def test_set_up_and_replacement_of_the_first_host(lab):
     db1, db2, db3, db4 = machines = [Machine(lab, f"db{n}", f"10.0.0.{10 + n}") for n in range(1, 5)]
     control = prepare(lab, machines, packages.built())
@@ -111,13 +136,9 @@ def test_set_up_and_replacement_of_the_first_host(lab):
     assert_nothing_lost(client, db4, [db2, db3, db4])
 
 
+@pytest.mark.on_request
 def test_sites_a_failed_join_and_an_upgrade(lab):
-    for site, name in (("east", "db1"), ("west", "db2"), ("north", "witness")):
-        lab.add_site(site, name)
-    db1, db2, witness = machines = [Machine(lab, name, f"10.0.0.{number}", has_database=name != "witness")
-                                    for number, name in enumerate(("db1", "db2", "witness"), 11)]
-    control = prepare(lab, machines, packages.built())
-    write_inventory(control, SITES)
+    control, (db1, db2, witness) = prepare_sites(lab)
 
     db2.run("systemctl mask pgregent-agent")
     output = control.run(f"{PLAY} -vvvv", expect=FAILED)
@@ -127,10 +148,7 @@ def test_sites_a_failed_join_and_an_upgrade(lab):
 
     db2.run("systemctl unmask pgregent-agent")
     control.run(PLAY)
-    wait_until_healthy(db1, [db1, db2])
-    controllers = {each["name"]: (each["site"], each["witness"]) for each in db1.status()["controllers"]}
-    assert controllers == {"db1": ("east", False), "db2": ("west", False), "witness": ("north", True)}
-    assert "site: other" in db1.run("pgregent spec main")
+    check_sites(db1, db2)
 
     # The first failure ends the run, and the witness keeps its site.
     write_inventory(control, adapt(SITES, {"=north": "=south", "=east": "=east pgregent_name=other"}))
@@ -146,6 +164,7 @@ def test_sites_a_failed_join_and_an_upgrade(lab):
 
 
 @pytest.mark.needs("portable")
+@pytest.mark.on_request
 def test_rpm_hosts_with_a_virtual_address(lab):
     package, = packages.portable("rpm")
     db1, db2, db3 = machines = [RpmMachine(lab, f"db{n}", f"10.0.0.{10 + n}", package=package) for n in range(1, 4)]
@@ -175,6 +194,7 @@ def test_rpm_hosts_with_a_virtual_address(lab):
     assert_nothing_lost(client, db2, machines)
 
 
+@pytest.mark.on_request
 def test_role_passes_ansible_lint(tmp_path):
     shutil.copytree(ROOT / "packaging/ansible/roles", tmp_path / "roles")
     (tmp_path / "cluster.yml").write_text(PLAYBOOK)

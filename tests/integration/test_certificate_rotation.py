@@ -9,8 +9,6 @@ from lab.controllers import BUILD
 from lab.installation import DSN, Installation, ask
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.on_request
-
 TLS, CA = "/etc/pgregent/tls", "/etc/pgregent/ca"
 PAIRS = ("controller", "agent", "server", "operator")
 
@@ -67,7 +65,19 @@ def shorten_certificates(db1, db2):
             "-out short; mv short operator.crt; systemctl reload pgregent-agent")
 
 
+def test_every_program_gets_a_new_key_and_no_transaction_fails(lab):
+    site = Installation(lab)
+    before, client = {machine: stored_keys(machine) for machine in site.machines}, site.client()
+    assert "all hosts of main have new certificates" in site.machines[0].run("pgregent rotate certificates")
+    for machine in site.machines:
+        wait_renewed(machine, before[machine])
+    site.wait_healthy(can_fail_over=True)
+    client.wait_write()
+    assert client.failures() == []
+
+
 @pytest.mark.sanitized
+@pytest.mark.on_request
 def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
@@ -126,6 +136,7 @@ def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
 
 
 @pytest.mark.needs("release-0.2.0")
+@pytest.mark.on_request
 def test_host_of_the_previous_release_is_renewed_once_it_is_upgraded(lab):
     site = Installation(lab, release="0.2.0")
     db1, db2, db3 = site.machines

@@ -7,8 +7,6 @@ from lab.cluster import SETTINGS, Cluster
 from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
 
-pytestmark = pytest.mark.on_request
-
 DURABILITY = {"site": "other", "degrade_after": "10s"}
 
 
@@ -49,6 +47,7 @@ def test_local_standby_fetches_what_it_lacks_and_a_restart_does_not_wait_for_it(
     assert not any("replication.degraded" in member.log for member in sites.group)
 
 
+@pytest.mark.on_request
 def test_fallback_is_reported_and_block_waits(sites):
     pg1, _, pg3, _ = sites.servers
     with pg3.host.site.isolated():
@@ -67,6 +66,7 @@ def test_fallback_is_reported_and_block_waits(sites):
     sites.judge()
 
 
+@pytest.mark.on_request
 def test_fallback_reaches_the_primary_although_the_leader_does_not():
     lab = Lab()
     east, west = lab.add_site("east", "pg1", "pg2", "c1"), lab.add_site("west", "pg3", "pg4", "c2")

@@ -10,7 +10,7 @@ from lab import guides, hosts, images, installation
 from lab.containers import Compose
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.on_request, pytest.mark.needs("image")]
+pytestmark = pytest.mark.needs("image")
 PAGE = "containers.md"
 DEFAULT_STOP_S = 10
 
@@ -103,6 +103,7 @@ def test_the_page(lab):
 
 
 @pytest.mark.timeout(1200)
+@pytest.mark.on_request
 def test_a_paused_primary_holds_only_its_own_clients(lab):
     compose = Compose(lab)
     db1, db2, db3 = compose.containers
@@ -120,6 +121,7 @@ def test_a_paused_primary_holds_only_its_own_clients(lab):
 
 
 @pytest.mark.timeout(1200)
+@pytest.mark.on_request
 def test_a_wrong_edit_and_a_restore(lab):
     compose = Compose(lab)
     db1, _, db3 = compose.containers
@@ -169,6 +171,7 @@ def pid_of(container, name):
 
 
 @pytest.mark.timeout(1200)
+@pytest.mark.on_request
 def test_the_first_process(lab):
     compose = Compose(lab)
     db1, db2, db3 = compose.containers
@@ -234,6 +237,7 @@ def test_the_first_process(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_compose_accepts_the_file():
     program = shutil.which("docker-compose")
     if program is None:

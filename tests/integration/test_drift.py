@@ -6,7 +6,7 @@ import pytest
 from lab.controllers import CLUSTER, Controllers
 from lab.hosts import wait_for
 
-pytestmark = [pytest.mark.on_request, pytest.mark.versions]
+pytestmark = pytest.mark.versions
 
 REJECT = "host all former 0.0.0.0/0 reject"
 SECRET = "hunter2"
@@ -72,6 +72,7 @@ def test_drift_is_named_and_bars_nothing(lab, servers):
     group.stop()
 
 
+@pytest.mark.on_request
 def test_the_primarys_values_are_adopted(lab, servers):
     pg1, pg2, pg3 = servers
     group = start(lab, servers)

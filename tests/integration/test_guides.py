@@ -12,7 +12,7 @@ from lab.machines import Machine, wait_until_healthy
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 # From 16, pgregent's role needs further grants. 15.20 and 17.12 dump the option pg_attver, which 18.6 refuses.
 OLD = "16"
@@ -151,6 +151,7 @@ def insist(machine, block):
     wait_for(lambda: machine.run(block) is not None, block, every=1)
 
 
+@pytest.mark.on_request
 def test_controllers_that_lose_their_data(lab):
     """One of them, then the majority, then all."""
     site = Installation(lab, version=NEWEST)
@@ -202,6 +203,7 @@ def test_controllers_that_lose_their_data(lab):
     assert site.verdict().sound
 
 
+@pytest.mark.on_request
 def test_loss_of_two_hosts_with_the_primary(lab):
     site = Installation(lab, version=NEWEST)
     db1, db2, db3 = site.machines
@@ -310,6 +312,7 @@ def test_major_upgrade(lab):
 
 
 @pytest.mark.needs("postgres-16")
+@pytest.mark.on_request
 def test_going_back_from_a_major_upgrade(lab):
     guide = Upgrade(lab)
     site, client, paste = guide.site, guide.client, guide.paste

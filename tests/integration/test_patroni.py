@@ -52,7 +52,6 @@ def start_patroni(machines):
     wait_for(lambda: roles() == ["Leader", "Replica", "Sync Standby"], "Patroni has its standbys", timeout=120, every=1)
 
 
-@pytest.mark.on_request
 @pytest.mark.own_version
 def test_migration_from_patroni_loses_no_commit(lab):
     machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3)]

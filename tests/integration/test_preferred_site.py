@@ -2,8 +2,6 @@
 import contextlib
 
 import psycopg2
-import pytest
-
 from lab.cluster import SETTINGS, Cluster
 from lab.hosts import Lab, wait_for
 
@@ -12,7 +10,6 @@ def codes(status):
     return [problem["reason_code"] for problem in status["problems"]]
 
 
-@pytest.mark.on_request
 def test_the_primary_returns_to_a_lost_site_unless_an_operator_has_moved_it():
     lab = Lab()
     east = lab.add_site("east", "pg1", "pg2", "c1")

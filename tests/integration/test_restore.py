@@ -1,5 +1,5 @@
 """A cluster that was set up by hand goes back to a point in time, as docs/repair.md has it. test_guides.py does the
-same on hosts from `init`, on request."""
+same on hosts from `init`."""
 import functools
 
 import psycopg2
@@ -16,6 +16,7 @@ ARCHIVING = "archive_mode = on\narchive_command = 'test ! -f {place}/%f && cp %p
 
 
 @pytest.mark.skipif(not (postgres.PROGRAMS / RELEASE).exists(), reason=f"needs an installed PostgreSQL {RELEASE}")
+@pytest.mark.on_request
 def test_a_dropped_table_comes_back(lab):
     backup = lab.directory / "backup"
     (backup / "wal").mkdir(parents=True)

@@ -8,8 +8,6 @@ from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.on_request
-
 FILES = {"pgpass": "pgregent", "replication.pgpass": "pgregent_replicator", "probe-main.pgpass": "pgregent_probe",
          "console.pgpass": "pgregent_console"}
 
@@ -46,6 +44,17 @@ def check_secrets_stay_in_their_files(machine, secrets):
         "/etc/pgregent/pgpass"]
 
 
+def test_every_host_gets_new_passwords_and_no_transaction_fails(lab):
+    site = Installation(lab)
+    old, client = {machine: passwords(machine) for machine in site.machines}, site.client()
+    site.machines[1].run("pgregent rotate passwords")
+    assert all(has_only_new_passwords(machine, old[machine]) for machine in site.machines)
+    site.wait_healthy(can_fail_over=True)
+    client.wait_write()
+    assert client.failures() == []
+
+
+@pytest.mark.on_request
 def test_a_rotation_survives_a_lost_host_a_killed_leader_and_failovers(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines

@@ -71,7 +71,6 @@ def fixture_site():
         assert verdict.sound, verdict
 
 
-@pytest.mark.on_request
 def test_max_connections_goes_up_and_down(site):
     with site.undisturbed():
         site.config("set max_connections=150 --restart")
@@ -84,7 +83,6 @@ def test_max_connections_goes_up_and_down(site):
         assert site.show("max_connections") == 3 * [120]
 
 
-@pytest.mark.on_request
 def test_shared_buffers_that_cannot_be_allocated(site):
     before, started = site.show("shared_buffers"), site.started()
     with site.undisturbed() as primary:
@@ -135,14 +133,12 @@ def test_a_failed_boot_keeps_what_was_in_effect_and_restarts_no_other_server(sit
     site.machines[0].run("pgregent restart --pending --yes")
 
 
-@pytest.mark.on_request
 def test_a_rule_that_rejects_everyone(site):
     with site.undisturbed():
         assert "rejects connection" in site.config(f"set --hba '{REJECT_ALL}'", expect=1)
     assert not any(REJECT_ALL in machine.path(f"{machine.etc}/pg_hba.conf").read_text() for machine in site.machines)
 
 
-@pytest.mark.on_request
 @pytest.mark.parametrize("name", ["shared_preload_libraries", "session_preload_libraries"])
 def test_a_missing_library(site, name):
     before = site.started()

@@ -1,14 +1,14 @@
 """Real hosts in only two sites. The east has the majority of the controllers, and is cut off while it keeps running."""
 import json
+import shutil
 import signal
 
 import pytest
 import yaml
 
+from lab.controllers import BUILD
 from lab.hosts import Lab, wait_for
 from lab.installation import TOKEN, Installation
-
-pytestmark = pytest.mark.on_request
 
 HOSTS = {"db1": "", "db2": "", "db3": "", "db4": "--no-controller"}
 TAKEOVER = "pgregent site takeover --yes"
@@ -66,12 +66,14 @@ def bring_back(installation, machines, output):
 
 @pytest.mark.timeout(900)
 @pytest.mark.sanitized
+@pytest.mark.on_request
 def test_the_west_takes_over_twice_and_loses_nothing():
     with Lab() as lab:
         east = lab.add_site("east", "db1", "db2", "app-east")
         lab.add_site("west", "db3", "db4", "app-west")
         installation = Installation(lab, hosts=HOSTS)
         db1, db2, db3, db4 = installation.machines
+        shutil.copy(BUILD / "cli/pgregent", db3.path("/usr/bin/pgregent"))  # It has failpoints.
         assert protect(installation, db1) is db1
         in_east = installation.client(host=lab.host("app-east", "10.0.3.2"))
         in_west = installation.client(host=lab.host("app-west", "10.0.3.2"), first=db3)

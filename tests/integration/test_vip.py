@@ -12,7 +12,7 @@ from lab.installation import Installation, ask, commands
 from lab.vip import ADDRESS, DSN, VipInstallation, dialing, find_holders, wait_holder
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 
 DIRECT = f"{DSN} port=5432"
 
@@ -78,6 +78,7 @@ def test_address_survives_the_loss_of_its_host(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_frozen_primary_does_not_take_the_address_back(lab):
     site = VipInstallation(lab)
     db1, db2, db3 = site.machines
@@ -99,6 +100,7 @@ def test_frozen_primary_does_not_take_the_address_back(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_page_works_without_pgbouncer(lab):
     site = VipInstallation(lab, without_poolers=True)
     db1, db2, _ = site.machines
@@ -110,6 +112,7 @@ def test_page_works_without_pgbouncer(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_no_new_connection_fails_in_planned_work(lab):
     site = VipInstallation(lab)
     db1, db2, _ = site.machines
@@ -138,6 +141,7 @@ def test_no_new_connection_fails_in_planned_work(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_standby_stands_in_and_status_says_what_is_wrong(lab):
     site = VipInstallation(lab)
     db1, db2, db3 = site.machines
@@ -179,6 +183,7 @@ def test_standby_stands_in_and_status_says_what_is_wrong(lab):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_ipv6_address_is_added_moved_and_removed(lab):
     address = "fd00::100"
     site = Installation(lab)

@@ -14,8 +14,6 @@ from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.on_request
-
 GUIDE = "Two database hosts and a witness"
 
 
@@ -75,6 +73,7 @@ def test_the_guide_needs_no_edits(hosts):
     assert (drift["compared"], drift["differences"]) == (["db2"], [])
 
 
+@pytest.mark.on_request
 def test_the_witness_can_lead_a_switchover_and_a_restart_and_then_hands_on(hosts):
     db2, (witness,) = hosts.machines[1], hosts.witnesses
     client = hosts.client()
@@ -87,6 +86,7 @@ def test_the_witness_can_lead_a_switchover_and_a_restart_and_then_hands_on(hosts
     wait_for_leader_beside_a_server(hosts)
 
 
+@pytest.mark.on_request
 def test_both_rotations_reach_the_witness(hosts):
     db1, (witness,) = hosts.machines[0], hosts.witnesses
     certificate, password = read_certificate(witness), read_password(witness)
@@ -98,6 +98,7 @@ def test_both_rotations_reach_the_witness(hosts):
     witness.run("pgregent check")
 
 
+@pytest.mark.on_request
 def test_nothing_waits_for_a_witness_that_is_down(hosts):
     db1, (witness,) = hosts.machines[0], hosts.witnesses
     hosts.wait_healthy()
@@ -113,6 +114,7 @@ def test_nothing_waits_for_a_witness_that_is_down(hosts):
              "the witness has caught up", 60, every=1)
 
 
+@pytest.mark.on_request
 def test_no_commit_waits_for_a_standby_that_its_host_stops(hosts):
     primary = hosts.wait_healthy(can_fail_over=True)
     standby, = hosts.others(primary)
@@ -129,6 +131,7 @@ def test_the_loss_of_the_primarys_site_is_survived(hosts):
     assert hosts.verdict().sound
 
 
+@pytest.mark.on_request
 def test_a_host_gets_another_site(hosts):
     db2, (witness,) = hosts.machines[1], hosts.witnesses
     db2.run("pgregent join --site south --yes")
@@ -138,6 +141,7 @@ def test_a_host_gets_another_site(hosts):
     assert 'PGBOUNCER_SITE: "south"' in db2.run("cat /etc/pgregent/pgregent.yaml")
 
 
+@pytest.mark.on_request
 def test_a_witness_leaves_joins_again_and_is_removed(hosts):
     (db1, db2), (witness,) = hosts.machines, hosts.witnesses
 
