@@ -1,32 +1,56 @@
 """On a real installation, an ordinary client writes again after each event, and loses nothing. No operator helps.
 
-How long it waits is for `./dev bench outages` to say.
+The limits here leave room for a shared machine. `./dev bench outages` measures the waits.
 """
 import itertools
 
 import pytest
 
 from lab.installation import Installation
+from lab.machines import find_primary
 from lab.outages import EVENTS, endure
+from lab.waits import wait_for
+
+CLIENTS_PER_POOLER = 2
+SHARED_MACHINE_S = 7  # Beyond an event's target, which is for a quiet one.
+COOLDOWN_S = 30  # The longest that the cooldown delays a failover.
 
 
 def check_events(site, events):
     """@events: pairs of an event and the machine that is the primary's when it happens."""
     for event, machine in events:
         site.make_primary(machine)
+        is_in_cooldown = any(recovery["kind"] == "failover" for recovery in site.history())
         outcome = endure(site, event, machine, lasts_s=0)
         kinds = [recovery["kind"] for recovery in outcome.recoveries]
         print(f"{event.name} on {machine.name}: gap {outcome.gap_s:.1f} s, {kinds}")
+        may_wait = is_in_cooldown and event.is_failure and event.moves
+        assert outcome.gap_s <= event.target_s + SHARED_MACHINE_S + COOLDOWN_S * may_wait, outcome
         if event.is_planned:
+            assert outcome.failures == [], event.words
             assert kinds == ["switchover"], (event.words, outcome.recoveries)
     verdict = site.verdict()
     assert verdict.sound, verdict
+
+
+def check_switchovers_in_a_row(site):
+    """Each begins as soon as all nodes stream. All but the first go back to the node that has only just rejoined."""
+    db1, db2, db3 = site.machines
+    clients = [site.client(pooler=machine) for machine in site.machines for _ in range(CLIENTS_PER_POOLER)]
+    for target in db2, db1, db2:
+        db3.run(f"pgregent switchover main --to {target.name} --yes")
+        wait_for(lambda it=target: find_primary(db3.status(), site.machines) is it, f"all follow {target.name}")
+    for client in clients:
+        client.wait_write(db2.address)
+        assert client.failures() == []
+        client.stop()
 
 
 @pytest.mark.timeout(600)
 def test_writes_resume_after_each_event(lab):
     """The last failures fall into the cooldown of the first two."""
     site = Installation(lab)
+    check_switchovers_in_a_row(site)
     check_events(site, zip(EVENTS.values(), itertools.cycle(site.machines)))
 
 
