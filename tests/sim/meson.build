@@ -3,7 +3,8 @@ world_sources = files('agents.c', 'calm.c', 'check.c', 'client.c', 'commands.c',
   'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
   'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c')
 world_deps = [core_dep, base_dep, config_dep, raftlog_dep]
-world_options = {'dependencies': world_deps, 'override_options': ['optimization=3', 'unity=on', 'unity_size=30'], 'pic': false}
+world_optimization = get_option('b_sanitize') == 'none' ? 'optimization=3' : 'optimization=g'
+world_options = {'dependencies': world_deps, 'override_options': [world_optimization, 'unity=on', 'unity_size=30'], 'pic': false}
 world_args = ['-fno-stack-protector']
 
 # gcc lays the world out by the branches that some schedules take, which makes the simulator a seventh faster. The core is left
