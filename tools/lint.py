@@ -9,6 +9,8 @@ import pathlib
 import subprocess
 import sys
 
+import tidy_cache
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FIRST_RELEASE = "48df57e"
 DATA = ("tests/fuzz/corpus/", "tests/sim/schedules/", "tests/sim/conditions/")
@@ -77,9 +79,15 @@ def commands(names: list[str]) -> list[list[str]]:
 
 
 def run(command: list[str]) -> bool:
+    verdict = tidy_cache.verdict_file(*command[-2:]) if command[0] == "clang-tidy" else None
+    if verdict and verdict.exists():
+        return True
     done = subprocess.run(command, cwd=ROOT, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     if done.returncode:
         print(f"== {' '.join(command[:5])}\n{done.stdout}", flush=True)
+    elif verdict and verdict == tidy_cache.verdict_file(*command[-2:]):  # No file was edited meanwhile.
+        verdict.parent.mkdir(parents=True, exist_ok=True)
+        verdict.touch()
     return done.returncode == 0
 
 
