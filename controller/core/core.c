@@ -495,5 +495,6 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
     case EVENT_KIND_NR: break;
     }
     note_streaming(core);
+    synchronous_note_commits(core);
     decide(core, ret_commands);
 }

@@ -334,13 +334,16 @@ struct core {
     uint64_t epoch_since_ms;              /* Likewise its epoch. */
     uint64_t rules_since_ms;              /* Likewise the newest rule in force. */
     uint64_t shortage_since_ms;           /* Too few standbys for the policy; 0: enough. */
-    bool shortage_is_final;               /* The missing standbys were dead when the primary was promoted. */
+    bool shortage_is_final;               /* Its wait is over, however recently the leader noticed it. */
     uint64_t site_shortage_since_ms;      /* Too few in other sites, where local ones may stand in; 0: no. */
+    bool could_commit;                    /* At the last event, the primary had the standbys for a commit. */
+    uint64_t stuck_since_ms;              /* When that was seen to end; 0: it has not, or not in sight. */
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;           /* Who streamed from the acting primary when it last answered, */
     nodeset cascaded;           /* and which of those through another standby. */
-    nodeset streaming;          /* Who does, as far as that is known at this moment. */
+    nodeset keeping_up;         /* Who had flushed all WAL then, or more than in the answer before. */
+    nodeset streaming;          /* Who streams, as far as that is known at this moment. */
     nodeset serving;            /* Those, and the ones that keep their readers between two upstreams. */
     nodeset stopping;           /* As in EVENT_STOPPING. */
     nodeset replaying;          /* As in EVENT_REPLAYING. */
@@ -348,6 +351,7 @@ struct core {
     uint32_t address_changes;   /* Specifications that gave a node another host, port or site. */
     struct lag byte_lags[NODES_MAX], time_lags[NODES_MAX];
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
+    uint64_t flushed_lsn[NODES_MAX];   /* As the acting primary last showed it. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
     uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */
     struct request waiting;            /* Being worked on; id 0: none. */

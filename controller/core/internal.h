@@ -97,9 +97,13 @@ bool view_is_dead(const struct core *core, uint32_t node);
 
 /* Attached to the acting primary under their names of the present epoch, or to a standby that is, and streaming. */
 nodeset view_streaming(const struct core *core);
-/* Updates core->attached and core->cascaded from the newest answers. */
+/* Updates core->attached, core->cascaded and core->keeping_up from the newest answers. */
 void view_note_senders(struct core *core);
 bool view_is_streaming(const struct core *core, uint32_t node);
+
+/* The streaming standbys, less those that have stopped flushing the primary's WAL and are not known to hear from it. The
+ * walsender of such a one stays until wal_sender_timeout. */
+nodeset view_acknowledging(const struct core *core);
 
 /* Is it a member of the specification? Asked for all slots by nearly every row, with every event. */
 static inline bool view_exists(const struct core *core, uint32_t node)
@@ -228,6 +232,9 @@ bool suspicion_keeps_primary(const struct core *core);
 
 /* Is the synchronous set still to lose @node, or is that change not proven yet? */
 bool synchronous_is_dropping(const struct core *core, uint32_t node);
+
+/* Keeps stuck_since_ms, after each event. Followers do so too, so that a new leader goes on counting. */
+void synchronous_note_commits(struct core *core);
 
 /* --- followers.c */
 

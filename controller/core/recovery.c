@@ -94,7 +94,8 @@ static nodeset find_needed(const struct core *core)
     if (record_is_unsettled(record)) {
         return recovery_is_planned(core) ? 0 : ~(nodeset)0;
     }
-    const bool is_short = core->shortage_since_ms != 0 || core->site_shortage_since_ms != 0;
+    const bool is_short =
+        core->stuck_since_ms != 0 || core->shortage_since_ms != 0 || core->site_shortage_since_ms != 0;
     return is_short || record->n_rules > 1 ? NODE_BIT(record->primary) : 0;
 }
 

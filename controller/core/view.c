@@ -208,12 +208,31 @@ nodeset view_streaming(const struct core *core)
     return is_stale ? 0 : core->attached;
 }
 
+nodeset view_acknowledging(const struct core *core)
+{
+    nodeset set = core->streaming & core->keeping_up;
+    for (nodeset left = core->streaming & ~set; left != 0; left &= left - 1) {
+        const uint32_t i = (uint32_t)__builtin_ctz(left);
+        set |= hears_upstream(core, i) ? NODE_BIT(i) : 0;
+    }
+    return set;
+}
+
+static void note_flush(struct core *core, uint32_t node, uint64_t flush_lsn, uint64_t insert_lsn)
+{
+    enum { PAGE_HEADER_BYTES = 40 }; /* On an empty page, the insert position is beyond the end of the WAL. */
+    if (flush_lsn != core->flushed_lsn[node] || flush_lsn + PAGE_HEADER_BYTES >= insert_lsn) {
+        core->keeping_up |= NODE_BIT(node);
+    }
+    core->flushed_lsn[node] = flush_lsn;
+}
+
 void view_note_senders(struct core *core)
 {
     uint32_t primary = record_acting_primary(&core->record);
     const struct rule *rule = record_newest_rule(&core->record);
     const struct seen *seen = primary < NODES_MAX && rule != NULL ? view_latest(core, primary) : NULL;
-    core->attached = core->cascaded = 0;
+    core->attached = core->cascaded = core->keeping_up = 0;
     for (unsigned s = 0; seen != NULL && s < seen->observation.n_senders; s++) {
         const struct sender *sender = &seen->observation.senders[s];
         for (uint32_t i = 0; sender->streaming && i < core->n_slots; i++) {
@@ -221,6 +240,7 @@ void view_note_senders(struct core *core)
                 (standby_name_matches(&core->record, i, rule->epoch, sender->name) ||
                  is_delayed_under(core, i, sender->name))) {
                 core->attached |= NODE_BIT(i);
+                note_flush(core, i, sender->flush_lsn, seen->observation.position.lsn);
                 readable_note_replay(core, i, sender->replay_lsn);
             }
         }

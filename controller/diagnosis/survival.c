@@ -129,8 +129,7 @@ static void judge_commits(const struct diagnosis_input *input, const struct site
     char after[UNITS_TEXT_SIZE], detail[PHRASE_SIZE];
     if (outlook.commits == COMMITS_DEGRADED && !is_undisturbed) {
         why.detail =
-            text_format(detail, sizeof detail,
-                        "They would first wait for %s (durability.degrade_after), and up to 10 s more.",
+            text_format(detail, sizeof detail, "They would first wait for %s (durability.degrade_after).",
                         duration_format(core->record.settings.degrade_after_ms, after, sizeof after));
     }
     problem_keep(&ret->why, why);

@@ -281,7 +281,7 @@ static void observe(struct world *w)
                 if (w->servers[n].alive && w->servers[n].in_recovery && w->servers[n].follows == i) {
                     struct sender *sender = &o.senders[o.n_senders++];
                     sender->streaming = !w->servers[n].is_catching_up;
-                    sender->replay_lsn = w->servers[n].position.lsn;
+                    sender->flush_lsn = sender->replay_lsn = w->servers[n].position.lsn;
                     (void)snprintf(sender->name, sizeof sender->name, "%s", w->servers[n].name);
                 }
             }

@@ -87,7 +87,7 @@ static void test_each_step_of_degrading_has_its_time(void **state)
     (void)state;
     struct world *w = two_sites(ON_SHORTAGE_DEGRADE);
     lose(w, WEST);
-    pass(w, 34000);
+    pass(w, 29000);
     assert_int_equal(listed(w), WEST);
     expect_reason(w, "waiting for 1 synchronous standby in another site: pg3, pg4 are not streaming");
     pass(w, 2000);
@@ -97,7 +97,7 @@ static void test_each_step_of_degrading_has_its_time(void **state)
     expect_reason(w, "rely on a standby in its own site");
 
     lose(w, NODE_BIT(PG2));
-    pass(w, 34000);
+    pass(w, 29000);
     assert_int_equal(listed(w), NODE_BIT(PG2));
     pass(w, 2000);
     assert_string_equal(w->servers[PG1].list, "");
@@ -146,7 +146,7 @@ static void test_a_leader_that_is_cut_off_from_a_waiting_primary_makes_way(void 
     assert_int_equal(w->ran[COMMAND_TRANSFER], 0); /* Nothing has to be done there. */
     w->failing = COMMAND_FOLLOW;
     w->servers[PG3].follows = w->servers[PG4].follows = NO_NODE;
-    pass(w, 8000);
+    pass(w, 2200);
     assert_int_equal(w->last[COMMAND_TRANSFER].controller, 2);
 }
 

@@ -328,7 +328,7 @@ static void test_row_520_does_not_degrade_a_primary_that_has_just_failed(void **
     (void)state;
     struct world *w = new_world();
     w->servers[PG2].alive = w->servers[PG3].alive = false;
-    pass(w, 34000);
+    pass(w, 29000);
     w->servers[PG1].closed_ms = w->now_ms; /* It takes a while until anybody calls it down. */
     pass(w, 1500);
     w->servers[PG1].alive = false;
@@ -382,6 +382,139 @@ static void test_row_510_an_answer_from_before_the_list_was_installed_shows_no_d
     assert_true(w->core.record.rule_number > number + 1);
 }
 
+/* pg2 is the last standby of pg1. */
+static struct world *new_pair(void)
+{
+    struct world *w = new_world();
+    w->servers[PG3].alive = false;
+    pass(w, 60000);
+    return w;
+}
+
+static void expect_degrading_in(struct world *w, uint64_t ms)
+{
+    pass(w, ms);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+    pass(w, 4 * TICK_MS);
+    assert_string_equal(w->servers[PG1].list, "");
+}
+
+static void test_r13_the_grace_of_a_standby_is_part_of_degrade_after(void **state)
+{
+    (void)state;
+    for (int is_short = 0; is_short <= 1; is_short++) {
+        struct world *w = new_pair();
+        w->core.record.settings.degrade_after_ms = is_short ? 1000 : 30000;
+        w->servers[PG2].alive = false;
+        expect_degrading_in(w, w->core.record.settings.degrade_after_ms);
+    }
+}
+
+static void test_r13_wal_sender_timeout_counts_only_without_a_sign_of_life(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t behind_bytes, flushed_bytes, silent_ms, left_ms;
+    } cases[] = {
+        {0x100, 0, 2000, 25000},
+        {0x100, 8, 2000, 30000}, /* It acknowledges, and only the controllers have lost it. */
+        {0x100, 0, 1000, 30000}, /* It hears the primary, which may not have sent that WAL. */
+        {0, 0, 2000, 30000},     /* No commit waits, */
+        {40, 0, 2000, 30000},    /* nor at the start of a segment. */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct world *w = new_pair();
+        w->servers[PG1].position.lsn += cases[i].behind_bytes;
+        w->servers[PG2].silent_ms = cases[i].silent_ms;
+        w->servers[PG2].is_cut = true;
+        for (unsigned ms = 0; ms < 5000; ms += TICK_MS) {
+            w->servers[PG1].position.lsn += cases[i].flushed_bytes;
+            w->servers[PG2].position.lsn += cases[i].flushed_bytes;
+            pass(w, TICK_MS);
+        }
+        w->servers[PG2].alive = false;
+        expect_degrading_in(w, cases[i].left_ms - TICK_MS);
+    }
+}
+
+static void test_r13_a_standby_that_returns_for_a_moment_restarts_the_wait(void **state)
+{
+    (void)state;
+    struct world *w = new_pair();
+    w->servers[PG2].alive = false;
+    pass(w, 20000);
+    w->servers[PG2].alive = true;
+    pass(w, TICK_MS);
+    w->servers[PG2].alive = false;
+    expect_degrading_in(w, 30000);
+}
+
+static void test_r13_a_new_leader_goes_on_counting_but_first_tries_the_standbys(void **state)
+{
+    (void)state;
+    for (int is_late = 0; is_late <= 1; is_late++) {
+        struct world *w = new_pair();
+        feed(w, &(struct event){.kind = EVENT_ROLE, .term = 7, .controller = 1});
+        w->servers[PG2].alive = false;
+        pass(w, is_late ? 60000 : 20000);
+        lead(w, 8);
+        expect_degrading_in(w, is_late ? 3000 : 10000);
+    }
+}
+
+static void test_r13_time_out_of_sight_does_not_count(void **state)
+{
+    (void)state;
+    enum { PAUSED, PRIMARY_DOWN, LOGIN_REFUSED, RESTARTED, STALLED };
+    for (int why = PAUSED; why <= STALLED; why++) {
+        struct world *w = new_pair();
+        w->servers[PG2].alive = false;
+        pass(w, 1000);
+        w->core.record.paused = why == PAUSED;
+        w->servers[PG1].is_cut = why == PRIMARY_DOWN;
+        w->servers[PG1].closed_ms = why == LOGIN_REFUSED ? w->now_ms : 0;
+        if (why == STALLED) {
+            w->now_ms += 20000;
+        } else {
+            pass(w, 20000);
+        }
+        w->core.record.paused = w->servers[PG1].is_cut = false;
+        w->servers[PG1].closed_ms = 0;
+        if (why == RESTARTED) {
+            restart(w);
+        }
+        expect_degrading_in(w, why == RESTARTED ? 35000 : 30000);
+    }
+}
+
+static void test_r13_a_leader_that_hands_on_leaves_degrading_to_the_next(void **state)
+{
+    (void)state;
+    struct world *w = new_pair();
+    w->core.record.settings.degrade_after_ms = 1000;
+    w->servers[PG1].cut_from = 1U << 1;
+    w->servers[PG2].alive = false;
+    pass(w, 2200);
+    assert_int_equal(w->ran[COMMAND_TRANSFER], 1);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+}
+
+static void test_r13_degrading_does_not_overtake_the_failover_of_a_lonely_primary(void **state)
+{
+    (void)state;
+    for (int is_manual = 0; is_manual <= 1; is_manual++) {
+        struct world *w = new_world();
+        pass(w, 5000);
+        if (is_manual) {
+            w->core.record.settings.failover_mode = FAILOVER_MANUAL;
+        }
+        w->stuck = COMMAND_FOLLOW;
+        w->slow = HOOK_VETO;
+        w->servers[PG2].follows = w->servers[PG3].follows = NO_NODE;
+        expect_degrading_in(w, is_manual ? 30000 : 35000);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -393,6 +526,13 @@ int main(void)
         cmocka_unit_test(test_row_510_a_list_changed_by_hand_while_it_is_being_proven),
         cmocka_unit_test(test_row_510_a_cluster_that_waits_for_nobody_loses_the_list_it_came_with),
         cmocka_unit_test(test_row_520_degrades_only_after_its_time),
+        cmocka_unit_test(test_r13_the_grace_of_a_standby_is_part_of_degrade_after),
+        cmocka_unit_test(test_r13_wal_sender_timeout_counts_only_without_a_sign_of_life),
+        cmocka_unit_test(test_r13_a_standby_that_returns_for_a_moment_restarts_the_wait),
+        cmocka_unit_test(test_r13_a_new_leader_goes_on_counting_but_first_tries_the_standbys),
+        cmocka_unit_test(test_r13_time_out_of_sight_does_not_count),
+        cmocka_unit_test(test_r13_a_leader_that_hands_on_leaves_degrading_to_the_next),
+        cmocka_unit_test(test_r13_degrading_does_not_overtake_the_failover_of_a_lonely_primary),
         cmocka_unit_test(test_row_520_does_not_degrade_a_primary_that_lacks_what_a_standby_holds),
         cmocka_unit_test(test_row_520_never_degrades_where_commits_are_to_wait),
         cmocka_unit_test(

@@ -120,7 +120,7 @@ static bool is_moving_servers(const struct leadership_input *input)
     return is;
 }
 
-/* Commits are waiting, and a new leader would count degrade_after from the start. */
+/* Commits are waiting, and a new leader may have to count degrade_after anew. */
 static bool is_about_to_degrade(const struct core *core)
 {
     const struct record *record = &core->record;
