@@ -7,10 +7,7 @@ LEAST = 2000  # Below so many acknowledged transactions nothing is proven,
 MOST_OPEN = 0.2  # nor where more than this share got no answer.
 HEALING_S = 30
 FAILOVER_S = 3  # Without an acknowledged write, when a primary dies that nothing else has happened to.
-# The same, whatever happens to a site. The loss of the standbys takes longest: wal_sender_timeout, the 5 s for which they
-# keep their place, 2 s until a leader on their side hands on, degrade_after, a second for the new set, and one that the
-# client spends on each of three servers.
-SITE_OUTAGE_S = 5 + 5 + 2 + 4 + 1 + 3
+SITE_OUTAGE_S = 15  # The same, whatever happens to a site. The client spends a second on each silent server.
 AFTERMATH_S = 30  # Servers and hosts that come back may cause a failover, too.
 WANTED, WAITED = 4, 0.4  # With more processes for each core, or longer waits for disks, nothing can be on time.
 

@@ -91,8 +91,8 @@ def result(**changes):
 
 LATE = {
     "a long silence after a clean kill": ({"silences": [(9.9, 13.5)]}, "no write for 3.6 s"),
-    "a long silence without a site": ({"faults": [{"fault": "S1", "words": "", "begin": 10, "took": 32, "proof": "it is off"}],
-                                       "silences": [(9.9, 30.9)]}, "no write for 21.0 s"),
+    "a long silence without a site": ({"faults": [{"fault": "S1", "words": "", "begin": 10, "took": 26, "proof": "it is off"}],
+                                       "silences": [(9.9, 25.9)]}, "no write for 16.0 s"),
     "slow healing": ({"healings": [(12, 50)]}, "well again after 38 s"),
     "a needless failover": ({"recoveries": [{"id": 1, "kind": "failover", "begun_s": 55, "cause": ""}]}, "was needless"),
 }
