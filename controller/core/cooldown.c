@@ -4,8 +4,8 @@
 #include "controller/core/internal.h"
 
 /* Patience with a primary whose replacement may not help (R12). It derives from failover.cooldown and from the recorded
- * history, so every leader has the same, and `cooldown: 0` turns it off. It delays a failover for a bounded time and never
- * bars one; safety does not rest on it. */
+ * history, so every leader has the same, and `cooldown: 0` turns it off. A primary that may still be booting gets it too.
+ * It delays a failover for a bounded time and never bars one; safety does not rest on it. */
 
 enum {
     /* Two failures can be independent. A third suggests a cause that moves with the primary, such as a query. */
@@ -146,6 +146,35 @@ static uint64_t find_closed_since_ms(const struct core *core, uint32_t node)
     return since_ms;
 }
 
+/* A controller that calls it up does not count: one of them is the first to notice that it has started. */
+static bool was_seen_to_fail(const struct core *core, uint32_t node)
+{
+    bool was_seen = false;
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        was_seen |= opinion != NULL && opinion->has_answered &&
+                    (opinion->verdict == VERDICT_DOWN || opinion->verdict == VERDICT_HUNG);
+    }
+    return was_seen;
+}
+
+/* From the last server that came up, because controllers on hosts of their own may start long before any. */
+static uint64_t find_boot_end_ms(const struct core *core)
+{
+    uint64_t last_ms = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        last_ms = core->appeared_ms[i] > last_ms ? core->appeared_ms[i] : last_ms;
+    }
+    return last_ms + core->record.settings.cooldown_ms / PATIENCE_DIVISOR;
+}
+
+bool cooldown_awaits_boot(const struct core *core)
+{
+    const uint32_t primary = core->record.primary;
+    return view_verdict(core, primary) == VERDICT_DOWN && !was_seen_to_fail(core, primary) &&
+           core->now_ms < find_boot_end_ms(core);
+}
+
 bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_why)
 {
     const uint32_t primary = core->record.primary;
@@ -154,6 +183,13 @@ bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_
     }
     /* From its last answer, so that no series of failed starts prolongs the wait. */
     uint64_t end_ms = core->reached_ms[primary] + cooldown_extra_ms(core);
+    const char *doubt = cooldown_left_s(core, primary) > 0
+                            ? "it already failed within failover.cooldown"
+                            : "two failovers happened within failover.cooldown";
+    if (cooldown_awaits_boot(core)) {
+        end_ms = find_boot_end_ms(core);
+        doubt = "its host may still be booting";
+    }
     const uint64_t closed_ms = find_closed_since_ms(core, primary);
     const char *state = "does not answer";
     if (refuses_connections(core, primary)) {
@@ -166,9 +202,8 @@ bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_
         return false;
     }
     return because(ret_why, .code = "failover_delayed", .subject = view_name(core, primary),
-                   .message = PHRASE(
-                       "%s %s; failover waits another %" PRIu64 " s because %s within failover.cooldown",
-                       view_name(core, primary), state, (end_ms - core->now_ms + 999) / 1000,
-                       cooldown_left_s(core, primary) > 0 ? "it already failed" : "two failovers happened"),
+                   .message =
+                       PHRASE("%s %s; failover waits another %" PRIu64 " s because %s",
+                              view_name(core, primary), state, (end_ms - core->now_ms + 999) / 1000, doubt),
                    .hint = PHRASE("To fail over now, run \"pgregent failover %s\".", core->cluster));
 }

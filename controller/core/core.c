@@ -133,6 +133,7 @@ static void note_observation(struct core *core, const struct event *event)
     opinion->at_ms = core->now_ms;
     opinion->verdict = observation->verdict;
     opinion->starting_ms = observation->starting_ms;
+    opinion->has_answered = observation->answered;
     opinion->is_delayed = observation->apply_delay_ms != 0;
     if (observation->verdict == VERDICT_HUNG || core->hung_since_ms[node] != 0) {
         note_hang(core, node);
@@ -167,6 +168,9 @@ static void note_observation(struct core *core, const struct event *event)
     }
     if (observation->answered && observation->verdict == VERDICT_UP) {
         core->reached_ms[node] = view_answered_ms(seen);
+        if (core->appeared_ms[node] == 0) {
+            core->appeared_ms[node] = core->reached_ms[node];
+        }
     }
     if (node == record_acting_primary(&core->record) || core->cascading != 0) {
         view_note_senders(core);

@@ -275,6 +275,7 @@ struct opinion {
     enum verdict verdict;
     uint64_t starting_ms; /* As in an observation. */
     uint64_t closed_since_ms; /* Since then its host has answered that no server listens; 0: it does not. */
+    bool has_answered;    /* To that controller, at any time since it started. */
     bool is_delayed;      /* recovery_min_apply_delay is set. */
     char reason_code[sizeof((struct observation *)0)->reason_code];
     char message[TEXT_SIZE];
@@ -353,6 +354,7 @@ struct core {
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     uint64_t flushed_lsn[NODES_MAX];   /* As the acting primary last showed it. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
+    uint64_t appeared_ms[NODES_MAX];   /* The first such answer that this core learned of; 0: none. */
     uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */
     struct request waiting;            /* Being worked on; id 0: none. */
     uint64_t waiting_entry_id;         /* Its entry, once proposed. */

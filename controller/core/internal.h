@@ -294,7 +294,11 @@ nodeset cooldown_nodes(const struct core *core);
 /* The most that recent failovers delay the next automatic one; 0: they do not. */
 uint64_t cooldown_extra_ms(const struct core *core);
 
-/* Is the primary down, and still given time to come back for that reason? */
+/* Is the primary down, although no controller has seen it fail? Its host may be booting with theirs. False once the time
+ * for that is over. */
+bool cooldown_awaits_boot(const struct core *core);
+
+/* Is the primary down, and still given time to come back for either reason? */
 bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_why);
 
 /* For how many more seconds a @primary that is only hung is spared, and why; 0: it is not. */

@@ -136,6 +136,7 @@ bool suspicion_keeps_primary(const struct core *core)
 {
     const struct task *veto = &core->hooks[HOOK_VETO];
     return (veto->key == veto_key(core, CAUSE_DEAD) && veto->failures > 0) || cooldown_extra_ms(core) > 0 ||
+           cooldown_awaits_boot(core) ||
            failover_is_barred(core, view_standbys(core) & ~NODE_BIT(core->record.primary), NULL);
 }
 
@@ -297,8 +298,9 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
     const struct rule *rule = record_newest_rule(record);
-    /* What was seen before this primary was settled says nothing about it. */
-    bool is_settled = core->now_ms - core->step_since_ms >= record->settings.degrade_after_ms;
+    /* What was seen before this primary was settled, or had booted, says nothing about it. */
+    bool is_settled = core->now_ms - core->step_since_ms >= record->settings.degrade_after_ms &&
+                      core->now_ms - core->appeared_ms[record->primary] >= record->settings.degrade_after_ms;
     bool is_stuck = rule->acks > 0 && is_settled && rule_is_blocked(rule, ~view_streaming(core));
     unsigned n_able;
     nodeset standbys = is_stuck ? view_standbys(core) & ~view_delayed(core) : 0,

@@ -203,20 +203,22 @@ def test_a_crashed_primary_is_started_again_when_no_controller_runs(site):
     client.stop()
 
 
-def test_hosts_that_shut_down_together_are_not_switched_over_in_turn(site):
-    """A primary that is slow to start after the boot may still be failed over."""
-    site.wait_healthy()
-    before = site.history()
+def test_hosts_that_shut_down_together_keep_their_roles(site):
+    """The primary's host boots only when the others could have replaced it."""
+    primary, before = site.wait_healthy(can_fail_over=True), site.history()
+    others = site.others(primary)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda machine: machine.run("systemctl start --job-mode=replace-irreversibly lab-down.target"),
                       site.machines))
     for machine in site.machines:
         machine.power_off()
     site.lab.heal()
-    for machine in site.machines:
+    for machine in others:
         machine.power_on()
-    site.wait_healthy()
-    assert "switchover" not in kinds_since(site, before)
+    wait_problem(others[0], "its host may still be booting")
+    primary.power_on()
+    assert site.wait_healthy() is primary
+    assert kinds_since(site, before) == []
 
 
 def test_no_acknowledged_commit_was_lost(site):

@@ -250,7 +250,7 @@ static void observe(struct world *w)
                            : is_reached ? VERDICT_UP
                                         : VERDICT_DOWN,
                 .starting_ms = s->starting_ms,
-                .answered = !s->is_unheard,
+                .answered = !s->is_unheard && (s->unheard_by >> controller & 1) == 0,
                 .answer_age_ms = !s->alive ? (s->crashed_ms != 0 ? w->now_ms - s->crashed_ms : 60000)
                                  : s->closed_ms != 0 ? w->now_ms - s->closed_ms
                                                      : 0,

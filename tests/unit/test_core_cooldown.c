@@ -156,6 +156,79 @@ static void test_primary_that_its_host_has_stopped_is_not_waited_for(void **stat
     assert_int_not_equal(w->core.record.primary, PG1);
 }
 
+/* All controllers have started anew, and so far only the standbys in @running. */
+static struct world *new_booting_world(nodeset running)
+{
+    struct world *w = new_patient_world();
+    for (uint32_t i = 0; i < NODES; i++) {
+        w->servers[i].alive = (running & NODE_BIT(i)) != 0;
+        w->servers[i].is_unheard = !w->servers[i].alive;
+    }
+    restart(w);
+    return w;
+}
+
+static void boot(struct world *w, uint32_t node)
+{
+    w->servers[node].alive = true;
+    w->servers[node].is_unheard = false;
+}
+
+static void test_primary_that_boots_last_keeps_its_role(void **state)
+{
+    (void)state;
+    struct world *w = new_booting_world(0);
+    pass(w, 2 * PATIENCE_MS);
+    boot(w, PG2);
+    boot(w, PG3);
+    pass(w, 10000);
+    expect_reason(w, "failover waits another 21 s because its host may still be booting");
+    assert_int_not_equal(core_nodes_to_start(&w->core) & NODE_BIT(PG1), 0);
+
+    /* One controller reaches it first, then all, and the standbys last. */
+    w->stuck = COMMAND_FOLLOW;
+    w->servers[PG2].follows = w->servers[PG3].follows = NO_NODE;
+    boot(w, PG1);
+    w->servers[PG1].cut_from = w->servers[PG1].unheard_by = 1 << 2 | 1 << 3;
+    pass(w, 1000);
+    w->servers[PG1].cut_from = w->servers[PG1].unheard_by = 0;
+    pass(w, 5000);
+    w->servers[PG2].follows = w->servers[PG3].follows = PG1;
+    pass(w, 2 * PATIENCE_MS);
+    assert_int_equal(w->core.record.epoch, 1);
+}
+
+static void test_primary_that_never_boots_is_replaced(void **state)
+{
+    (void)state;
+    struct world *w = new_booting_world(NODE_BIT(PG2) | NODE_BIT(PG3));
+    pass(w, 10000);
+    lead(w, 7); /* The time runs on under the next leader. */
+    expect_replaced_after(w, PATIENCE_MS - 10000);
+}
+
+static void test_primary_that_fails_after_its_boot_is_replaced_at_once(void **state)
+{
+    (void)state;
+    struct world *w = new_booting_world(NODE_BIT(PG2) | NODE_BIT(PG3));
+    pass(w, 3000);
+    boot(w, PG1);
+    pass(w, 1000);
+    crash(w, PG1);
+    pass(w, 500);
+    assert_int_equal(w->core.record.primary, PG2);
+}
+
+static void test_one_controller_that_saw_the_primary_fail_rules_out_a_boot(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    w->servers[PG1].alive = false;
+    w->servers[PG1].unheard_by = 1 << 1 | 1 << 2;
+    restart(w);
+    expect_replaced_after(w, w->core.record.settings.down_after_ms);
+}
+
 static void test_operator_fails_over_despite_the_chain_limit(void **state)
 {
     (void)state;
@@ -293,6 +366,10 @@ int main(void)
         cmocka_unit_test(test_crash_recovery_that_fails_or_takes_too_long_ends_the_wait),
         cmocka_unit_test(test_failing_starts_do_not_prolong_the_wait),
         cmocka_unit_test(test_primary_that_its_host_has_stopped_is_not_waited_for),
+        cmocka_unit_test(test_primary_that_boots_last_keeps_its_role),
+        cmocka_unit_test(test_primary_that_never_boots_is_replaced),
+        cmocka_unit_test(test_primary_that_fails_after_its_boot_is_replaced_at_once),
+        cmocka_unit_test(test_one_controller_that_saw_the_primary_fail_rules_out_a_boot),
         cmocka_unit_test(test_operator_fails_over_despite_the_chain_limit),
         cmocka_unit_test(test_failovers_by_operators_are_no_links_of_a_chain),
         cmocka_unit_test(test_hung_primary_of_a_quiet_cluster_is_replaced_at_once),
