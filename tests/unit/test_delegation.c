@@ -224,6 +224,23 @@ static void expect_done_by(const struct executor *executor, uint64_t id)
     assert_int_equal(count_acting(), 1);
 }
 
+/* The leader's loop runs once after @ms, and receives nothing. */
+static void look_after(uint64_t ms)
+{
+    now_ms += ms;
+    action_wake(pair.leader->actions);
+    (void)uv_run(&loop, UV_RUN_NOWAIT);
+}
+
+static void pass_until_taken_back(void)
+{
+    for (unsigned ticks = 0; ticks < 5; ticks++) {
+        assert_non_null(pair.leader->actions->delegated);
+        look_after(TICK_MS);
+    }
+    assert_null(pair.leader->actions->delegated);
+}
+
 /* No claim succeeds meanwhile, so the step lasts. */
 static void take_lock(void)
 {
@@ -278,7 +295,7 @@ static void test_r8_a_late_grant_neither_acts_nor_ends_the_leaders_session(void 
     appoint();
     pair.held_types = 1U << GRANT_RUN | 1U << GRANT_CANCEL;
     give(1);
-    now_ms += 1000;
+    pass_until_taken_back();
     expect_done_by(pair.leader, 1);
 
     pair.held_types = 1U << GRANT_CANCEL;
@@ -310,7 +327,7 @@ static void test_the_leader_repeats_a_step_whose_report_is_lost(void **state)
     give(1);
     RUN_UNTIL(pair.n_arrived[GRANT_RUN] == 1 && pair.follower->actions == NULL);
     deliver();
-    now_ms += 1000;
+    pass_until_taken_back();
     expect_done_by(pair.leader, 1);
     pair.held_types = 0;
     deliver(); /* on_done() fails if it is called twice. */
@@ -328,6 +345,18 @@ static void test_a_long_step_stays_with_a_delegate_that_is_alive(void **state)
         delegation_tick(&pair.delegation, &core);
         turn();
     }
+    (void)ask("SELECT pg_advisory_unlock_all()");
+    expect_done_by(pair.follower, 1);
+}
+
+static void test_a_stall_of_the_leader_is_not_the_delegates_silence(void **state)
+{
+    (void)state;
+    appoint();
+    take_lock();
+    give(1);
+    RUN_UNTIL(pair.n_arrived[GRANT_PROGRESS] > 0);
+    look_after(1000);
     (void)ask("SELECT pg_advisory_unlock_all()");
     expect_done_by(pair.follower, 1);
 }
@@ -400,6 +429,7 @@ int main(void)
         TEST(test_r8_each_grant_ends_the_session_of_another_delegate),
         TEST(test_the_leader_repeats_a_step_whose_report_is_lost),
         TEST(test_a_long_step_stays_with_a_delegate_that_is_alive),
+        TEST(test_a_stall_of_the_leader_is_not_the_delegates_silence),
         TEST(test_the_leader_takes_over_when_only_the_delegate_loses_the_server),
         TEST(test_a_delegate_that_has_failed_is_avoided_for_a_while),
         TEST(test_a_superseded_step_ends_at_the_delegate_although_its_cancel_is_lost),

@@ -49,7 +49,8 @@ struct appointment {
 struct delegated {
     uint32_t delegate_id;
     struct offer offer;
-    uint64_t serial, sent_ms, heard_ms;
+    uint64_t serial, sent_ms;
+    uint64_t silent_ms, counted_ms; /* How long the leader has listened in vain, and up to when. */
     bool is_reported;
     int code;
     struct result result;
@@ -189,7 +190,8 @@ void delegation_take(struct delegation *delegation, uint32_t from_id, const stru
             header->term != delegation->executor->term || it->is_reported) {
             continue;
         }
-        it->heard_ms = now_ms(delegation);
+        it->silent_ms = 0;
+        it->counted_ms = now_ms(delegation);
         if (header->type == GRANT_REPORT) {
             it->is_reported = true;
             it->code = (int)header->code;
@@ -261,7 +263,7 @@ static bool grant(struct action *action)
     delegated->delegate_id = it->asked.delegate_id;
     delegated->offer = it->offer;
     delegated->serial = message.header.serial;
-    delegated->sent_ms = delegated->heard_ms = now_ms(delegation);
+    delegated->sent_ms = delegated->counted_ms = now_ms(delegation);
     return true;
 }
 
@@ -330,6 +332,15 @@ static void take_report(struct action *action)
     }
 }
 
+/* After a stall of the leader, its timers run before it reads what the delegate has sent meanwhile. So a stall counts
+ * as one tick, however long it was. */
+static void count_silence(struct delegated *it, uint64_t until_ms)
+{
+    const uint64_t passed_ms = until_ms - it->counted_ms;
+    it->silent_ms += passed_ms < TICK_MS ? passed_ms : TICK_MS;
+    it->counted_ms = until_ms;
+}
+
 void run_delegated(struct action *action, int step)
 {
     enum { START, WATCH };
@@ -337,11 +348,12 @@ void run_delegated(struct action *action, int step)
         action_become(action, executor_routine(action->command.kind));
         return;
     }
+    count_silence(action->delegated, now_ms(action->executor->delegation));
     const struct delegated *it = action->delegated;
     const struct appointment *appointment = appointment_of(action);
     if (it->is_reported) {
         take_report(action);
-    } else if (now_ms(action->executor->delegation) - it->heard_ms > patience_ms(&it->offer)) {
+    } else if (it->silent_ms > patience_ms(&it->offer)) {
         take_back(action, "it does not answer");
     } else if (appointment != NULL && distances_is_cut_off(&appointment->distances, it->delegate_id)) {
         take_back(action, "it no longer reaches the node");
