@@ -2,12 +2,13 @@
 import contextlib
 import functools
 import os
+import pathlib
 import re
 import signal
 
 import pytest
 
-from lab import impairments
+from lab import guard, impairments
 from lab.cluster import Cluster
 from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
@@ -16,6 +17,7 @@ from lab.wires import Switch
 pytestmark = pytest.mark.sanitized
 
 ACTING = "SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'pgregent/%%' AND client_addr = %s"
+NICE = -10  # About ten times the usual weight, like CPUWeight=1000 in pgregentd.service.
 
 
 @pytest.fixture(name="sites")
@@ -27,6 +29,16 @@ def make_sites():
         yield cluster
 
 
+def prioritize(sites):
+    """A delegate that waits 200 ms for a processor rightly loses its step. On a real host its unit guards against that,
+    and the network is not a process that has to wait too."""
+    for pid in (*(member.process.pid for member in sites.group), *guard.pids(sites.lab.wires.namespace)):
+        os.setpriority(os.PRIO_PROCESS, pid, NICE)
+        session = pathlib.Path(f"/proc/{pid}/autogroup")  # Where the kernel shares by session, only this counts.
+        if session.exists():
+            session.write_text(str(NICE), encoding="ascii")
+
+
 def appoint(sites, failpoint=None):
     """c1 leads, and c2 and c3 have offered their sessions. Both will meet @failpoint."""
     leader, *delegates = sites.group
@@ -36,6 +48,7 @@ def appoint(sites, failpoint=None):
         member.start(failpoint=failpoint)
         wait_for(lambda: all(each["up"] for each in sites.group.status()["controllers"]), f"{member.name} is back")
         sites.group.transfer(leader)
+    prioritize(sites)
     sites.wait_whole()
     for member, server in zip(delegates, sites.servers[1:]):
         # It tests the session only when the leader asks again, so its first offer has long arrived.
@@ -56,15 +69,6 @@ def claims(sites, leader):
         return all(sessions) and sessions
 
     return wait_for(find, "the leader has claimed every server")
-
-
-def test_a_failover_with_delegates_loses_nothing(sites):
-    """On a busy machine the leader may take any step back, so the tests that depend on one run on request."""
-    leader = appoint(sites)
-    sites["pg1"].kill()
-    sites.wait_successor(sites["pg1"])
-    sites.judge()
-    assert steps(leader, "delegated") | steps(leader, "taken_back")
 
 
 @pytest.mark.on_request
@@ -115,11 +119,16 @@ def test_a_delegate_has_blocked_replay_released(sites):
     sites.judge()
 
 
+def on_request(*values):
+    return [pytest.param(value, marks=pytest.mark.on_request) for value in values]
+
+
 # Only one controller runs each of these steps, so the other two keep their majority.
-@pytest.mark.on_request
 @pytest.mark.parametrize("failpoint", [
-    "install:stop", "install.claimed:stop", "install.done:crash", "promote:crash", "promote.claimed:stop",
-    "promote.done:stop", "follow:stop", "follow.claimed:stop", "follow.done:error", "prove:stop", "prove.done:crash"])
+    "follow.claimed:stop",
+    *on_request("install:stop", "install.claimed:stop", "install.done:crash", "promote:crash", "promote.claimed:stop",
+                "promote.done:stop", "follow:stop", "follow.claimed:crash", "follow.done:error", "prove:stop",
+                "prove.done:crash")])
 def test_r8_the_leader_takes_a_step_back_and_its_late_delegate_changes_nothing(sites, failpoint):
     leader = appoint(sites, f"delegate.{failpoint}")
     fail_over_without_delegate(sites, leader, re.split("[.:]", failpoint)[0])
