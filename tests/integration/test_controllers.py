@@ -67,7 +67,8 @@ def test_leader_that_was_asked_to_hand_over_may_say_that_it_did(lab):
         heir.start()
         wait_for(lambda it=heir, known=starts: it.log.count(" daemon.started ") > known, f"{heir.name} has started")
         group.cli("--endpoints", follower.config["api"]["listen"], "controller", "transfer", heir.name)
-        assert heir.term is not None
+        assert "this controller was elected" in heir.log.rpartition(" daemon.started ")[2]
+        wait_for(lambda it=heir: it.term, f"{heir.name} has caught up")
     group.stop()
 
 
