@@ -2,11 +2,12 @@
 import pytest
 
 from lab.cluster import Cluster
-from lab import controllers, hosts, loopback, postgres
+from lab import controllers, hosts, loopback, pace, postgres
 
 TAIL_BYTES = 4000
-WRITE_INTERVAL_S = 0.03  # At 100 commits a second, the client causes two thirds of a cluster's load.
 LOG_PLACES = ("*", "*/data/log", "*/agent-state", "*/own/var/log/postgresql")
+
+pace.relax()
 
 
 @pytest.fixture(name="lab")
@@ -32,7 +33,7 @@ def fixture_clusters():
 @pytest.fixture(name="cluster")
 def fixture_cluster(clusters):
     """Serves one scenario after the other. One that fails takes it along."""
-    cluster = clusters.pop() if clusters else Cluster(interval=WRITE_INTERVAL_S)
+    cluster = clusters.pop() if clusters else Cluster()
     cluster.is_sound = False
     yield cluster
     if cluster.is_sound:

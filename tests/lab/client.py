@@ -19,6 +19,7 @@ import time
 
 import psycopg2.extensions
 
+from lab import pace
 from lab.ledger import Operation
 from lab.session import Session
 from lab.waits import NotYet, wait_for
@@ -31,7 +32,8 @@ class Client(Writer):
 
     module = "lab.client"
 
-    def __init__(self, host, dsn, interval=0.02, reads=False):
+    def __init__(self, host, dsn, interval=None, reads=False):
+        interval = pace.CLIENT_S if interval is None else interval
         super().__init__(host, dsn, "select" if reads else "insert", interval=interval, patience=math.inf)
         self._stopped = math.inf
 

@@ -12,7 +12,7 @@ acknowledge it to.
 """
 import contextlib
 
-from lab import postgres
+from lab import pace, postgres
 from lab.controllers import CLUSTER, Controllers, OutcomeUnknown, node_hooks
 from lab.frontends import PgBouncer
 from lab.hosts import Lab, wait_for
@@ -33,7 +33,8 @@ class Cluster:
     profile, and everybody verifies their certificates. If @lab has sites, a controller in one without a server is a witness.
     """
 
-    def __init__(self, count=3, lab=None, interval=0.01, ssh_node=False, production=False, **settings):
+    def __init__(self, count=3, lab=None, interval=None, ssh_node=False, production=False, **settings):
+        interval = pace.CLUSTER_S if interval is None else interval
         self.is_sound = False
         self.lab = lab or Lab()
         site = ProductionServers(self.lab, SMALL_DISKS, count) if production else None

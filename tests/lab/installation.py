@@ -37,7 +37,7 @@ TOKEN = re.compile(r"^    (\S+:7434/\d+/[0-9a-f]{32})$", re.MULTILINE)
 NEWEST = "18"
 QUICK_START = {"db1": "", "db2": "", "db3": ""}
 OPTIONAL_UNITS = {"pgbouncer": "/etc/pgbouncer/pgregent/databases.ini", "pgregentd": "/etc/pgregent/pgregent.yaml"}
-# Rows of an ordinary width: the table needs a new page about twice a second, so a client notices a full disk.
+# Rows of an ordinary width: the table needs a new page every 25 commits, so a client notices a full disk.
 LEDGER = "CREATE TABLE ledger (id bigint PRIMARY KEY, filler text DEFAULT repeat('x', 300))"
 
 

@@ -19,11 +19,10 @@ import secrets
 import shutil
 import signal
 import subprocess
-import sys
 
 import psycopg2
 
-from lab import guard, loopback, stock
+from lab import guard, loopback, pace, stock
 from lab.hosts import Lab, NotYet, process_state, process_ticks, wait_for
 
 PORT = 5432  # On loopback each server has another: Postgres.port.
@@ -31,8 +30,6 @@ USER = "postgres" if loopback.IS_ROOT else pwd.getpwuid(os.geteuid()).pw_name
 PROGRAMS = pathlib.Path("/usr/lib/postgresql")
 CACHE = pathlib.Path(os.environ.get("PGREGENT_CACHE", "/var/cache/pgregent"))  # Where tools/postgres puts other versions.
 ROLES = ("pgregent", "replicator", "rewinder", "app", "writer")
-# With PostgreSQL's usual number, logins are most of a controller's work. Tests take fewer, as `pgregent init` does.
-SCRAM_ITERATIONS = 16 if "PYTEST_CURRENT_TEST" in os.environ or "pytest" in sys.modules else 4096
 NOBODY = "ANY 1 (pgregent_none)"  # A list is never empty on a standby: the promoted server would not wait (R13).
 
 # PostgreSQL's defaults, except for what docs/manual.md asks for, the lab's addresses and logs, and sizes.
@@ -126,7 +123,7 @@ def password(role):
 
 def verifier(role, iterations=None):
     """What PostgreSQL stores of the password."""
-    iterations = iterations or SCRAM_ITERATIONS
+    iterations = iterations or pace.SCRAM_ITERATIONS
     salt = os.urandom(16)
     salted = hashlib.pbkdf2_hmac("sha256", password(role).encode(), salt, iterations)
     stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
@@ -373,7 +370,7 @@ def template(which=""):
     host = Lab(keep_files=False).host("template", "10.9.9.9")
     if loopback.IS_USED or not stock.DIRECTORY:  # On loopback, each process has its own passwords.
         return initialize(Postgres(host))
-    place = stock.provide(f"server-{version()}-{which}", lambda directory: subprocess.run(
+    place = stock.provide(f"server-{version()}-{pace.SCRAM_ITERATIONS}-{which}", lambda directory: subprocess.run(
         ["mv", initialize(Postgres(host)).data, directory], check=True))
     return Postgres(host, place / "data")
 
@@ -385,7 +382,9 @@ def initialize(server):
                           cwd="/", capture_output=True, text=True, check=False, **loopback.as_user(USER))
     if made.returncode:
         raise RuntimeError(f"initdb: {made.stderr}")
-    with open(server.data / "postgresql.conf", "a", encoding="utf-8") as settings:
+    lines = (server.data / "postgresql.conf").read_text().splitlines(keepends=True)
+    with open(server.data / "postgresql.conf", "w", encoding="utf-8") as settings:
+        settings.writelines(line for line in lines if line[0].isalpha())  # Each check would parse the comments.
         settings.write(SETTINGS)
         if loopback.IS_USED:
             settings.write("listen_addresses = ''\ninclude_if_exists = '../listen.conf'\n")

@@ -12,6 +12,8 @@ import time
 
 import psycopg2
 
+from lab import pace
+
 # SQLSTATEs of a server that starts or stops, of a lost connection, and of a query that a standby's recovery ended.
 PASSING_STATES = ("57P", "08", "40")
 CRASH_SIGNALS = (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV)
@@ -47,10 +49,10 @@ def is_unreachable(error):
     return isinstance(getattr(error, "reason", error), ConnectionError)  # urllib wraps it.
 
 
-def wait_for(condition, what, timeout=60, every=0.01, tolerates=()):
-    """The first true value of @condition, which is called every @every seconds. @tolerates: further exception classes
-    that mean "not yet" here. The TimeoutError shows the last value or exception."""
-    deadline = time.monotonic() + timeout
+def wait_for(condition, what, timeout=60, every=None, tolerates=()):
+    """The first true value of @condition, which is called every @every seconds, or else as pace.py says. @tolerates:
+    further exception classes that mean "not yet" here. The TimeoutError shows the last value or exception."""
+    began = time.monotonic()
     while True:
         value = error = None
         try:
@@ -63,6 +65,7 @@ def wait_for(condition, what, timeout=60, every=0.01, tolerates=()):
             error = failure
         if value:
             return value
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > timeout:
             raise TimeoutError(f"{what}: not within {timeout} s; last seen: {error or value!r}") from error
-        time.sleep(every)
+        time.sleep(every if every is not None else 0.01 if waited < 0.5 else pace.LONG_WAIT_S)

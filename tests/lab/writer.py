@@ -19,6 +19,7 @@ import subprocess
 import sys
 import time
 
+from lab import pace
 from lab.hosts import wait_for
 from lab.ledger import Operation, judge
 from lab.session import Session
@@ -38,7 +39,8 @@ class Writer:
 
     module = "lab.writer"  # What its process runs.
 
-    def __init__(self, host, *dsns, interval=0.005, patience=1.0):
+    def __init__(self, host, *dsns, interval=None, patience=1.0):
+        interval = pace.WRITER_S if interval is None else interval
         self.number = next(_writers)
         self._first = self.number << 32
         self.path = host.directory / f"ledger{self.number}.jsonl"
