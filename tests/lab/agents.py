@@ -25,7 +25,9 @@ PORT, HEALTH_PORT = hosts.port(7433), hosts.port(8008)
 CLUSTER = "main"
 CONTROLLER_KEYS = {"agents": {"enabled": True, "timeout": "5min"}}  # For pgregent.yaml.
 HOST_OPS = {} if PORT == 7433 else {"agent_port": PORT}  # For a node of the specification.
-SANITIZERS = {"ASAN_OPTIONS": "exitcode=99", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1:exitcode=99"}
+# With the default quarantine of 256 MB, a test is over before a process stops asking the kernel for new pages.
+SANITIZERS = {"ASAN_OPTIONS": "exitcode=99:quarantine_size_mb=16",
+              "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1:exitcode=99"}
 
 
 def install(lab: hosts.Lab) -> pathlib.Path:

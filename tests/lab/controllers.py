@@ -27,7 +27,7 @@ from lab.waits import Crashed, NotYet, reject_crash, wait_for
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build")).resolve()
 PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
-SANITIZERS = {"ASAN_OPTIONS": "exitcode=99", "UBSAN_OPTIONS": "halt_on_error=1:print_stacktrace=1:exitcode=99"}
+SANITIZERS = node_agents.SANITIZERS
 CLUSTER = "main"
 # A controller whose disk fails has to end (docs/operations.md), and says so last.
 DISK_FAILED = r" raft\.disk_failed | daemon\.refused .*(No space left on device|Input/output error)"
