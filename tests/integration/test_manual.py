@@ -49,7 +49,7 @@ class Site:
         self.server.name = f"pg{number}"
 
     def here(self, text):
-        return re.sub(r"/(?:etc|var)/[a-z/]*/", f"{self.host.directory}/", text)
+        return re.sub(r"/(?:etc|var(?!/cache))/[a-z/]*/", f"{self.host.directory}/", text)
 
     def write(self, name, text):
         path = self.host.directory / name

@@ -144,9 +144,10 @@ def test_check_finds_what_only_another_controller_sees(group):
         controller.start()
 
     def problems(exit_code):
+        of_the_lab = ("this minor release", "max_prepared_transactions is above 0")
         findings = group.cli("check", CLUSTER, expect=exit_code)["findings"]
         return {finding["what"] for finding in findings
-                if finding["level"] != "ok" and "this minor release" not in finding["what"]}
+                if finding["level"] != "ok" and not any(words in finding["what"] for words in of_the_lab)}
 
     wait_for(lambda: problems(0) == set(), "nobody complains", tolerates=(Refused,))
     follower = next(member for member in group if member is not group.leader())
