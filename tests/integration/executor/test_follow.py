@@ -432,6 +432,7 @@ def test_r10_no_rewind_takes_the_place_of_a_stamp_that_counts_nowhere(servers):
 
 
 @pytest.mark.skipif(int(postgres.version()) >= 16, reason="pg_rewind needs no checkpoint from PostgreSQL 16 on")
+@pytest.mark.own_version
 def test_r11_rejoin_has_the_new_primary_write_one_checkpoint(servers):
     """pg_rewind goes by it. A host that is gone for good must not cost one for each time that it is tried."""
     checkpoint = "SELECT timeline_id, checkpoint_lsn FROM pg_control_checkpoint()"

@@ -219,6 +219,7 @@ def test_an_unattended_clone_replaces_nothing_and_gives_way_to_other_requests(se
     assert pg3.value("SELECT pg_is_in_recovery()")
 
 
+@pytest.mark.extras
 def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers, lab, capsys):
     pg1, pg2, pg3 = servers
     place = lab.directory / "backrest"
@@ -227,7 +228,7 @@ def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers,
     (place / "conf").write_text(f"[global]\nrepo1-path={place}/repo\nlock-path={place}\nspool-path={place}\n"
                                 f"log-level-file=off\ncompress-type=none\nstart-fast=y\nrepo1-bundle=y\n"
                                 f"[main]\npg1-path={pg1.data}\npg1-socket-path={pg1.host.storage}\n")
-    pgbackrest = [shutil.which("pgbackrest"), f"--config={place}/conf", "--stanza=main"]
+    pgbackrest = [str(postgres.pgbackrest()), f"--config={place}/conf", "--stanza=main"]
     pg1.configure(archive_mode="on", archive_command=f"{' '.join(pgbackrest)} archive-push %p")
     pg1.stop()
     pg1.start()
