@@ -45,7 +45,8 @@ def test_whole_campaign_on_agents(tmp_path):
     assert proven(run_campaign("agents", tmp_path)) == campaigns.CAMPAIGNS["agents"].kinds
 
 
-@pytest.mark.parametrize("campaign", ["positive", pytest.param("unsynced", marks=pytest.mark.on_request)])
+@pytest.mark.on_request
+@pytest.mark.parametrize("campaign", ["positive", "unsynced"])
 def test_positive_control_reports_loss(tmp_path, campaign):
     if campaign == "unsynced" and "disks" in capabilities.missing():
         pytest.skip(capabilities.describe())

@@ -91,6 +91,7 @@ def test_r15_adoption_changes_what_check_announced_and_nothing_else(group, serve
 
 
 @pytest.mark.usefixtures("adopted")
+@pytest.mark.on_request
 def test_apply_refuses_errors_of_its_own_making(group, servers, stranger):
     expect_refusal(group, "pg1: login refused", *servers, login={"user": "pgergent"})
     expect_refusal(group, "pg1: login refused", *servers, login={"dbname": "postgers"})
@@ -99,6 +100,7 @@ def test_apply_refuses_errors_of_its_own_making(group, servers, stranger):
 
 
 @pytest.mark.usefixtures("adopted")
+@pytest.mark.on_request
 def test_apply_goes_on_while_a_node_is_down(group, servers):
     servers[2].stop()
     path = write(group, *servers, durability={"acks": 1})
@@ -109,6 +111,7 @@ def test_apply_goes_on_while_a_node_is_down(group, servers):
 
 
 @pytest.mark.usefixtures("adopted")
+@pytest.mark.on_request
 def test_r15_standby_with_an_older_stamp_than_the_primary_is_refused(group, servers):
     """It may be a restored backup of an abandoned timeline."""
     pg1, pg2, pg3 = servers

@@ -1,5 +1,5 @@
-"""Hosts that release 0.2.0 has set up are upgraded, and then meet what is a little wrong on an ordinary day. The tests
-share one installation, and each leaves it healthy."""
+"""Hosts that release 0.2.0 has set up are upgraded, and hosts meet what is a little wrong on an ordinary day. The tests
+of the latter share one installation, and each leaves it healthy."""
 import concurrent.futures
 import contextlib
 import re
@@ -12,7 +12,7 @@ from lab.hosts import Lab
 from lab.installation import DSN, Installation, ask
 from lab.waits import wait_for
 
-pytestmark = pytest.mark.needs("release-0.2.0")
+pytestmark = pytest.mark.independent
 
 
 def pids(machine):
@@ -37,10 +37,16 @@ def kinds_since(site, before):
 @pytest.fixture(name="site", scope="module")
 def fixture_site():
     with Lab() as lab:
-        yield Installation(lab, release="0.2.0")
+        site = Installation(lab)
+        site.client().stop()
+        yield site
+        verdict = site.verdict()
+        assert verdict.sound, verdict
 
 
-def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
+@pytest.mark.needs("release-0.2.0")
+def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(lab):
+    site = Installation(lab, release="0.2.0")
     db1, db2, db3 = site.machines
     client = site.client()
     for machine in (db3, db2, db1):
@@ -83,9 +89,15 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(site):
         assert machine.value("SHOW wal_sender_timeout") == "1min"
     db1.run("pgregent invite --bundle db4.json --name db4 --address 10.0.0.14")
     client.wait_write()
-    client.stop()
+    before = site.history()
+    site.restart(db3)  # The converted unit asks for a switchover.
+    client.wait_write(other_than=db3.address)
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+    assert kinds_since(site, before) == ["switchover"]
 
 
+@pytest.mark.on_request
 def test_a_wal_limit_that_the_disk_cannot_hold_is_named_and_lowered(site):
     machine = site.machines[1]
     machine.run("sed -i -E '/max_slot_wal_keep_size/s/[0-9]+[MG]B/900TB/'"
@@ -98,6 +110,7 @@ def test_a_wal_limit_that_the_disk_cannot_hold_is_named_and_lowered(site):
     assert "nothing to do" in machine.run("pgregent join")
 
 
+@pytest.mark.on_request
 def test_a_stopped_primary_is_switched_over_and_stays_down_as_a_standby(site):
     old = site.wait_healthy(can_fail_over=True)
     other, third = site.others(old)
@@ -119,6 +132,7 @@ def test_a_stopped_primary_is_switched_over_and_stays_down_as_a_standby(site):
     client.stop()
 
 
+@pytest.mark.on_request
 def test_a_restart_needs_neither_dbus_nor_a_controller_that_hangs(site):
     old, before = site.wait_healthy(can_fail_over=True), site.history()
     hung = next(machine for machine in site.others(old) if machine.name != old.status()["leader"])
@@ -129,6 +143,7 @@ def test_a_restart_needs_neither_dbus_nor_a_controller_that_hangs(site):
     assert kinds_since(site, before) == ["switchover"]
 
 
+@pytest.mark.on_request
 def test_a_rewind_does_not_cancel_the_start_of_an_old_primary(site):
     old, client = site.wait_healthy(can_fail_over=True), site.client()
     old.run(f"systemctl stop pgregent-agent; systemctl stop {old.unit}")
@@ -142,6 +157,7 @@ def test_a_rewind_does_not_cancel_the_start_of_an_old_primary(site):
     client.stop()
 
 
+@pytest.mark.on_request
 def test_poolers_follow_despite_a_misspelt_setting(site):
     old, client = site.wait_healthy(can_fail_over=True), site.client()
     poolers = [pids(machine)[1] for machine in site.machines]
@@ -156,6 +172,7 @@ def test_poolers_follow_despite_a_misspelt_setting(site):
     client.stop()
 
 
+@pytest.mark.on_request
 def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     old = site.wait_healthy(can_fail_over=True)
     new, deaf = site.others(old)
@@ -171,6 +188,7 @@ def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     client.stop()
 
 
+@pytest.mark.on_request
 def test_programs_that_cannot_start_again_show_their_own_errors(site):
     primary = site.wait_healthy()
     standby, other = site.others(primary)
@@ -190,6 +208,7 @@ def test_programs_that_cannot_start_again_show_their_own_errors(site):
     assert site.wait_healthy() is primary  # The agent's next attempt.
 
 
+@pytest.mark.on_request
 def test_a_crashed_primary_is_started_again_when_no_controller_runs(site):
     primary = site.wait_healthy()
     client = site.client()
@@ -219,9 +238,3 @@ def test_hosts_that_shut_down_together_keep_their_roles(site):
     primary.power_on()
     assert site.wait_healthy() is primary
     assert kinds_since(site, before) == []
-
-
-def test_no_acknowledged_commit_was_lost(site):
-    site.client()
-    verdict = site.verdict()
-    assert verdict.sound, verdict

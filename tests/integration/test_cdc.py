@@ -88,6 +88,7 @@ def test_consumers_follow_a_switchover(site):
     assert old.value("SHOW synchronized_standby_slots") == ""
 
 
+@pytest.mark.on_request
 def test_a_dead_standby_stalls_consumers_briefly_and_may_be_promoted_later(site):
     """It is promoted although it has left synchronized_standby_slots, and lacks rows that the consumers have."""
     primary, ahead, behind = site.wait_ready()
@@ -129,6 +130,7 @@ def test_consumers_see_no_row_that_a_failover_discards(site):
     site.wait_ready()
 
 
+@pytest.mark.on_request
 def test_a_slot_that_is_not_ready_bars_a_switchover_but_no_failover(site):
     old, unready, ready = site.wait_ready()
     unready.configure(sync_replication_slots="off")

@@ -39,6 +39,7 @@ def test_demo_loses_nothing_and_says_so():
     assert_nothing_lost(done.stdout)
 
 
+@pytest.mark.on_request
 def test_demo_needs_no_root_and_serves_its_page_until_it_is_interrupted():
     """In a copy with only the three programs: `nobody` may be unable to enter the checkout."""
     with tempfile.TemporaryDirectory() as name:

@@ -13,6 +13,7 @@ from lab.writer import Writer
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_primary_whose_smart_shutdown_waits_for_a_client_is_replaced(cluster):
     old = cluster.primary
     with contextlib.closing(old.connect(user="app", dbname="app")):
@@ -23,6 +24,7 @@ def test_primary_whose_smart_shutdown_waits_for_a_client_is_replaced(cluster):
 
 
 @pytest.mark.skipif(not guard.THROTTLE.exists(), reason="this machine cannot throttle a disk")
+@pytest.mark.on_request
 def test_primary_whose_disk_is_saturated_by_a_checkpoint_is_not_replaced():
     with Lab(disks=True) as lab, concurrent.futures.ThreadPoolExecutor() as background:
         servers = postgres.cluster(lab)

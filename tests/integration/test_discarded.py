@@ -183,6 +183,7 @@ def test_a_node_with_acknowledged_commits_is_held_until_an_operator_releases_it(
     assert list(pathlib.Path(report["wal_directory"]).iterdir())
 
 
+@pytest.mark.on_request
 def test_a_clone_goes_on_although_the_wal_is_damaged_and_cannot_be_kept(site):
     old = site.specify(acks=0, on_loss="repair")
     old.sql("SELECT pg_switch_wal()")  # The WAL before the fork ends in zeroes.

@@ -113,6 +113,7 @@ def test_a_primary_that_would_not_start_again(site):
         site.expect("start", primary, "hot_standby would be off")
 
 
+@pytest.mark.on_request
 def test_settings_that_only_the_primary_has(site):
     primary, target, _ = site.roles()
     with with_setting(primary, "statement_timeout = 1h\napp.pin = 'hunter2'"):
@@ -121,6 +122,7 @@ def test_settings_that_only_the_primary_has(site):
         wait_for(lambda: "statement_timeout" in site.group.run("check", CLUSTER).stdout, "check names it", every=0.2)
 
 
+@pytest.mark.on_request
 def test_backups_and_dumps(site):
     primary, target, other = site.roles()
     to_target = ("--to", target.name)
@@ -142,6 +144,7 @@ def test_backups_and_dumps(site):
             site.expect("dump", server, cause, options=to_target)
 
 
+@pytest.mark.on_request
 def test_long_and_prepared_transactions(site):
     primary, *_ = site.roles()
     with session(primary, "BEGIN", "PREPARE TRANSACTION 'it''s open'", "BEGIN", application_name="report"):
@@ -150,6 +153,7 @@ def test_long_and_prepared_transactions(site):
     primary.sql("ROLLBACK PREPARED 'it''s open'")
 
 
+@pytest.mark.on_request
 def test_unlogged_tables_of_every_database(site):
     primary, *_ = site.roles()
     odd = "dbname=it's"  # libpq must not take it for a connection string.
@@ -159,6 +163,7 @@ def test_unlogged_tables_of_every_database(site):
 
 
 @pytest.mark.since(15)  # Before, the controllers' role is a superuser.
+@pytest.mark.on_request
 def test_a_database_that_cannot_be_entered_is_named(site):
     primary, *_ = site.roles()
     primary.sql("CREATE DATABASE closed")
@@ -166,6 +171,7 @@ def test_a_database_that_cannot_be_entered_is_named(site):
     site.expect("unknown", primary, "unlogged tables in 1 of", '"closed"')
 
 
+@pytest.mark.on_request
 def test_a_logical_slot_stays_behind(site):
     for server in site.servers:
         server.configure(wal_level="logical")
@@ -176,6 +182,7 @@ def test_a_logical_slot_stays_behind(site):
     primary.sql("SELECT pg_drop_replication_slot('orders')")
 
 
+@pytest.mark.on_request
 def test_a_plain_switchover_avoids_the_standby_that_is_being_backed_up(site):
     _, preferred, other = site.roles()
     with base_backup(preferred) as backup:

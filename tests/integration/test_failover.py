@@ -15,7 +15,7 @@ from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
-pytestmark = pytest.mark.main
+pytestmark = [pytest.mark.main, pytest.mark.independent]
 
 
 # --- Servers and hosts
@@ -53,6 +53,7 @@ def test_r11_lost_primary_is_replaced_and_comes_back_as_a_standby(cluster, fault
 
 
 @pytest.mark.parametrize("role", ["pgregent", "replicator"])
+@pytest.mark.on_request
 def test_r11_server_is_found_again_whose_name_led_to_another(role):
     """Connections to that one, of controllers or of standbys, would last for ever."""
     with contextlib.closing(Cluster(lab=Lab(names=True))) as cluster:
@@ -83,6 +84,7 @@ def test_r13_degrading_is_a_decision_and_taken_back(cluster):
 
 
 @pytest.mark.loopback
+@pytest.mark.on_request
 def test_r13_lost_site_of_the_primary_takes_no_commit_along(cluster):
     """The standby beside the primary is not synchronous, so the one in the other site is enough for a failover."""
     old, (near, far) = cluster.primary, cluster.standbys
@@ -148,6 +150,7 @@ def test_r1_explain_names_the_controllers_whose_hooks_are_missing(cluster):
 
 
 @pytest.mark.loopback
+@pytest.mark.on_request
 def test_r1_a_switchover_does_not_wait_for_the_pause_hook_of_a_restarted_controller(cluster):
     flags = cluster.lab.directory / "flags"
     flags.mkdir()
@@ -193,6 +196,7 @@ def test_r13_primary_cut_off_from_standbys_only_is_moved(cluster):
 
 # --- What looks like a failure, and is none
 
+@pytest.mark.on_request
 def test_r12_exhausted_connections_are_no_failure(cluster):
     primary, epoch = cluster.primary, cluster.group.status()["epoch"]
     with contextlib.ExitStack() as sessions:
@@ -237,6 +241,7 @@ def test_r9_copy_under_a_standbys_name_is_ended(cluster):
     assert cluster.receivers() == receivers
 
 
+@pytest.mark.on_request
 def test_r1_cluster_without_controllers_goes_on(cluster):
     """For a minute. The first controller that is back knows of no leader, and still leads balancers to the primary."""
     primary, epoch = cluster.primary, cluster.group.status()["epoch"]

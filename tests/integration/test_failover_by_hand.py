@@ -112,6 +112,7 @@ def fail_over(controller, standbys):
 
 
 @pytest.mark.parametrize("fault", ["postmaster killed", "host silent", "host paused"])
+@pytest.mark.on_request
 def test_failover_in_this_order_loses_nothing(lab, servers, fault):
     primary, *standbys = servers
     client, controller = lab.host("client", "10.0.3.1"), lab.host("c1", "10.0.0.11")

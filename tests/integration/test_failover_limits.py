@@ -37,6 +37,7 @@ def test_two_servers_take_writes_without_waiting_for_the_dead_one(lab):
     wait_for(lambda: group.status()["primary"] == pg2.name, "a failover within the cooldown", timeout=25, every=0.2)
 
 
+@pytest.mark.on_request
 def test_switchover_skips_the_hook_that_keeps_a_failover_open(lab, servers):
     pg1, pg2, pg3 = servers
     script, lost = lab.directory / "frontend", lab.directory / "frontend-is-lost"

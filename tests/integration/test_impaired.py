@@ -39,6 +39,7 @@ def expect_successor(group, writer, *candidates):
     assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 def test_standby_that_cannot_be_reconfigured_is_left_out_also_by_the_next_leader(lab, servers):
     pg1, pg2, pg3 = servers
     group, writer = manage(lab, servers, durability={"degrade_after": "1h"})
@@ -61,6 +62,7 @@ def test_standby_that_cannot_be_reconfigured_is_left_out_also_by_the_next_leader
     group.stop()
 
 
+@pytest.mark.on_request
 def test_standby_with_unreadable_settings_is_not_cloned_for_missing_a_failover(lab, servers):
     pg1, pg2, pg3 = servers
     for server in servers:
@@ -87,6 +89,7 @@ def test_standby_with_unreadable_settings_is_not_cloned_for_missing_a_failover(l
     group.stop()
 
 
+@pytest.mark.on_request
 def test_switchover_does_without_a_standby_whose_replay_stands_still(lab, servers):
     pg1, pg2, pg3 = servers
     group, writer = manage(lab, servers)
@@ -114,6 +117,7 @@ def test_agents_end_a_superusers_session_that_holds_up_the_freeze(lab, servers):
 
 
 @pytest.mark.since(15)
+@pytest.mark.on_request
 def test_agents_end_a_restore_command_that_hangs(lab, servers):
     """The first waits for a connection, and PostgreSQL survives its end. The second has to be killed."""
     pg1, pg2, pg3 = servers
@@ -153,6 +157,7 @@ def test_standby_without_its_tablespace_is_not_promoted(lab, servers):
     group.stop()
 
 
+@pytest.mark.on_request
 def test_explain_names_a_lock_on_a_shared_catalog(lab, servers):
     pg1, _, _ = servers
     group, writer = manage(lab, servers)

@@ -19,6 +19,8 @@ from lab.hosts import Lab, pairs_of, wait_for
 from lab.wires import Switch
 from lab.writer import Writer, check
 
+pytestmark = pytest.mark.on_request
+
 
 def reaches(sender, receiver):
     """Whether a packet gets there and the refusal of a closed port comes back."""

@@ -101,6 +101,7 @@ def leave_and_return(client, machines):
 
 @pytest.mark.timeout(600)
 @pytest.mark.sanitized
+@pytest.mark.on_request
 def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
     machines = db1, db2, db3 = [Machine(lab, f"db{n}", f"10.0.0.{10 + n}", choose_version()) for n in (1, 2, 3)]
     client = lab.host("client", "10.0.3.1")
@@ -184,7 +185,6 @@ def test_hosts_of_the_last_release_leave_after_a_failover_and_a_purge(lab):
     primary.run("pgregent init --yes")
 
 
-@pytest.mark.on_request
 def test_leave_gives_an_operator_the_files_from_before_init(lab):
     db1 = Machine(lab, "db1", "10.0.0.11")
     db1.run(PRIMARY.format(**vars(db1)))

@@ -131,6 +131,7 @@ def test_status_shows_what_is_really_so(group, servers):
     wait_protected(group)
 
 
+@pytest.mark.on_request
 def test_check_finds_what_only_another_controller_sees(group):
     """Its pooler is another one, and servers may not let it in."""
     directory = group.operator.directory / "silent"
@@ -169,6 +170,7 @@ def test_lost_disk_of_a_controller(group):
     assert voters(group) == {"c1", "c2", "c3"}
 
 
+@pytest.mark.on_request
 def test_controller_that_was_removed_while_it_was_cut_off(group):
     """It has no leader, and goes by what it knew. Who asks it first hears what the others say."""
     first, *others = group
@@ -182,6 +184,7 @@ def test_controller_that_was_removed_while_it_was_cut_off(group):
     assert len(voters(group)) == 3
 
 
+@pytest.mark.on_request
 def test_controller_that_was_away_for_long(group, servers):
     """Its log ends before those of the others begin: it gets a snapshot, and what it decides from then on can be replayed."""
     away = next(member for member in group if member is not group.leader())
@@ -215,6 +218,7 @@ def test_lost_majority(group):
     wait_protected(group)
 
 
+@pytest.mark.on_request
 def test_record_that_lacks_the_last_decisions(group, servers):
     """As after --recover on a controller that lagged: the servers obey more than it knows of."""
     for server in servers:
@@ -229,6 +233,7 @@ def test_record_that_lacks_the_last_decisions(group, servers):
     assert group.status()["epoch"] > 90
 
 
+@pytest.mark.on_request
 def test_new_authority_after_a_theft(group, servers):
     """New certificates for the same group take effect without a restart; another group's are refused."""
     id = servers[0].value("SHOW pgregent.stamp").partition("/")[0]
@@ -255,6 +260,7 @@ def test_new_authority_after_a_theft(group, servers):
     wait_protected(group)
 
 
+@pytest.mark.on_request
 def test_copy_made_by_hand(group, servers):
     """What "A node that needs repair" says, where no hook does it."""
     pg1, _, pg3 = servers
@@ -273,6 +279,7 @@ def test_copy_made_by_hand(group, servers):
     wait_protected(group)
 
 
+@pytest.mark.on_request
 def test_all_disks_lost_but_not_the_certificates(group, servers):
     epoch = group.status()["epoch"]
     for controller in group:
@@ -282,6 +289,7 @@ def test_all_disks_lost_but_not_the_certificates(group, servers):
     assert group.status()["epoch"] > epoch
 
 
+@pytest.mark.on_request
 def test_all_disks_and_certificates_lost(group, servers):
     """Then it is another group, which touches nothing that has the old one's stamp until somebody says so."""
     lost = servers[0].value("SHOW pgregent.stamp").partition("/")[0]
@@ -298,6 +306,7 @@ def test_all_disks_and_certificates_lost(group, servers):
     assert lost not in servers[0].value("SHOW pgregent.stamp")
 
 
+@pytest.mark.on_request
 def test_asynchronous_cluster_is_adopted_again(lab):
     servers = postgres.cluster(lab, 2, synchronous=False)
     group = Controllers(lab)
@@ -320,6 +329,7 @@ def test_let_go_and_taken_back(group, servers):
     assert group.status()["epoch"] > epoch  # Hooks refuse one that is over.
 
 
+@pytest.mark.on_request
 def test_r8_not_let_go_while_a_former_leader_stands_still(group, servers):
     former = group.leader()
     former.host.pause()

@@ -47,10 +47,18 @@ def check_switchovers_in_a_row(site):
 
 
 @pytest.mark.timeout(600)
+def test_planned_work_fails_no_transaction_and_crashes_are_short(lab):
+    """The quick start's test cuts the power, and that of the virtual address the network."""
+    site = Installation(lab)
+    check_switchovers_in_a_row(site)
+    check_events(site, ((EVENTS[name], site.wait_healthy()) for name in ("pooler", "reboot", "upgrade", "postmaster")))
+
+
+@pytest.mark.on_request
+@pytest.mark.timeout(600)
 def test_writes_resume_after_each_event(lab):
     """The last failures fall into the cooldown of the first two."""
     site = Installation(lab)
-    check_switchovers_in_a_row(site)
     check_events(site, zip(EVENTS.values(), itertools.cycle(site.machines)))
 
 

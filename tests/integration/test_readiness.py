@@ -134,6 +134,7 @@ def test_a_changed_password_is_noticed_while_old_sessions_still_work(site, role,
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_a_candidate_that_would_refuse_standbys_is_unfit(site):
     _, unfit, other = site.roles()
     with without_replication_rule(unfit):
@@ -144,6 +145,7 @@ def test_a_candidate_that_would_refuse_standbys_is_unfit(site):
 
 
 @pytest.mark.since(15)
+@pytest.mark.on_request
 def test_without_the_grant_a_trial_login_reveals_a_different_pg_hba_conf(site):
     primary, unfit, _ = site.roles()
     primary.sql(f"REVOKE {HBA_GRANT} FROM pgregent")
@@ -158,6 +160,7 @@ def test_without_the_grant_a_trial_login_reveals_a_different_pg_hba_conf(site):
         primary.sql(f"GRANT {HBA_GRANT} TO pgregent")
 
 
+@pytest.mark.on_request
 def test_a_candidate_whose_wal_senders_are_taken_is_unfit(site):
     _, unfit, _ = site.roles()
     with contextlib.ExitStack() as sessions, unfit.host.network():
@@ -167,6 +170,7 @@ def test_a_candidate_whose_wal_senders_are_taken_is_unfit(site):
         wait_for(lambda: "so many of its WAL senders" in site.problems(), "the check counts them", every=0.5)
 
 
+@pytest.mark.on_request
 def test_a_read_only_candidate_is_unfit_until_it_is_drained(site):
     _, unfit, _ = site.roles()
     with with_setting(unfit, "default_transaction_read_only = yes"):
@@ -198,6 +202,7 @@ def test_weakened_durability_is_reported_at_every_level(site):
         site.wait_warning("full_page_writes is off")
 
 
+@pytest.mark.on_request
 def test_a_failing_pooler_hook_decides_readiness_and_the_dry_run(site):
     slow, down = site.pooler.with_suffix(".slow"), site.pooler.with_suffix(".down")
     slow.touch()
@@ -213,6 +218,7 @@ def test_a_failing_pooler_hook_decides_readiness_and_the_dry_run(site):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_a_limit_is_raised_by_restarting_the_standbys_and_switching_over(site):
     _, first, second = site.roles()
     for server in site.servers:
@@ -233,6 +239,7 @@ def test_a_limit_is_raised_by_restarting_the_standbys_and_switching_over(site):
     assert site.roles()[0] is first
 
 
+@pytest.mark.on_request
 def test_a_failover_that_would_leave_no_synchronous_standby_is_announced(site):
     *_, standby = site.roles()
     standby.stop()

@@ -20,7 +20,7 @@ from lab.postgres import RECEIVED, STANDBY_SETTINGS, give, hold_up_replay, large
 from lab.wires import Switch
 from lab.writer import check
 
-pytestmark = pytest.mark.sanitized
+pytestmark = [pytest.mark.sanitized, pytest.mark.independent]
 
 SEGMENT = 16 << 20
 # `frozen` and `revoked` are committed together with `chosen`. The simulator also lets leaders die between them.
@@ -55,6 +55,7 @@ def test_r1_leader_dies_of_each_record_and_the_next_goes_on(cluster):
     assert cluster.primary is not old
 
 
+@pytest.mark.on_request
 def test_r2_release_that_breaks_off_is_taken_back():
     """Commits wait for both standbys all the while, which get their slots again. They need their stamps for that, on a timeline
     that began with a promotion of ours (R10)."""
@@ -76,6 +77,7 @@ def test_r2_release_that_breaks_off_is_taken_back():
         assert "asynchronous" not in events and "has to be re-cloned" not in events
 
 
+@pytest.mark.on_request
 def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
     servers, leader = [cluster.primary, *cluster.standbys], cluster.lead("applied.released:crash")
     cluster.group.cli("forget", "main", "--release", expect=4)
@@ -87,6 +89,7 @@ def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
     cluster.wait_write(servers[0])
 
 
+@pytest.mark.on_request
 def test_r7_candidate_is_kept_whom_a_far_controller_saw_as_a_standby():
     """What it saw before the promotion gets to the leader after it."""
     with contextlib.closing(Cluster(lab=Lab(wires=Switch))) as cluster:
@@ -100,6 +103,7 @@ def test_r7_candidate_is_kept_whom_a_far_controller_saw_as_a_standby():
         assert cluster.group.status()["epoch"] == epoch + 1, cluster.history()
 
 
+@pytest.mark.on_request
 def test_r1_leaders_die_during_a_switchover_whose_candidate_dies_too(cluster):
     def wait_death(record):
         controller = wait_for(lambda: next((member for member in cluster.group if member.process.poll() is not None), None),
@@ -140,6 +144,7 @@ def test_r8_leader_that_slept_changes_nothing_any_more(cluster, record):
 
 
 @pytest.mark.parametrize("obstacle", ["RecoveryPause", "RecoveryApplyDelay", "RecoveryConflictSnapshot"])
+@pytest.mark.on_request
 def test_r3_standbys_that_do_not_replay_are_frozen_all_the_same(cluster, obstacle):
     old = cluster.primary
     old.sql("CREATE TABLE IF NOT EXISTS t AS SELECT 1 AS id")
@@ -152,6 +157,7 @@ def test_r3_standbys_that_do_not_replay_are_frozen_all_the_same(cluster, obstacl
     cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r4_primary_dies_within_a_large_record(cluster):
     """At the worst moment: its standbys hold the record up to the end of a segment, and wait for the next one."""
     old, standbys = cluster.primary, cluster.standbys
@@ -189,6 +195,7 @@ def back_up(cluster, server):
     return restore
 
 
+@pytest.mark.on_request
 def test_r4_standbys_are_not_rewound_to_a_primary_that_is_restored_from_an_archive(cluster):
     """Nor do commits go on without them. No failover is possible until the second standby is back."""
     old, (standby, dead) = cluster.primary, cluster.standbys
@@ -210,6 +217,7 @@ def test_r4_standbys_are_not_rewound_to_a_primary_that_is_restored_from_an_archi
     assert cluster.primary is not old
 
 
+@pytest.mark.on_request
 def test_r6_primary_that_is_restored_from_an_archive_is_no_way_back(cluster):
     old, (standby, dead) = cluster.primary, cluster.standbys
     restore = back_up(cluster, old)
@@ -228,6 +236,7 @@ def test_r6_primary_that_is_restored_from_an_archive_is_no_way_back(cluster):
     assert cluster.primary is not old
 
 
+@pytest.mark.on_request
 def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(cluster):
     """It was far behind, so that commits go on. The other standby alone has those that the primary has lost."""
     old, (ahead, behind) = cluster.primary, cluster.standbys
@@ -253,6 +262,7 @@ def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(clu
     cluster.switch_over(ahead)
 
 
+@pytest.mark.on_request
 def test_r15_primary_that_people_have_put_on_a_new_timeline_is_replaced_like_any(cluster):
     """As after a move to new disks, for which it has replayed all of its WAL."""
     old = cluster.primary
@@ -289,6 +299,7 @@ def test_r5_most_advanced_standby_is_waited_for(cluster):
     cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r6_primary_that_is_back_goes_on_when_nobody_else_may(cluster):
     old, (standby, dead) = cluster.primary, cluster.standbys
     leader = cluster.lead("applied.begin:stop")
@@ -306,6 +317,7 @@ def test_r6_primary_that_is_back_goes_on_when_nobody_else_may(cluster):
     assert cluster.primary is old
 
 
+@pytest.mark.on_request
 def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(cluster):
     """Their timelines get the same number. What the successor has acknowledged is on a standby that may not lead."""
     old, (successor, standby) = cluster.primary, cluster.standbys
@@ -335,6 +347,7 @@ def test_r6_old_primary_that_people_promote_does_not_pass_for_its_successor(clus
     cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r4_candidate_that_is_restored_does_not_stand_for_what_it_wrote(cluster):
     """Its backup has all of the old timeline, as one from an archive may. What it has acknowledged since is on a standby that is down."""
     old, (successor, standby) = cluster.primary, cluster.standbys
@@ -395,6 +408,7 @@ def test_r9_diverged_old_primary_acknowledges_nothing(cluster):
     cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r11_standby_that_lacks_wal_and_knows_no_primary_is_led_back():
     """It was detached, and started again: without that WAL it lets nobody in who could tell it where to get it."""
     with contextlib.closing(Cluster(detection={"crash_restart_grace": "200ms"})) as cluster:
@@ -410,6 +424,7 @@ def test_r11_standby_that_lacks_wal_and_knows_no_primary_is_led_back():
         cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r12_leader_that_cannot_reach_a_standby_hands_over(cluster):
     old, leader = cluster.primary, cluster.group.leader()
     cluster.lab.cut(leader.host, cluster.standbys[0].host)
@@ -420,6 +435,7 @@ def test_r12_leader_that_cannot_reach_a_standby_hands_over(cluster):
     cluster.judge()
 
 
+@pytest.mark.on_request
 def test_r2_standby_that_no_controller_reaches_bars_no_failover(cluster):
     old, (near, far) = cluster.primary, cluster.standbys
     cluster.lab.cut([member.host for member in cluster.group], far.host)
@@ -454,6 +470,7 @@ def test_r14_forced_failover_states_its_price(cluster):
     assert not check(cluster.operations(), *cluster.servers).overlaps  # What is lost was stated; nobody else acknowledges.
 
 
+@pytest.mark.on_request
 def test_r14_price_does_not_rise_while_the_question_is_open(cluster):
     old, (near, far) = cluster.primary, cluster.standbys
     cluster.lab.cut(old.host, far.host)
@@ -472,6 +489,7 @@ def test_r14_price_does_not_rise_while_the_question_is_open(cluster):
     assert cluster.primary is old
 
 
+@pytest.mark.on_request
 def test_r14_former_primary_goes_on_when_it_is_all_that_is_left(cluster):
     """It missed the last failover, and whoever took part in that is gone. They are copied from it by the hook."""
     old, standbys = cluster.primary, cluster.standbys
@@ -502,6 +520,7 @@ def fixture_quartet():
     cluster.close()
 
 
+@pytest.mark.on_request
 def test_r7_two_new_primaries_in_a_row_die_before_they_are_settled(quartet):
     """The old one is shut down, so that every standby has all of its WAL. After a crash the first candidate may be alone with the last
     commit, and then no second one is chosen (R5): the old primary goes on."""

@@ -117,6 +117,7 @@ def test_password_and_network_survive_adoption_failover_and_clone(lab, servers):
             assert not path.is_file() or SECRET.encode() not in path.read_bytes(), path
 
 
+@pytest.mark.on_request
 def test_apply_goes_back_when_a_standby_does_not_stream(lab, servers):
     pg1, pg2, _ = servers
     group = start_controllers(lab)
@@ -153,6 +154,7 @@ def test_apply_goes_back_when_a_standby_does_not_stream(lab, servers):
     wait_primary(group, pg1)
 
 
+@pytest.mark.on_request
 def test_standby_ends_a_trial_by_itself_when_the_controllers_are_gone(lab):
     """Before an adoption no other controller knows of the cluster, and commits wait for the only standby."""
     servers = pg1, pg2 = postgres.cluster(lab, count=2)
@@ -174,6 +176,7 @@ def make_certificate(directory, name, subject, *options):
     postgres.give(directory / f"{name}.key")
 
 
+@pytest.mark.on_request
 def test_client_certificates_survive_a_switchover_and_a_superuser_is_replaced(lab, servers):
     pg1, pg2, pg3 = servers
     keys = lab.directory / "keys"
@@ -236,6 +239,7 @@ def test_delayed_standby_keeps_its_delay_and_follows_the_new_primary(lab, server
     wait_for(lambda: pg3.value("SELECT to_regclass('precious') IS NULL"), "pg3 replays")
 
 
+@pytest.mark.on_request
 def test_delayed_standby_that_diverged_is_reported_and_left_alone(lab, servers):
     pg1, pg2, pg3 = servers
     group = adopt_with_delay(lab, servers)

@@ -14,8 +14,6 @@ from lab.hosts import Lab, process_state, wait_for
 from lab.session import Session
 from lab.writer import Writer, check
 
-pytestmark = pytest.mark.sanitized
-
 
 class Site:
     """Servers, their controllers and a pooler. The tests of this file use it one after the other."""
@@ -107,6 +105,8 @@ def fixture_site(request):
         site.group.stop()
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_refuses_what_would_not_end_well(site):
     pg2 = site.servers[1]
     before = site.started()
@@ -152,6 +152,8 @@ the rolling restart of main is complete
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_limits_go_up_and_down_although_the_leader_and_the_command_die(site):
     pg1 = site.servers[0]
     for server in site.servers:
@@ -190,6 +192,8 @@ rolling restart of main:
     assert "is a lower setting" not in site.logs()
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_clients_go_on_if_the_leader_dies_while_the_primary_is_down(site):
     leader = site.lead_with("lift:crash")
     for server in site.servers:
@@ -203,6 +207,8 @@ def test_clients_go_on_if_the_leader_dies_while_the_primary_is_down(site):
     assert site.show("max_connections") == ["150", "200", "200"]
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_stops_at_a_standby_that_does_not_start(site):
     pg1, pg2, pg3 = site.servers
     before = [server.postmaster for server in (pg1, pg3)]
@@ -228,6 +234,8 @@ def test_stops_at_a_standby_that_does_not_start(site):
         site.restart("--node", "pg2")
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_cancelling_leaves_a_standby_with_a_long_reader_running(site):
     pg3 = site.servers[2]
     before = site.started()
@@ -245,6 +253,8 @@ def test_cancelling_leaves_a_standby_with_a_long_reader_running(site):
     assert site.show("max_connections") == 3 * ["150"]
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_a_standby_comes_back_although_its_agent_dies_after_stopping_it(site):
     if not site.agents:
         pytest.skip("ssh-node has no process that could die")
@@ -276,6 +286,8 @@ def test_a_scheduled_switchover_survives_its_leader_and_can_be_cancelled(site):
     assert group.status()["scheduled_switchover"] is None
 
 
+@pytest.mark.on_request
+@pytest.mark.sanitized
 def test_a_primary_that_does_not_start_is_replaced_and_its_schedule_dropped(site):
     group = site.group
     primary = next(server for server in site.servers if server.name == group.status()["primary"])

@@ -13,7 +13,7 @@ from lab.controllers import BUILD, CLUSTER, ROOT, Controllers, node_hooks
 from lab.hosts import wait_for
 from lab.writer import Writer, check
 
-pytestmark = [pytest.mark.sanitized, pytest.mark.needs("release-0.1.0")]
+pytestmark = [pytest.mark.sanitized, pytest.mark.needs("release-0.1.0"), pytest.mark.independent]
 
 FIRST_RELEASE = "48df57e"
 NO_HISTORY = 3  # Exit status of tools/release.
@@ -199,6 +199,7 @@ def wait_successor(group, old, writer):
     assert group.ask("controller", "list")["format"] == 2
 
 
+@pytest.mark.on_request
 def test_last_old_controller_dies_with_the_primary(lab, released):
     servers, group, writer = start_released(lab, released)
     c1, c2, c3 = upgrade_followers(group)
@@ -221,6 +222,7 @@ def test_last_old_controller_dies_with_the_primary(lab, released):
 
 
 @pytest.mark.parametrize("entry", ["chosen", "promoted"])
+@pytest.mark.on_request
 def test_conversion_in_the_middle_of_a_failover(lab, released, entry):
     servers, group, writer = start_released(lab, released)
     c1, c2, c3 = upgrade_followers(group, failpoint=f"applied.{entry}:crash")
@@ -234,6 +236,7 @@ def test_conversion_in_the_middle_of_a_failover(lab, released, entry):
     judge(group, servers, writer)
 
 
+@pytest.mark.on_request
 def test_old_leader_that_cannot_reach_the_standbys_is_left_behind(lab, released):
     servers, group, writer = start_released(lab, released)
     c1, c2, c3 = upgrade_followers(group)
@@ -250,6 +253,7 @@ def test_old_leader_that_cannot_reach_the_standbys_is_left_behind(lab, released)
     judge(group, servers, writer)
 
 
+@pytest.mark.on_request
 def test_new_group_starts_with_a_majority(lab):
     group = Controllers(lab)
     c1, c2, c3 = group
@@ -264,6 +268,7 @@ def test_new_group_starts_with_a_majority(lab):
     group.stop()
 
 
+@pytest.mark.on_request
 def test_old_release_cannot_join_a_group_that_has_moved_on(lab, released):
     group = Controllers(lab, count=2, keeps_journal=False)
     c1, c2 = group
@@ -308,6 +313,7 @@ def rewrite_log(member, old, new):
     return path
 
 
+@pytest.mark.on_request
 def test_controller_stops_cleanly_at_what_a_later_release_wrote(lab):
     group = Controllers(lab, keeps_journal=False)
     group.start()

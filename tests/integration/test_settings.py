@@ -15,6 +15,7 @@ UNDER_WAY = ("trying", "restarting", "rolling_back")
 
 
 @pytest.mark.sanitized
+@pytest.mark.on_request
 def test_a_version_reaches_every_node_and_a_lockout_only_one_standby(lab, servers):
     pg1, _, pg3 = servers
     group = Controllers(lab, agents=True, keeps_journal=False)
@@ -247,6 +248,7 @@ STEPS = [("settings.checked", RELOAD, None), ("settings.trying", RELOAD, "applie
 @pytest.mark.on_request
 @pytest.mark.parametrize("number", range(len(STEPS)), ids=[step[0] for step in STEPS])
 @pytest.mark.sanitized
+@pytest.mark.independent
 def test_the_leader_dies_at_each_step(site, number):
     failpoint, change, outcome = STEPS[number]
     with site.undisturbed() as primary:

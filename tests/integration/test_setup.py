@@ -207,6 +207,7 @@ def remove_during_an_apply(machine):
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.on_request
 def test_cluster_in_use_is_taken_over_by_runs_that_are_killed(lab):
     machines = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}") for number in (1, 2, 3, 4)]
     db1, db2, db3, db4 = machines

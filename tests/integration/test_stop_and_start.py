@@ -26,6 +26,7 @@ def expect_started(site):
     return status
 
 
+@pytest.mark.on_request
 def test_a_restart_does_not_begin_without_an_agent_that_it_needs(site):
     db1 = site.machines[0]
     db1.run("systemctl stop pgregent-agent")
@@ -59,6 +60,7 @@ def test_stop_leaves_all_wal_on_the_standbys_and_start_follows_a_reboot(site):
     assert site.verdict().sound
 
 
+@pytest.mark.on_request
 def test_next_leader_finishes_a_stop_and_start_keeps_an_earlier_pause(site):
     db1 = site.machines[0]
     db1.run("pgregent pause main --reason 'new racks' --for 1h")
@@ -82,6 +84,7 @@ def test_next_leader_finishes_a_stop_and_start_keeps_an_earlier_pause(site):
     site.wait_healthy(can_fail_over=True)
 
 
+@pytest.mark.on_request
 def test_start_names_the_node_that_is_missing(site):
     db1, db2, db3 = site.machines
     db2.run("pgregent stop main --yes")
@@ -102,6 +105,7 @@ def test_start_names_the_node_that_is_missing(site):
     assert site.wait_healthy(can_fail_over=True) is db1
 
 
+@pytest.mark.on_request
 def test_standbys_keep_running_beside_a_primary_that_cannot_be_stopped(site):
     db1, db2, _ = site.machines
     db1.run("systemctl stop pgregent-agent")

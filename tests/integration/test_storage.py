@@ -61,6 +61,7 @@ def wait_failover(group, old, cause):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_standby_that_lacks_data_is_known(lab, servers):
     pg1, pg2, pg3 = servers
     places = [server.host.directory / "space" for server in servers]
@@ -102,6 +103,7 @@ def test_standby_that_lacks_data_is_known(lab, servers):
     group.stop()
 
 
+@pytest.mark.on_request
 def test_primary_that_cannot_admit_clients_is_replaced_once_a_standby_can(lab, servers):
     pg1, pg2, pg3 = servers
     group = manage(lab, servers)
@@ -133,6 +135,7 @@ def test_primary_that_lost_a_tablespace_lets_go_of_its_clients(lab, servers):
 
 
 @pytest.mark.parametrize("fault", ["hangs", "is read-only"])
+@pytest.mark.on_request
 def test_primary_whose_tablespace_takes_no_writes_is_replaced(lab, servers, fault):
     disk = Disk(servers[0].host.directory / "cold")
     others = [standby.host.directory / "space" for standby in servers[1:]]
@@ -184,6 +187,7 @@ def stall_reads(cursor):
 
 @pytest.mark.skipif(not guard.THROTTLE.exists(), reason="this machine cannot throttle a disk")
 @pytest.mark.parametrize("reads", ["are answered", "wait too"])
+@pytest.mark.on_request
 def test_primary_whose_wal_waits_behind_other_writes_is_not_replaced(reads):
     with Lab(disks=True) as lab, concurrent.futures.ThreadPoolExecutor() as background:
         servers = pg1, _, _ = postgres.cluster(lab)

@@ -89,9 +89,8 @@ SUITES = dict([
     ("jepsen-request", fault_tests("on_request")),
 ])
 
-ALWAYS = ("lint", "unit", "sim", "conditions", "model", "disk", "jepsen-checker", "integration", "every-version",
-          "jepsen")
-IN_TURNS = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "mutants", "fuzz")
+ALWAYS = ("lint", "unit", "sim", "conditions", "disk", "jepsen-checker", "integration", "every-version", "jepsen")
+IN_TURNS = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "model", "mutants", "fuzz")
 SEARCHES = ("sim-fresh", "fuzz-fresh")  # They draw new seeds, so a second run would not repeat a failure.
 TURN = "turn"
 PLANS = {

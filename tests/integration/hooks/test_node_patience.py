@@ -94,6 +94,7 @@ def test_a_rewind_waits_for_what_an_operator_can_remove(servers, lab, waits):
 
 @pytest.mark.versions
 @both_in_ci
+@pytest.mark.on_request
 def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers, waits):
     pg1, pg2, pg3 = servers
     both = ("rejoin", "reclone")

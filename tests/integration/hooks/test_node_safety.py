@@ -371,6 +371,7 @@ def test_an_archiver_finishes_its_file_unless_it_hangs(servers, lab, capsys):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_demote_ends_whatever_holds_up_the_shutdown(servers, lab, capsys):
     pg1, pg2, _ = servers
     add_settings(pg1, "wal_level = logical")
@@ -460,6 +461,7 @@ def assert_no_fast_checkpoint(server):
 
 
 @ssh_only_in_ci
+@pytest.mark.on_request
 def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(servers, lab):
     """The switchover also has to pass a hook that is down."""
     pg2 = servers[1]
@@ -475,6 +477,7 @@ def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(s
 
 @ssh_only_in_ci
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_a_rewind_requests_no_fast_checkpoint_of_a_busy_primary(servers, lab):
     pg1, pg2, _ = servers
     group = make_busy(servers, lab)
