@@ -117,8 +117,8 @@ class Installation:
     def __init__(self, lab, release=None, version=None, hosts=None, *, machine_type=Machine, package=None, page=PAGE,
                  without_poolers=False, typed=False, **options):
         self.lab, self.version = lab, version or choose_version()
-        is_plain = (page, machine_type) == (PAGE, Machine) and not (release or package or hosts or options or lab.sites)
-        is_copy = is_plain and stock.DIRECTORY and not typed
+        is_special = release or package or hosts or lab.sites or options.keys() - {"shared"}
+        is_copy = stock.DIRECTORY and (page, machine_type) == (PAGE, Machine) and not (is_special or typed)
         if is_copy:
             options["copy_of"] = stock.provide(f"installation-{self.version}", self._save_original)
         package = package or (packages.released(release) if release else packages.built())
