@@ -260,11 +260,13 @@ class Upgrade:
 
 
 @pytest.mark.needs("postgres-16")
-def test_major_upgrade(lab):
+@pytest.mark.parametrize("moves", [pytest.param(False, id="plain"),
+                                   pytest.param(True, id="among switchovers", marks=pytest.mark.on_request)])
+def test_major_upgrade(lab, moves):
     guide = Upgrade(lab)
     site, client, paste = guide.site, guide.client, guide.paste
     db1, db2, db3 = site.machines
-    for machine in (db2, db1):  # So hooks and agents have served epochs that must not come again.
+    for machine in (db2, db1) if moves else ():  # So hooks and agents have served epochs that must not come again.
         switch_over(site, machine)
     began = time.monotonic()
 
@@ -294,15 +296,17 @@ def test_major_upgrade(lab):
                                "grep -v before-pgregent;"  # Where `join` once moved an empty cluster.
                                f"find /etc/systemd/system -name 'postgresql@{OLD}*'", expect=None)
 
-    switch_over(site, db2)  # The agent may stop and start the new unit,
-    site.restart(db2)  # and its drop-in asks for a switchover.
-    assert site.wait_healthy(can_fail_over=True) is not db2
-    switch_over(site, db1)
-    check_logins(site)
-    db3.run("pgregent leave --yes")
-    db3.run("pgregent join", typed=f"{TOKEN.search(db1.run('pgregent invite'))[1]}\ny\n")
-    assert wait_until_healthy(db1, site.machines) is db1
-    client.wait_write(db1.address)
+    switch_over(site, db2)  # The agent may stop and start the new unit.
+    client.wait_write(db2.address)
+    if moves:
+        site.restart(db2)  # Its drop-in asks for a switchover.
+        assert site.wait_healthy(can_fail_over=True) is not db2
+        switch_over(site, db1)
+        check_logins(site)
+        db3.run("pgregent leave --yes")
+        db3.run("pgregent join", typed=f"{TOKEN.search(db1.run('pgregent invite'))[1]}\ny\n")
+        assert wait_until_healthy(db1, site.machines) is db1
+        client.wait_write(db1.address)
 
     ledger = client.stop()
     site.wait_caught_up()

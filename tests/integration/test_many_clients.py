@@ -6,6 +6,8 @@ import socket
 
 import psycopg2
 
+import pytest
+
 from lab.controllers import CLUSTER, Controllers
 from lab.crowd import Crowd
 from lab.frontends import PgBouncer, RelayedPgBouncer
@@ -18,6 +20,7 @@ def count_waiting(pooler):
     return sum(row[3] for row in pooler.console("SHOW POOLS"))
 
 
+@pytest.mark.on_request
 def test_clients_without_a_transaction_stay_connected(lab, servers):
     """The failover stands still until 100 clients wait in each pooler. Without the hold, PgBouncer drops them."""
     settings = {"auth_type": "trust", "max_client_conn": CLIENTS + 10, "default_pool_size": POOL, "log_connections": 0}

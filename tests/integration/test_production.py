@@ -11,7 +11,7 @@ from lab.hosts import wait_for
 from lab.production import Production
 from lab.writer import Writer, check
 
-SCALE = os.environ.get("PGREGENT_SCALE", "10")
+SCALE = os.environ.get("PGREGENT_SCALE", "50")
 BALANCED = """SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)"""
 
 
@@ -64,8 +64,8 @@ def reads_from_a_standby(client, dsn):
         return cursor.fetchone()[0]
 
 
-@pytest.mark.parametrize("ssh_node", [False, pytest.param(True, marks=pytest.mark.on_request)],
-                         ids=["agent", "ssh-node"])
+@pytest.mark.on_request
+@pytest.mark.parametrize("ssh_node", [False, True], ids=["agent", "ssh-node"])
 @pytest.mark.timeout(900)
 def test_cluster_survives_its_primarys_host_and_returns_to_it(lab, ssh_node):
     site = Production(lab, ssh_node=ssh_node)

@@ -72,6 +72,13 @@ def fixture_site():
         assert verdict.sound, verdict
 
 
+def test_a_parameter_that_needs_a_restart_takes_effect_everywhere(site):
+    with site.undisturbed():
+        site.config("set max_connections=110 --restart")
+    assert site.show("max_connections") == 3 * [110]
+
+
+@pytest.mark.on_request
 def test_max_connections_goes_up_and_down(site):
     with site.undisturbed():
         site.config("set max_connections=150 --restart")

@@ -89,8 +89,9 @@ SUITES = dict([
     ("jepsen-request", fault_tests("on_request")),
 ])
 
-ALWAYS = ("lint", "unit", "sim", "conditions", "disk", "jepsen-checker", "integration", "every-version", "jepsen")
-IN_TURNS = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "model", "mutants", "fuzz")
+ALWAYS = ("lint", "unit", "sim", "disk", "jepsen-checker", "integration", "every-version", "jepsen")
+IN_TURNS = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "model", "conditions",
+            "mutants", "fuzz")
 SEARCHES = ("sim-fresh", "fuzz-fresh")  # They draw new seeds, so a second run would not repeat a failure.
 TURN = "turn"
 PLANS = {

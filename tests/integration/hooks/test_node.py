@@ -225,6 +225,7 @@ def test_r6_nobody_is_stopped_for_a_rewind_from_a_primary_that_is_gone(servers):
     assert pg1.pids() and pg1.postmaster == before
 
 
+@pytest.mark.on_request
 def test_a_standby_that_cannot_be_mended_goes_on_as_one(servers):
     """Whoever asked for it may be deposed, and nobody else knows that it was stopped."""
     _, pg2, pg3 = servers
@@ -234,6 +235,7 @@ def test_a_standby_that_cannot_be_mended_goes_on_as_one(servers):
     assert pg3.value("SELECT pg_is_in_recovery()")
 
 
+@pytest.mark.on_request
 def test_nobody_waits_for_a_standby_that_neither_can_be_mended_nor_comes_up(servers):
     """Its clone would have to."""
     pg1, pg2, pg3 = servers
@@ -266,6 +268,7 @@ def test_r9_a_standby_that_was_prepared_for_a_rewind_is_not_started_without(serv
     assert not pg3.pids()
 
 
+@pytest.mark.on_request
 def test_a_primary_that_is_lost_during_the_dry_run_causes_no_clone(servers, programs):
     pg1, pg2, pg3 = servers
     replace(programs, "pg_rewind", f"""
@@ -280,6 +283,7 @@ def test_a_primary_that_is_lost_during_the_dry_run_causes_no_clone(servers, prog
     assert_follows(pg1, pg2, 2)
 
 
+@pytest.mark.on_request
 def test_the_dry_run_of_a_rewind_is_ended_before_it_has_fetched_the_files(servers, programs):
     """This one would go on for ever."""
     replace(programs, "pg_rewind", f"""
@@ -292,6 +296,7 @@ def test_the_dry_run_of_a_rewind_is_ended_before_it_has_fetched_the_files(server
     assert_follows(pg1, pg2, 2)
 
 
+@pytest.mark.on_request
 def test_a_clone_starts_although_the_archive_has_a_foreign_timeline(servers, lab):
     """An operator promoted a standby by hand, which archived its history."""
     pg1, pg2, pg3 = servers
@@ -351,6 +356,7 @@ def test_a_rewind_that_lacks_wal_is_mended_by_a_clone(servers):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_a_standby_that_somebody_promoted_needs_a_clone_when_its_primary_lacks_wal(servers):
     """pg_rewind may leave it a segment of its own with that name."""
     pg1, _, pg3 = servers
@@ -365,6 +371,7 @@ def test_a_standby_that_somebody_promoted_needs_a_clone_when_its_primary_lacks_w
 
 @pytest.mark.versions
 @pytest.mark.parametrize("service", ["", "postgresql"])
+@pytest.mark.on_request
 def test_a_server_that_never_starts_with_its_files_is_mended_by_a_clone(servers, programs, service):
     """Wherever it logs."""
     pg1, _, pg3 = servers
@@ -427,6 +434,7 @@ def test_a_power_cut_during_a_rewind_leaves_the_settings():
         assert_follows(pg1, pg2, 2)
 
 
+@pytest.mark.on_request
 def test_a_server_without_pg_control_is_mended_by_a_clone(servers):
     pg1, pg2, _ = servers
     pg2.crash()
@@ -451,6 +459,7 @@ def test_a_clone_that_was_cut_off_is_done_again(servers, programs):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_a_clone_whose_settings_are_too_low_is_not_copied_again(servers, programs):
     pg1, pg2, _ = servers
     settings = pg2.data / "postgresql.conf"
@@ -536,6 +545,7 @@ def test_wal_and_tablespaces_stay_on_their_disks(servers):
         primary, standby = standby, primary
 
 
+@pytest.mark.on_request
 def test_a_clone_that_was_cut_off_leaves_nothing_on_other_disks(servers, programs):
     """Nor does what it wrote until then confuse a rewind."""
     spread(servers)
@@ -560,6 +570,7 @@ def test_a_clone_that_was_cut_off_leaves_nothing_on_other_disks(servers, program
     assert_spread(pg1)
 
 
+@pytest.mark.on_request
 def test_a_disk_that_is_gone_is_named_and_may_come_back_empty(servers, capsys):
     spread(servers)
     pg1, pg2, _ = servers
@@ -603,6 +614,7 @@ def test_what_comes_late_leaves_a_server_alone_that_has_newer_orders(servers, ev
 
 @ssh_only
 @pytest.mark.parametrize("event", ["reclone", "start"])
+@pytest.mark.on_request
 def test_a_server_that_was_started_before_its_directory_was_moved_away_is_ended(servers, programs, event):
     """It lives on there, and keeps the port: the clone cannot be started, nor any later one."""
     pg1, pg2, _ = servers
@@ -616,6 +628,7 @@ def test_a_server_that_was_started_before_its_directory_was_moved_away_is_ended(
 
 
 @ssh_only
+@pytest.mark.on_request
 def test_a_server_that_was_started_before_it_was_rewound_is_ended(servers, programs):
     """Likewise."""
     pg1, pg2, pg3 = servers
@@ -648,6 +661,7 @@ def test_a_server_on_the_same_machine_is_reached_without_ssh(servers):
         assert_follows(pg1, pg2, epoch)
 
 
+@pytest.mark.on_request
 def test_a_data_directory_that_is_not_there_may_come_back(servers):
     """Its disk is not mounted yet, say: exit code 2 would be for good."""
     pg1, _, _ = servers

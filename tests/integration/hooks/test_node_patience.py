@@ -63,6 +63,7 @@ def fixture_waits(servers, capsys):
 
 @pytest.mark.versions
 @both_in_ci
+@pytest.mark.on_request
 def test_a_rewind_waits_for_what_an_operator_can_remove(servers, lab, waits):
     pg1, pg2, pg3 = servers
     diverge(pg1, pg2, pg3)

@@ -109,6 +109,7 @@ class Site:
         assert self.restored.sql("SELECT count(*), min(id) FROM ledger WHERE id < 0", dbname="app") == [(rows, -rows)]
 
 
+@pytest.mark.on_request
 def test_a_restore_is_exact_after_a_restart_two_switchovers_and_a_failover(lab, servers):
     site = Site(lab, servers, seconds=1.6)
     site.write()
