@@ -27,7 +27,8 @@ def read_commands(build: str) -> dict[pathlib.Path, list[str]]:
     """By source file. One that goes into several programs has several."""
     commands: dict[pathlib.Path, list[str]] = {}
     for entry in json.loads((ROOT / build / "compile_commands.json").read_text()):
-        commands.setdefault((ROOT / build / entry["file"]).resolve(), []).append(entry["command"])
+        command = entry["command"].removeprefix("/usr/bin/").removeprefix("ccache ")
+        commands.setdefault((ROOT / build / entry["file"]).resolve(), []).append(command)
     return commands
 
 
