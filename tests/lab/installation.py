@@ -147,6 +147,7 @@ class Installation:
             assert self.history() == []
         else:
             ask(self.application, self.dsn, LEDGER)
+            self.wait_caught_up()  # The commit has waited for only one standby.
 
     def _save_original(self, directory):
         with Lab(keep_files=False) as lab:
