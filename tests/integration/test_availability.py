@@ -178,6 +178,7 @@ def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     new, deaf = site.others(old)
     client = site.client(first=deaf)
     with site.without_controller(deaf):
+        wait_for(lambda: new.status()["leader"] in (old.name, new.name), "a live controller leads", every=0.5)
         wait_for(lambda: not all(each["up"] for each in new.status()["controllers"]), "it is missed", every=0.5)
         new.run(f"pgregent switchover main --to {new.name} --yes --wait")
         client.wait_write(new.address)
