@@ -28,7 +28,7 @@ test('sim', sim, args: ['--complete', '--seeds', '1-6000'], suite: 'sim', timeou
 test('long', sim, args: ['--seeds', '1-200', '--events', '40000', '--set', 'settle=1'], suite: 'sim', timeout: 600)
 
 # Some more with sanitizers, under which the suite `unit` is run, and so are the next.
-test('seeds', sim, args: ['--seeds', '1-500'], suite: 'unit', timeout: 120)
+test('seeds', sim, args: ['--seeds', '1-500'], suite: ['unit', 'pure'], timeout: 120)
 
 # What once broke one, by the rule that was broken.
 test('schedules', sim, args: ['--replay', meson.current_source_dir() / 'schedules'], suite: ['sim', 'unit'])
@@ -38,7 +38,7 @@ test('conditions', sim, args: ['--replay', meson.current_source_dir() / 'conditi
 
 # Raft engines alone: many more entries, letters out of order, and members that join and leave.
 test('raft_group', executable('raft_group', 'raft_disk.c', 'raft_group.c', dependencies: raftlog_dep), args: ['1', '50'],
-  suite: 'unit', timeout: 300)
+  suite: ['unit', 'pure'], timeout: 300)
 
 # Goes through what `pgregentd --journal` wrote; the lab does so after each run.
 executable('replay', 'replay.c', dependencies: journal_dep)

@@ -1,4 +1,5 @@
 # One program per module, cmocka, named for the module it tests.
+# Those of the suite `pure` read no clock, so `./dev test` runs them in the processor time that the others leave.
 test('position', executable('test_position', 'test_position.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('schema', executable('test_schema', 'test_schema.c', dependencies: [core_schema_dep, cmocka]), suite: 'unit')
 test('hooks_runner', executable('test_hooks_runner', 'test_hooks_runner.c', dependencies: [hooks_dep, cmocka],
@@ -13,8 +14,8 @@ foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_ch
   'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back', 'core_adoption', 'core_cascade', 'core_maintenance',
   'core_readable', 'core_reason', 'core_slots', 'core_hints', 'core_hold', 'core_starting', 'core_stopping', 'core_fitness', 'core_sites',
   'core_takeover', 'core_batch']
-  test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]), suite: 'unit',
-    timeout: 120)
+  test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]),
+    suite: ['unit', 'pure'], timeout: 120)
 endforeach
 test('convert_golden', executable('test_convert_golden', 'test_convert_golden.c', 'daemon/golden.c',
   c_args: '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir()), dependencies: [core_schema_dep, cmocka]), suite: 'unit')

@@ -26,17 +26,18 @@ class Suite:
     has_labs: bool = True
 
 
-def single(packages: str, job: Job) -> tuple[str, Suite]:
-    return job.name, Suite(packages, lambda options: [] if options else [job], has_labs=False)
+def whole(packages: str, *jobs: Job) -> tuple[str, Suite]:
+    """A suite that -k cannot select from. It has the name of its first job."""
+    return jobs[0].name, Suite(packages, lambda options: [] if options else list(jobs), has_labs=False)
 
 
 def tool(name: str, packages: str, *command: str) -> tuple[str, Suite]:
-    return single(packages, Job(name, [sys.executable, *command], Kind.COMPUTE, results.read_tap))
+    return whole(packages, Job(name, [sys.executable, *command], Kind.COMPUTE, results.read_tap))
 
 
 def meson(name: str, kind: Kind, build: str, suite: str, *options: str) -> Job:
     command = ["meson", "test", "-C", build, "--no-rebuild", "--print-errorlogs", "--logbase", name, "--suite", suite]
-    return Job(name, [*command, *options], kind, results.read_meson, (f"build-{name}",),
+    return Job(name, [*command, *options], kind, results.read_meson, (f"build-{name.partition('+')[0]}",),
                {"CMOCKA_MESSAGE_OUTPUT": "TAP"})
 
 
@@ -67,18 +68,19 @@ def fault_tests(marks: str) -> Suite:
 
 
 SUITES = dict([
-    single("lint", Job("lint", [sys.executable, "tools/lint.py"], Kind.COMPUTE, lambda _log: results.Count(1))),
-    single("unit", meson("unit", Kind.TIMED, "build/asan", "unit")),
-    single("valgrind", meson("valgrind", Kind.TIMED, "build", "unit", "-t", "10", "--wrap", VALGRIND, *MEMCHECK)),
-    single("unit", meson("sim", Kind.COMPUTE, "build", "sim", "-t", "10")),
+    whole("lint", Job("lint", [sys.executable, "tools/lint.py"], Kind.COMPUTE, lambda _log: results.Count(1))),
+    whole("unit", meson("unit", Kind.TIMED, "build/asan", "unit", "--no-suite", "pure"),
+          meson("unit+pure", Kind.COMPUTE, "build/asan", "pure", "-t", "20")),
+    whole("valgrind", meson("valgrind", Kind.TIMED, "build", "unit", "-t", "10", "--wrap", VALGRIND, *MEMCHECK)),
+    whole("unit", meson("sim", Kind.COMPUTE, "build", "sim", "-t", "10")),
     tool("sim-fresh", "unit", "tools/sim.py", "--fresh", "60"),
     tool("mutants", "unit", "tools/mutants.py", "--check"),
     tool("conditions", "unit", "tools/conditions.py", "--check"),
     tool("model", "model", "tools/model.py"),
     tool("fuzz", "fuzz", "tools/fuzz.py", "--same", "--seconds", "3"),
     tool("fuzz-fresh", "fuzz", "tools/fuzz.py", "--seconds", "30"),
-    single("disk", Job("disk", ["build/tests/disk/crash_points", "6"], Kind.TIMED, results.read_tap, ("build-disk",))),
-    single("checker", modules.pytest_job("jepsen-checker", Kind.TIMED, FAULTS, "--ignore", FAULT_TESTS)),
+    whole("disk", Job("disk", ["build/tests/disk/crash_points", "6"], Kind.TIMED, results.read_tap, ("build-disk",))),
+    whole("checker", modules.pytest_job("jepsen-checker", Kind.TIMED, FAULTS, "--ignore", FAULT_TESTS)),
     ("main", Suite("machines pytest", main_tests)),
     ("integration", Suite("integration", lambda options: make_jobs(integration(options)))),
     ("integration-request", Suite("integration", lambda options: make_jobs(integration(options, True)))),
