@@ -93,6 +93,7 @@ def test_a_standbys_own_slot_is_adopted_and_the_others_get_one(site):
     assert "max_slot_wal_keep_size is unlimited" in site.said("check")
 
 
+@pytest.mark.on_request
 def test_standbys_that_stream_give_up_their_slots_and_get_them_back(site):
     """The second half is what happens after an upgrade from a release that gave them none."""
     primary, *standbys = site.wait_whole()
@@ -161,6 +162,7 @@ def test_slots_of_absent_standbys_and_consumers_are_bounded(site):
     site.apply()
 
 
+@pytest.mark.on_request
 def test_a_new_leader_drops_copies_and_spares_an_operators_slot(site):
     primary, standby, _ = site.wait_whole()
     standby.sql("SELECT pg_create_physical_replication_slot('local', true)")
@@ -187,6 +189,7 @@ def test_a_plain_logical_slot_is_named_before_and_after_it_is_left_behind(site):
     wait_for(lambda: "changes" not in site.said("status"), "it is ignored", every=0.3)
 
 
+@pytest.mark.on_request
 def test_a_slot_that_is_created_again_is_another_one(site):
     """The next leader still reports the loss, and applies the limits to the old slot."""
     old, new, _ = site.wait_whole()

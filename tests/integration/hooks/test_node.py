@@ -85,6 +85,7 @@ def test_rejoin_rewinds_a_diverged_primary(servers):
     assert_follows(pg1, pg2, 2)
 
 
+@pytest.mark.on_request
 def test_rejoin_sees_what_diverged_beside_segments_that_are_still_empty(servers):
     """pg_waldump looks at any file first, unless it is told which."""
     pg1, pg2, pg3 = servers
@@ -108,6 +109,7 @@ def promote_by_hand(standby):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
 def test_rejoin_takes_back_a_standby_that_somebody_promoted(servers):
     """The primary is on the first timeline, which has no history that could be asked for."""
     pg1, _, pg3 = servers
@@ -130,6 +132,7 @@ def test_rejoin_after_a_clean_stop_needs_no_rewind(servers, programs):
 
 @pytest.mark.versions
 @pytest.mark.parametrize("rows", [1, 200000], ids=["behind", "beyond"])
+@pytest.mark.on_request
 def test_r11_an_old_copy_that_went_on_alone_needs_a_clone(servers, rows):
     """Somebody starts the backup of an old primary as one. By numbers it has nothing that the new one lacks, or only
     what comes after the place where they parted."""
@@ -157,6 +160,7 @@ def test_r11_an_old_copy_that_went_on_alone_needs_a_clone(servers, rows):
 
 @pytest.mark.versions
 @pytest.mark.parametrize("moved", [False, True], ids=["same primary", "new primary"])
+@pytest.mark.on_request
 def test_rejoin_leaves_the_files_of_a_standby_that_only_lacks_wal(servers, programs, moved):
     """It took long to start. Behind the end of its WAL are old bytes, for segments are used again."""
     replace(programs, "pg_rewind", "exit 1")
@@ -309,6 +313,7 @@ def test_a_clone_starts_although_the_archive_has_a_foreign_timeline(servers, lab
     assert_follows(pg3, pg2, 2)
 
 
+@pytest.mark.on_request
 def test_r10_a_timeline_of_its_own_needs_a_clone(servers):
     """Two promotions made timeline 2. pg_rewind compares numbers, and would see nothing to do."""
     pg1, pg2, pg3 = servers
@@ -589,6 +594,7 @@ def test_a_disk_that_is_gone_is_named_and_may_come_back_empty(servers, capsys):
     assert_spread(pg2)
 
 
+@pytest.mark.on_request
 def test_a_clone_does_not_replace_a_server_that_was_given_its_place_meanwhile(servers, programs):
     """Nobody may be left to end this clone, and by now the server is the primary."""
     pg1, pg2, _ = servers

@@ -157,6 +157,7 @@ def test_several_processes_with_a_thousand_databases(trio, front):
         assert (set(routes(pooler, directory).values()), list_paused(pooler, directory)) == ({pg2.address}, set())
 
 
+@pytest.mark.on_request
 def test_no_host_pauses_before_all_are_ready_and_only_a_declared_hook_prepares(lab, servers):
     """c3's hook is slow to prepare, and its prepared `switch` fails. The hook of the others goes over ssh."""
     pooler = PgBouncer(lab.host("pooler", "10.0.2.1"), servers[0])

@@ -141,6 +141,7 @@ def test_restore_to_a_time_after_two_promotions_is_exact(lab, servers, start_sto
     assert restored.sql("SELECT count(*), max(id) FROM ledger", dbname="app") == [(5 * BATCH, 5 * BATCH)]
 
 
+@pytest.mark.on_request
 def test_a_command_that_refuses_duplicates_does_not_stop_archiving(lab, servers):
     pg1 = servers[0]
     archive = lab.directory / "archive"
