@@ -106,12 +106,18 @@ def note_killed(lab, killed):
         file.writelines(f"{pid}\n" for pid in killed)
 
 
+def segments_of(creators):
+    """The id of each, its size, and how many processes have it attached."""
+    rows = (line.split() for line in SEGMENTS.read_text(encoding="utf-8").splitlines()[1:])
+    return [(segment, size, int(attached)) for _, segment, _, size, creator, _, attached, *_ in rows
+            if int(creator) in creators]
+
+
 def free_memory(creators):
     """PostgreSQL that was killed leaves a System V segment behind, of which a machine has no more than 4096. It names a
     control segment in /dev/shm, which names the server's other files there."""
-    for line in SEGMENTS.read_text(encoding="utf-8").splitlines()[1:]:
-        _, segment, _, size, creator, _, attached, *_ = line.split()
-        if int(creator) in creators and attached == "0":
+    for segment, size, attached in segments_of(creators):
+        if not attached:
             for control_segment in dynamic_segments(read_segment(int(segment), min(int(size), 4096))):
                 with contextlib.suppress(FileNotFoundError):  # A server that starts in that directory removes them too.
                     for path in [*dynamic_segments(control_segment.read_bytes()), control_segment]:
@@ -129,6 +135,9 @@ def kill(*namespaces):
         for pid in alive:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
+        time.sleep(0.01)
+    # On loopback, a dying process drops out of pids() before it has detached its memory.
+    while any(attached for _, _, attached in segments_of(killed)) and time.monotonic() < deadline:
         time.sleep(0.01)
     free_memory(killed)
 
