@@ -172,7 +172,6 @@ def test_poolers_follow_despite_a_misspelt_setting(site):
     client.stop()
 
 
-@pytest.mark.on_request
 def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     old = site.wait_healthy(can_fail_over=True)
     new, deaf = site.others(old)

@@ -39,7 +39,6 @@ def expect_successor(group, writer, *candidates):
     assert verdict.sound, verdict
 
 
-@pytest.mark.on_request
 def test_standby_that_cannot_be_reconfigured_is_left_out_also_by_the_next_leader(lab, servers):
     pg1, pg2, pg3 = servers
     group, writer = manage(lab, servers, durability={"degrade_after": "1h"})
