@@ -45,6 +45,8 @@ def prepare(schedule: Schedule, names: list[str], builds: bool) -> None:
     version = os.environ.get("PGREGENT_PG") or str(preparations.VERSIONS[-1])
     server, needs = f"postgres-{version}", set()
     if builds and any(suite.has_labs for suite in suites):
+        if " " in str(ROOT):  # Hooks split HOOK_SSH, which names a file of the lab, into words.
+            sys.exit(f"./dev test: move the clone to a path without spaces; it is in {ROOT}")
         if not preparations.providing({server}):
             sys.exit(f"./dev test: PGREGENT_PG must be one of {', '.join(map(str, preparations.VERSIONS))}")
         if subprocess.run(["tools/setup", "unit", "unpack"], cwd=ROOT, check=False).returncode:

@@ -1,6 +1,7 @@
 """Divides what runs on request into turns of similar cost. CI takes one of them, which the commit decides."""
 import dataclasses
 import subprocess
+import sys
 
 from testing import ROOT, costs
 from testing.jobs import Job, Kind
@@ -10,8 +11,11 @@ TURNS = 48
 
 def of_commit() -> int:
     """Commits in a row get the turns in a row."""
-    count = subprocess.run(["git", "rev-list", "--count", "HEAD"], cwd=ROOT, stdout=subprocess.PIPE, check=True)
-    return int(count.stdout) % TURNS + 1
+    shallow = subprocess.run(["git", "rev-parse", "--is-shallow-repository"], cwd=ROOT, capture_output=True,
+                             check=False)
+    if shallow.stdout != b"false\n":
+        sys.exit("./dev test: turns need a Git clone with all history; in a shallow one, run git fetch --unshallow")
+    return int(subprocess.check_output(["git", "rev-list", "--count", "HEAD"], cwd=ROOT)) % TURNS + 1
 
 
 def weight(job: Job) -> float:
