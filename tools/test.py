@@ -3,6 +3,7 @@
 import argparse
 import itertools
 import os
+import shlex
 import signal
 import subprocess
 import sys
@@ -21,12 +22,16 @@ def parse_arguments() -> argparse.Namespace:
                         help=f"quick (the default), ci, turn, request, all, or some of: {' '.join(SUITES)}")
     parser.add_argument("-k", metavar="EXPRESSION",
                         help="only the tests that pytest selects by this; without a suite, of all integration tests")
+    parser.add_argument("--job", action="append", metavar="NAME",
+                        help="only this job, as --list names it; it can be given more than once")
     parser.add_argument("--turn", type=int, metavar="N", help=f"from 1 to {turns.TURNS}, instead of the commit's turn")
     parser.add_argument("--list", action="store_true", help="print the jobs and their tests, and run none")
     parser.add_argument("--record", action="store_true", help="write the seconds of these jobs to tests/seconds.tsv")
     arguments = parser.parse_args()
-    default = [TURN] if arguments.turn else ["integration", "integration-request"] if arguments.k else ["quick"]
-    names = arguments.suites = [name for word in arguments.suites or default for name in PLANS.get(word, [word])]
+    default = ([TURN] if arguments.turn else ["integration", "integration-request"] if arguments.k else
+               ["all"] if arguments.job else ["quick"])
+    arguments.selection = arguments.suites or default
+    names = arguments.suites = [name for word in arguments.selection for name in PLANS.get(word, [word])]
     for name in set(names) - {*SUITES, TURN}:
         parser.error(f"no suite is called '{name}'; there are: {' '.join([*PLANS, TURN, *SUITES])}")
     if arguments.turn is not None and not (1 <= arguments.turn <= turns.TURNS and TURN in names):
@@ -66,21 +71,31 @@ def prepare(schedule: Schedule, names: list[str], builds: bool) -> None:
 def select_jobs(arguments: argparse.Namespace) -> list[Job]:
     jobs = []
     if TURN in arguments.suites:
-        turn = arguments.turn or turns.of_commit()
+        turn = arguments.turn = arguments.turn or turns.of_commit()
         print(f"Turn {turn} of {turns.TURNS}. To repeat it: ./dev test --turn {turn}", flush=True)
         jobs = turns.select([job for name in IN_TURNS for job in SUITES[name].jobs(())], turn)
     for name, suite in SUITES.items():
         if name in arguments.suites:
             jobs += suite.jobs(("-k", arguments.k) if arguments.k else ())
-    return list({job.name: job for job in jobs}.values())  # A whole module replaces a selection from it.
+    by_name = {job.name: job for job in jobs}  # A whole module replaces a selection from it.
+    for name in set(arguments.job or ()) - by_name.keys():
+        sys.exit(f"./dev test: no job is called '{name}'; --list prints the names")
+    return [job for name, job in by_name.items() if name in (arguments.job or by_name)]
 
 
-def summarize(counts: dict[str, Count]) -> Count:
+def command_to_repeat(arguments: argparse.Namespace, jobs: list[Job]) -> str:
+    options = [("-k", arguments.k), ("--turn", arguments.turn), *(("--job", job.name) for job in jobs)]
+    return shlex.join(["./dev", "test", *arguments.selection,
+                       *(str(word) for option in options if option[1] for word in option)])
+
+
+def summarize(counts: dict[str, Count], repeat: str) -> Count:
     total = sum(counts.values(), Count())
     for reason, skipped in itertools.groupby(sorted(total.skipped), key=lambda skip: skip[0]):
         print(f"\nSkipped ({reason}):", *(name for _, name in skipped), sep="\n  ")
     if total.failed:
         print("\nFailed:", *(f"{job}: {test}" for job, count in counts.items() for test in count.failed), sep="\n  ")
+        print(f"\nThe logs are in {LOGS.relative_to(ROOT)}. To repeat these jobs:\n  {repeat}")
     print(f"\n{total}")
     return total
 
@@ -95,7 +110,7 @@ def main() -> int:
     prepare(schedule, arguments.suites, builds=not arguments.list)
     jobs = select_jobs(arguments)
     if not jobs:
-        sys.exit("./dev test: no test matches")
+        sys.exit("./dev test: no integration test matches; for a unit test, run meson test -C build/asan NAME")
     if arguments.list:
         for job in jobs:
             print(job.name, *(test for part in job.parts for test in part), sep="\n  ")
@@ -107,7 +122,8 @@ def main() -> int:
     if arguments.record:
         passed = [job.name for job in jobs if job.name in schedule.costs and not schedule.counts[job.name].failed]
         costs.TABLE.write_text(costs.tabulate(costs.recorded() | {name: schedule.costs[name] for name in passed}))
-    return int(bool(summarize(schedule.counts).failed))
+    repeat = command_to_repeat(arguments, [job for job in jobs if schedule.counts[job.name].failed])
+    return int(bool(summarize(schedule.counts, repeat).failed))
 
 
 if __name__ == "__main__":

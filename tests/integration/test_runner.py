@@ -3,6 +3,8 @@ import json
 import os
 import pathlib
 import random
+import runpy
+import shlex
 import subprocess
 import sys
 
@@ -74,3 +76,12 @@ def test_a_verdict_of_clang_tidy_depends_on_all_its_inputs(monkeypatch, tmp_path
     assert verdict() == verdict() is not None
     assert len({verdict(), verdict(source=""), verdict(header=""), verdict(option="-O2"), verdict(linter=b"15")}) == 5
     assert verdict(header='#include "missing.h"') is None
+
+
+def test_the_command_after_a_failure_selects_the_same_jobs(monkeypatch):
+    runner = runpy.run_path(str(TOOLS / "test.py"))
+    monkeypatch.setattr(sys, "argv", ["test.py", "unit", "sim"])
+    arguments = runner["parse_arguments"]()
+    failed = runner["select_jobs"](arguments)[1:]
+    monkeypatch.setattr(sys, "argv", shlex.split(runner["command_to_repeat"](arguments, failed))[1:])
+    assert failed and runner["select_jobs"](runner["parse_arguments"]()) == failed

@@ -106,8 +106,8 @@ class Schedule:
         output = job.log.read_text(errors="replace")
         self.exported.update(zip(job.exports, re.findall(r"^/.*/build/package/.*$", output, re.MULTILINE)))
         minutes, seconds = divmod(round(time.monotonic() - self.began), 60)
-        tests = f"{count.passed:4} tests" if job.read else ""
-        print(f"{minutes:3}:{seconds:02} {'FAILED' if count.failed else 'ok':6} {job.name:50} {tests:10} "
+        tests = f"{count.passed:4} passed" if job.read else ""
+        print(f"{minutes:3}:{seconds:02} {'FAILED' if count.failed else 'ok':6} {job.name:50} {tests:11} "
               f"{cost.seconds:4.0f} s, processor {cost.processor_seconds:3.0f} s", flush=True)
         if count.failed:
             print(output, flush=True)
