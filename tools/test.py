@@ -15,11 +15,34 @@ from testing.results import Count
 from testing.schedule import Schedule
 from testing.suites import IN_TURNS, PLANS, SUITES, TURN
 
+SUITES_HELP = """\
+quick, the default       unit and main
+ci                       what CI always runs, and turn
+turn                     this commit's part of what CI runs in turns
+request                  all turns, sim-fresh and fuzz-fresh
+all                      everything
+
+CI always runs:
+  lint, unit, sim        linters; unit tests; the simulator with fixed seeds
+  integration            a scenario for every feature; main has the main ones
+  every-version          one failover on each older PostgreSQL
+  disk                   power cuts of the Raft log
+  jepsen, jepsen-checker mixed faults; the checkers of fault tests
+
+CI runs in turns:
+  integration-request    the variations of those scenarios
+  versions               more scenarios on each older PostgreSQL
+  frontends              hooks with the newest PgBouncer and HAProxy
+  jepsen-request         more fault tests
+  valgrind, model, conditions, mutants, fuzz: see docs/verification.md
+
+sim-fresh and fuzz-fresh draw new seeds, so CI does not run them."""
+
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="./dev test", description=__doc__)
-    parser.add_argument("suites", nargs="*", metavar="SUITE",
-                        help=f"quick (the default), ci, turn, request, all, or some of: {' '.join(SUITES)}")
+    parser = argparse.ArgumentParser(prog="./dev test", description=__doc__, epilog=SUITES_HELP,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("suites", nargs="*", metavar="SUITE", help="any of those below")
     parser.add_argument("-k", metavar="EXPRESSION",
                         help="only the tests that pytest selects by this; without a suite, of all integration tests")
     parser.add_argument("--job", action="append", metavar="NAME",
