@@ -263,7 +263,8 @@ static bool is_about_own_files(const char *output)
 {
     return strstr(output, "is of different type") != NULL ||
            strstr(output, "is not a regular file") != NULL || strstr(output, "is not a directory") != NULL ||
-           strstr(output, "error: could not open directory") != NULL;
+           strstr(output, "error: could not open directory") != NULL ||
+           strstr(output, "fatal: could not open directory") != NULL; /* Before PostgreSQL 15. */
 }
 
 /* pg_rewind has failed, and the node's files are as they were. */
