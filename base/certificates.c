@@ -240,6 +240,12 @@ static int issue(const char *directory, const struct pair *ca, const char *name,
     tls_identity_read(ca->certificate, &issuer);
     (void)snprintf(names, sizeof names, address == NULL ? "DNS:%s" : "DNS:%s,%s:%s", name,
                    address != NULL && resolve_is_address(address, NULL) ? "IP" : "DNS", address);
+    /* Before PostgreSQL 15, libpq compares an address only with the DNS names of a server's certificate. */
+    if (role == TLS_ROLE_NONE && address != NULL && resolve_is_address(address, NULL) &&
+        strchr(address, ':') == NULL) {
+        size_t used = strlen(names);
+        (void)snprintf(names + used, sizeof names - used, ",DNS:%s", address);
+    }
     int rv = pair_make(&pair, ca, name, issuer.group, tls_role_names[role], names, err);
     rv = rv == ERR_OK ? pair_write(directory, name, &pair, err) : rv;
     pair_release(&pair);

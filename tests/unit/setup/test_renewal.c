@@ -149,6 +149,7 @@ static void assert_usable(const char *ca_directory)
     X509 *server = pem_read_certificate(file_text(in(db2, "server.crt")));
     EVP_PKEY *key = pem_read_private_key(file_text(in(db2, "server.key")));
     assert_int_equal(X509_check_private_key(server, key), 1);
+    assert_int_equal(X509_check_host(server, "10.0.0.12", 0, 0, NULL), 1); /* As libpq 14 compares it. */
     assert_int_equal(X509_check_ip_asc(server, "10.0.0.12", 0), 1);
     assert_null(pem_find_flaw(server, file_text(in(ca_directory, "server-ca.crt"))));
     assert_non_null(pem_find_flaw(server, file_text(use.ca)));
