@@ -89,7 +89,7 @@ def test_nothing_is_lost_or_rewound(lab, servers, group):
     assert "restore_command" not in (servers[0].data / "postgresql.auto.conf").read_text()  # It never had one.
 
     servers[1].sql("INSERT INTO kept VALUES (-1)")
-    last = servers[1].value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
+    last = servers[1].switch_wal()
     wait_for(lambda: (lab.directory / "archive" / last).exists() and group.status()["archive"]["inherited"] == 0,
              "the new primary has archived all WAL", every=0.2)
     segments = {int(name[-8:], 16) for name in os.listdir(lab.directory / "archive") if re.fullmatch(r"\w{24}", name)}

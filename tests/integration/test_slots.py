@@ -70,7 +70,7 @@ class Site:
 
     def receive_wal(self, primary):
         """Until the backup host has every finished segment."""
-        end = primary.value("SELECT pg_current_wal_flush_lsn() - 1")
+        end = primary.byte_before("pg_current_wal_flush_lsn()")
         done = self.backup.run([postgres.program("pg_receivewal"), "-D", self.backup.directory, "--slot=barman",
                                 "--no-loop", "--endpos", end, "--dbname", primary.dsn("replicator", "replication")])
         assert done.returncode == 0, done.stderr

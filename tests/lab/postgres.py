@@ -221,6 +221,14 @@ class Postgres:
             cursor.execute(query, arguments)
             return cursor.fetchall() if cursor.description else None
 
+    def byte_before(self, expression):
+        """The WAL position before that of the SQL @expression. PostgreSQL 13 cannot subtract a number from one."""
+        return "{:X}/{:X}".format(*divmod(self.value(f"SELECT ({expression} - '0/0')::int8") - 1, 1 << 32))
+
+    def switch_wal(self):
+        """Returns the name of the last finished segment."""
+        return self.value("SELECT pg_walfile_name(%s)", [self.byte_before("pg_switch_wal()")])
+
     def value(self, query, arguments=None, **session):
         """The first column of the first row. Without a row, a wait goes on."""
         rows = self.sql(query, arguments, **session)

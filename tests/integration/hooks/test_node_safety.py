@@ -346,7 +346,7 @@ def test_an_archiver_finishes_its_file_unless_it_hangs(servers, lab, capsys):
 
     def begin_file():
         pg1.sql("SELECT pg_logical_emit_message(false, '', 'x')")
-        name = pg1.value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
+        name = pg1.switch_wal()
         wait_for((archive / name).exists, "the command has begun")
         return name
 

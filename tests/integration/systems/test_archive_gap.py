@@ -10,7 +10,7 @@ from lab.hosts import wait_for
 def fill_segment(server):
     """Returns its name."""
     server.sql("SELECT pg_logical_emit_message(true, 'filler', 'x')")
-    return server.value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
+    return server.switch_wal()
 
 
 def metrics(group):

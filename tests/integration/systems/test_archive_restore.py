@@ -82,7 +82,7 @@ def write(server):
     """A batch of rows. Returns the name of the segment that they complete."""
     server.sql("INSERT INTO ledger SELECT n + generate_series(1, %s) FROM (SELECT count(*) AS n FROM ledger) c",
                [BATCH], dbname="app")
-    return server.value("SELECT pg_walfile_name(pg_switch_wal() - 1)")
+    return server.switch_wal()
 
 
 def wait_archived(group, server):
