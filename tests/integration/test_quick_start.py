@@ -25,7 +25,9 @@ def check_poolers(client, machines, dsn):
 
 def check_without_warnings(machine):
     output = machine.run("pgregent check main")
-    if " 0 warnings" not in output:
+    # The last PostgreSQL 13 in Debian's main archive has a defect of which `check` is right to warn.
+    expected = output.count("this minor release can acknowledge") if postgres.version() == "13" else 0
+    if f" {expected} warnings" not in output:
         raise NotYet(output)
     return True
 
