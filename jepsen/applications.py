@@ -23,7 +23,7 @@ class Applications:
 
     def __init__(self, site: Installation, directory: pathlib.Path, seed: int, start: float) -> None:
         self.site, self.directory, self.start = site, directory, start
-        pools = [f"{site.dsn} host={machine.address}" for machine in site.poolers]
+        pools = [f"{site.pooled_dsn} host={machine.address}" for machine in site.poolers]
         settings = {"directory": str(directory), "seed": seed, "start_ns": round(start * 1e9), "write_pools": pools,
                     "read_pools": [f"{dsn} dbname=app_ro" for dsn in pools]}
         ask(site.application, site.dsn, f"{LOCK_TIMEOUT}; {workloads.TABLES}")

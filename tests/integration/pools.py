@@ -4,7 +4,7 @@ import re
 import psycopg2
 import pytest
 
-from lab.installation import DSN, PASSWORD, ask
+from lab.installation import PASSWORD, POOLED_DSN, ask
 from lab.waits import NotYet, wait_for
 
 LONG = "x" * 63
@@ -13,7 +13,7 @@ ODD = 'café "1"; a=b'
 
 def login(site, machine, user="app", database="app", password=PASSWORD):
     """(user, database, whether it is a standby), or the error."""
-    dsn = psycopg2.extensions.make_dsn(DSN, host=machine.address, user=user, dbname=database, password=password)
+    dsn = psycopg2.extensions.make_dsn(POOLED_DSN, host=machine.address, user=user, dbname=database, password=password)
     try:
         return tuple(ask(site.application, dsn,
                          "SELECT ARRAY[current_user::text, current_database(), pg_is_in_recovery()::text]"))
@@ -81,7 +81,7 @@ def check_a_password_that_is_set_again_strands_no_client(site, primary):
     run_each(primary, f"CREATE ROLE steady LOGIN PASSWORD '{PASSWORD}'", "CREATE TABLE marks (id int)",
              "GRANT ALL ON marks TO steady")
     wait_login(site, ("steady", "postgres", "false"), "steady", "postgres")
-    dsn, before = f"{DSN} host={primary.address} user=steady dbname=postgres", setting()
+    dsn, before = f"{POOLED_DSN} host={primary.address} user=steady dbname=postgres", setting()
     with site.application.network():
         connection = psycopg2.connect(dsn)
     connection.autocommit = True
@@ -102,7 +102,7 @@ def check_a_misspelt_setting_is_not_loaded(site, primary):
     primary.run("sed -i '/^# BEGIN pgregent settings/a max_client_con = 500' /etc/pgbouncer/pgbouncer.ini")
     run_each(primary, f"CREATE ROLE patient LOGIN PASSWORD '{PASSWORD}'")
     wait_for(lambda: "max_client_con" in primary.run("journalctl -u pgregent-agent"), "the agent names it", every=0.3)
-    assert ask(site.application, f"{DSN} host={primary.address} sslmode=require", "SELECT 1") == 1
+    assert ask(site.application, f"{POOLED_DSN} host={primary.address} sslmode=require", "SELECT 1") == 1
     primary.run("sed -i '/^max_client_con =/d' /etc/pgbouncer/pgbouncer.ini")
     wait_login(site, ("patient", "app", "false"), "patient")
 

@@ -11,7 +11,7 @@ from lab.client import Client
 from lab.control_node import ControlNode, changes
 from lab.controllers import ROOT
 from lab.guides import adapt, blocks
-from lab.installation import DSN, LEDGER, PASSWORD, ask
+from lab.installation import LEDGER, PASSWORD, POOLED_DSN, ask
 from lab.machines import Machine, wait_until_healthy
 from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
@@ -47,7 +47,7 @@ def has_begun(machine):
     return machine.path("/etc/pgregent/setup.json").exists()
 
 
-def start_client(lab, primary, dsn=DSN):
+def start_client(lab, primary, dsn=POOLED_DSN):
     primary.run(CREATE_APPLICATION, typed=f"{PASSWORD}\n" * 2)
     host = lab.host("client", "10.0.3.1")
     wait_for(lambda: ask(host, dsn, "SELECT 1"), "the application can log in", every=0.2)
@@ -101,7 +101,7 @@ def test_the_playbook_sets_up_two_sites_and_a_witness(lab):
     control, (db1, db2, _) = prepare_sites(lab)
     assert_no_secrets(control.run(f"{PLAY} -vvvv"), control, [db1, db2])
     check_sites(db1, db2)
-    assert_nothing_lost(start_client(lab, db1, f"{DSN} host={db2.address}"), db1, [db1, db2])
+    assert_nothing_lost(start_client(lab, db1, f"{POOLED_DSN} host={db2.address}"), db1, [db1, db2])
 
 
 @pytest.mark.on_request
@@ -179,7 +179,7 @@ def test_rpm_hosts_with_a_virtual_address(lab):
     control.run(PLAY)
     assert wait_until_healthy(db2, machines) is db1
     assert not db1.path(db1.data).exists()
-    client = start_client(lab, db1, f"{DSN} host={VIP}")
+    client = start_client(lab, db1, f"{POOLED_DSN} host={VIP}")
     db3.run("systemctl stop pgregent-agent")
     output = control.run(PLAY)
     assert changes(output) == {"db1": 0, "db2": 0, "db3": 0}

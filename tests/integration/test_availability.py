@@ -9,7 +9,7 @@ import pytest
 
 import pools
 from lab.hosts import Lab
-from lab.installation import DSN, Installation, ask
+from lab.installation import POOLED_DSN, Installation, ask
 from lab.waits import wait_for
 
 pytestmark = pytest.mark.independent
@@ -80,7 +80,7 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(lab):
     pools.wait_login(site, "authentication failed", "nobody")
     db3.sql("CREATE DATABASE later TEMPLATE template0")
     pools.wait_login(site, ("app", "later", "true"), "app", "later_ro")
-    db1.run(f"psql -X '{DSN}' -c \"COPY (SELECT repeat('x', 999) FROM generate_series(1, 30000)) TO STDOUT\""
+    db1.run(f"psql -X '{POOLED_DSN}' -c \"COPY (SELECT repeat('x', 999) FROM generate_series(1, 30000)) TO STDOUT\""
             " | (sleep 4; wc -l) | grep -x 30000")  # The old timeout is gone.
     for machine, command in zip(site.machines, ("init", "join", "join")):
         assert "nothing to do" in machine.run(f"pgregent {command}")
@@ -117,7 +117,7 @@ def test_a_stopped_primary_is_switched_over_and_stays_down_as_a_standby(site):
     before, client = site.history(), site.client(pooler=other)
     third.run("systemctl stop pgbouncer")  # Bars no switchover.
     with site.application.network():
-        idle = psycopg2.connect(f"{DSN} host={other.address}")
+        idle = psycopg2.connect(f"{POOLED_DSN} host={other.address}")
     idle.cursor().execute("SELECT 1")  # Nor does a transaction that stays open.
     with site.stopped(old), contextlib.closing(idle):
         client.wait_write(other_than=old.address)
@@ -183,7 +183,7 @@ def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
         client.wait_write(new.address)
         wait_problem(new, f"PgBouncer on {deaf.name} is closed", f"it leads to {old.name}")
         with pytest.raises(psycopg2.OperationalError, match="Connection refused"):
-            ask(site.application, f"{DSN} host={deaf.address}", "SELECT 1")
+            ask(site.application, f"{POOLED_DSN} host={deaf.address}", "SELECT 1")
     assert site.wait_healthy() is new
     client.stop()
 

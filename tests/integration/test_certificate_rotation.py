@@ -6,7 +6,7 @@ import psycopg2
 import pytest
 
 from lab.controllers import BUILD
-from lab.installation import DSN, Installation, ask
+from lab.installation import POOLED_DSN, Installation, ask
 from lab.waits import wait_for
 
 TLS, CA = "/etc/pgregent/tls", "/etc/pgregent/ca"
@@ -83,7 +83,7 @@ def test_rotation_outlasts_an_interruption_and_a_host_that_is_down(lab):
     db1, db2, db3 = site.machines
     client = site.client(pooler=db2)
     with site.application.network():
-        idle = psycopg2.connect(f"{DSN} host={db1.address}")
+        idle = psycopg2.connect(f"{POOLED_DSN} host={db1.address}")
     before = {machine: stored_keys(machine) for machine in site.machines}
     owners = list_owners(db2)
     db2.run(f"chmod g+r {TLS}/server.key")  # PostgreSQL would not load a new key like that.
@@ -154,6 +154,6 @@ def test_host_of_the_previous_release_is_renewed_once_it_is_upgraded(lab):
         wait_renewed(machine, before[machine])
     wait_finished(db1)
     site.wait_healthy(can_fail_over=True)
-    assert ask(site.application, DSN, "SELECT 1") == 1
+    assert ask(site.application, POOLED_DSN, "SELECT 1") == 1
     assert not client.failures()
     assert site.verdict().sound

@@ -7,7 +7,7 @@ import pytest
 from lab import packages, postgres
 from lab.controllers import ROOT
 from lab.guides import adapt, blocks
-from lab.installation import DSN, NEWEST, TOKEN, Installation, ask
+from lab.installation import NEWEST, POOLED_DSN, TOKEN, Installation, ask
 from lab.machines import Machine, wait_until_healthy
 from lab.waits import wait_for
 from lab.writer import check
@@ -116,7 +116,7 @@ def test_point_in_time_recovery(lab):
     target = db1.value("SELECT clock_timestamp()")
     unwanted = before.wait_write()
     ledger = [operation for operation in before.stop() if operation.end < kept]
-    ask(site.application, DSN, "DROP TABLE ledger")
+    ask(site.application, POOLED_DSN, "DROP TABLE ledger")
 
     paste = shell(*repair("Shell variables"))
     forget, aside, restore, paused, promote, copy, apply, delete = repair("Point-in-time recovery")

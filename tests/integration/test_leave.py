@@ -9,7 +9,7 @@ import pytest
 
 from lab import ordinary_work
 from lab.controllers import BUILD
-from lab.installation import DSN, LEDGER, TOKEN, Installation, ask, choose_version, follow
+from lab.installation import LEDGER, POOLED_DSN, TOKEN, Installation, ask, choose_version, follow
 from lab.machines import Machine, wait_until_healthy
 from lab.waits import wait_for
 from lab.writer import Writer, check
@@ -115,8 +115,8 @@ def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
 
     db1.run(f"sed -i \"/^# END pgregent settings/i work_mem = '9MB'\" {db1.etc}/postgresql.conf; {SHORT_SHORTAGE}")
     assert "pgregent switchover main" in db1.run("pgregent leave --yes", expect=3)
-    ask(client, DSN, LEDGER)
-    writer = Writer(client, DSN, interval=0.05)
+    ask(client, POOLED_DSN, LEDGER)
+    writer = Writer(client, POOLED_DSN, interval=0.05)
     writer.wait_write()
     leave_and_return(client, machines)
     db3.run("pgregent leave --yes")
@@ -130,7 +130,7 @@ def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
     check_left(db1, is_standby=False)
     assert db1.path(f"{db1.etc}/pg_hba.conf").read_text() == rules and db1.value("SHOW work_mem") == "9MB"
     assert db1.sql("SELECT rolname FROM pg_roles WHERE rolname ~ 'pgregent'") == []
-    ask(client, DSN, "INSERT INTO ledger VALUES (-1)")
+    ask(client, POOLED_DSN, "INSERT INTO ledger VALUES (-1)")
     assert ordinary_work.do(db1, port=6432) == before
     assert "serves no database yet" in db1.run("pgregent init --yes")
 
@@ -181,7 +181,7 @@ def test_hosts_of_the_last_release_leave_after_a_failover_and_a_purge(lab):
     primary.run("dpkg --purge pgregent; dpkg --install pgregent_*.deb; pgregent leave --yes")
     check_left(primary, is_standby=False)
     assert primary.sql("SELECT nspname FROM pg_namespace WHERE nspname ~ 'pgregent'", "app") == []
-    ask(site.application, f"{DSN} host={primary.address}", "INSERT INTO ledger VALUES (-1)")
+    ask(site.application, f"{POOLED_DSN} host={primary.address}", "INSERT INTO ledger VALUES (-1)")
     primary.run("pgregent init --yes")
 
 

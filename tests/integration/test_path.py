@@ -13,7 +13,7 @@ from lab.cluster import SETTINGS
 from lab.controllers import CLUSTER, Controllers
 from lab.frontends import PgBouncer
 from lab.hosts import Lab
-from lab.installation import DSN, Installation, ask
+from lab.installation import POOLED_DSN, Installation, ask
 from lab.waits import NotYet, wait_for
 
 
@@ -212,6 +212,6 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
     db3.sql("SELECT pg_reload_conf()")
     db3.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename IN ('app', 'pgregent_probe')")
     with pytest.raises(psycopg2.OperationalError):
-        ask(site.application, DSN, "SELECT 1")
+        ask(site.application, POOLED_DSN, "SELECT 1")
     wait_for(lambda: db1.status()["path"]["state"] == "broken", "a broken path", every=0.5)
     assert db1.run("pgregent status").startswith("main: NOT accepting writes: ")

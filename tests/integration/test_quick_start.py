@@ -4,7 +4,7 @@ import pytest
 
 import pools
 from lab import postgres
-from lab.installation import DSN, PASSWORD, Installation, ask, commands
+from lab.installation import PASSWORD, POOLED_DSN, Installation, ask, commands
 from lab.installation import PAGE, TOKEN, follow  # noqa: F401  Other scripts import them from here.
 from lab.machines import wait_without_drift
 from lab.waits import NotYet, wait_for
@@ -90,8 +90,8 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     assert [(it["state"], it["user"]) for it in frontends] == [("working", "pgregent_probe")] * 3
     assert db2.path(f"{db2.data}.before-pgregent/PG_VERSION").exists()
 
-    check_poolers(site.application, machines, DSN)
-    check_security(site.application, machines, DSN)
+    check_poolers(site.application, machines, POOLED_DSN)
+    check_security(site.application, machines, POOLED_DSN)
     pools.check_nothing_is_in_the_databases(db1)
 
     client = site.client()
@@ -107,7 +107,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     primary = site.wait_healthy(can_fail_over=True)
     assert primary is not db1
     wait_without_drift(primary)
-    check_poolers(site.application, machines, DSN)
+    check_poolers(site.application, machines, POOLED_DSN)
     client.wait_write(primary.address)
     verdict = site.verdict()
     assert verdict.sound, verdict

@@ -8,7 +8,7 @@ from lab import packages
 from lab.controllers import ROOT
 from lab.guides import adapt, blocks, section
 from lab.hosts import Lab
-from lab.installation import DSN, NEWEST, PASSWORD, TOKEN, Installation, ask
+from lab.installation import NEWEST, PASSWORD, POOLED_DSN, TOKEN, Installation, ask
 from lab.machines import Machine
 from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
@@ -102,7 +102,7 @@ def test_one_host(lab: Lab) -> None:
     """Which server `init` finds, what a crash does to the archiver, and `leave` on the last host."""
     subprocess.run([ROOT / "tools/postgres", OLD], check=True)
     db1, application = boot(lab, next_version=OLD), lab.host("client", "10.0.3.1")
-    dsn = f"{DSN} host={db1.address}"
+    dsn = f"{POOLED_DSN} host={db1.address}"
     assert "--service" in db1.run("pgregent init --yes", expect=3)
     drop_in = f"/run/systemd/system/{db1.unit}.service.d/lab.conf"
     db1.run(f"install -Dm644 /dev/stdin {drop_in}; systemctl daemon-reload",
@@ -152,7 +152,7 @@ def test_pgbouncer_in_use_and_rhels_own_server(lab: Lab) -> None:
     assert " 0 errors" in db1.run("pgregent check main")
     db1.run("systemctl restart pgbouncer")
     assert pooler_user(db1) == "pgbouncer"
-    assert ask(application, f"{DSN} host={db1.address}", "SELECT host(inet_server_addr())") == db1.address
+    assert ask(application, f"{POOLED_DSN} host={db1.address}", "SELECT host(inet_server_addr())") == db1.address
 
 
 def test_major_upgrade(lab: Lab) -> None:

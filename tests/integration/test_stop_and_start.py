@@ -2,7 +2,7 @@
 import pytest
 
 from lab.hosts import Lab
-from lab.installation import DSN, Installation, ask
+from lab.installation import POOLED_DSN, Installation, ask
 from lab.waits import wait_for
 
 
@@ -99,7 +99,7 @@ def test_start_names_the_node_that_is_missing(site):
     mend(db1)
     assert "db3 is missing" in db2.run("pgregent start main", expect=1)
     assert expect_started(site)["pause"] is None
-    assert ask(site.application, f"{DSN} host={db1.address}", "SELECT txid_current()")
+    assert ask(site.application, f"{POOLED_DSN} host={db1.address}", "SELECT txid_current()")
     mend(db3)
     db2.run("pgregent start main")
     assert site.wait_healthy(can_fail_over=True) is db1

@@ -11,7 +11,7 @@ import pytest
 
 from lab.controllers import ROOT, Controllers
 from lab.hosts import Lab
-from lab.installation import DSN, PASSWORD, Installation, ask, choose_version
+from lab.installation import PASSWORD, POOLED_DSN, Installation, ask, choose_version
 from lab.machines import Machine
 from lab.waits import wait_for
 
@@ -198,7 +198,7 @@ def test_console_password_is_valid_only_on_its_host(site):
 def test_privileged_roles_do_not_pass_pgbouncer(site):
     db1, db2, _ = site.machines
     db1.sql(f"ALTER ROLE postgres PASSWORD '{PASSWORD}'; CREATE ROLE later LOGIN PASSWORD '{PASSWORD}'")
-    dsn = f"{DSN} host={db1.address}"
+    dsn = f"{POOLED_DSN} host={db1.address}"
     wait_for(lambda: ask(db2.host, f"{dsn} user=later", "SELECT true"), "the pooler knows of both changes", every=0.2)
     for user, password in (("postgres", PASSWORD), ("pgregent", password_in(db1, "pgpass")),
                            ("pgregent_replicator", password_in(db1, "replication.pgpass"))):

@@ -32,7 +32,7 @@ from lab.writer import check
 
 PAGE = (ROOT / "docs/quick-start.md").read_text()
 PASSWORD = "correct-horse"
-DSN = re.search(r"^```\n(.*)$", PAGE, re.MULTILINE)[1] + f" password={PASSWORD}"
+DSN, POOLED_DSN = (f"{line} password={PASSWORD}" for line in re.findall(r"^```\n(host=.*)$", PAGE, re.MULTILINE))
 TOKEN = re.compile(r"^    (\S+:7434/\d+/[0-9a-f]{32})$", re.MULTILINE)
 NEWEST = "18"
 QUICK_START = {"db1": "", "db2": "", "db3": ""}
@@ -102,6 +102,10 @@ def ask(host, dsn, query):
         connection.close()
 
 
+def with_hosts(dsn, machines):
+    return f"{dsn} host={','.join(machine.address for machine in machines)}"
+
+
 class Installation:
     """Healthy when it is made, with db1 as the primary. @release: one of packages.RELEASES instead of the code under
     test; Machine.upgrade_pgregent() leads on from there. @version: of PostgreSQL, instead of choose_version().
@@ -112,7 +116,7 @@ class Installation:
     Under `./dev test` the plain quick start is typed once, and each such installation boots from a copy of those hosts.
     With @typed it is typed here all the same, and `last_output` has what it printed last.
 
-    `machines` have a server, and `witnesses` have none."""
+    `machines` have a server, and `witnesses` have none. `dsn` leads to the servers, and `pooled_dsn` to the poolers."""
 
     def __init__(self, lab, release=None, version=None, hosts=None, *, machine_type=Machine, package=None, page=PAGE,
                  without_poolers=False, typed=False, **options):
@@ -136,12 +140,13 @@ class Installation:
         if not is_copy:
             self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses},
                                       commands_for(hosts, page))
-        self.dsn, self._left_out = DSN, {}  # By a machine's name, the units that `join` has not set up there.
+        self.dsn, self.pooled_dsn = DSN, POOLED_DSN
+        self._left_out = {}  # By a machine's name, the units that `join` has not set up there.
         if hosts != QUICK_START or without_poolers:
             self._left_out = {machine.name: [unit for unit, path in OPTIONAL_UNITS.items()
                                              if not machine.path(path).exists()] for machine in self.machines}
-            self.dsn += f" host={','.join(machine.address for machine in self.poolers or self.machines)}"
-            self.dsn += " port=5432 target_session_attrs=read-write" * without_poolers
+            self.dsn = with_hosts(DSN, self.machines)
+            self.pooled_dsn = with_hosts(POOLED_DSN, self.poolers) if self.poolers else None
         self.wait_healthy(can_fail_over=True)
         if is_copy:
             assert self.history() == []
@@ -171,13 +176,17 @@ class Installation:
     def others(self, machine):
         return [other for other in self.machines if other is not machine]
 
-    def client(self, pooler=None, first=None, reads=False, host=None):
-        """A Client with the documented connection string, which has had its first acknowledgement. It can be pinned to
-        the @pooler of one machine, or have the machine @first at the head of its list. With @reads it uses the read
-        pool. It runs on @host, or else in no site."""
-        hosts = [pooler] if pooler else [first, *(each for each in self.poolers if each is not first)] if first else []
-        dsn = self.dsn + (f" host={','.join(machine.address for machine in hosts)}" if hosts else "")
-        client = Client(host or self.application, dsn + " dbname=app_ro" * reads, reads=reads)
+    def client(self, pooler=None, first=None, reads=False, host=None, direct=False):
+        """A Client with a documented connection string, which has had its first acknowledgement. It takes the pooled
+        route, unless it is @direct or there are no poolers. It can be pinned to the @pooler of one machine, or have the
+        machine @first at the head of its list. With @reads it prefers standbys. It runs on @host, or in no site."""
+        if direct or not self.poolers:
+            dsn, machines = self.dsn + " target_session_attrs=prefer-standby" * reads, self.machines
+        else:
+            dsn, machines = self.pooled_dsn + " dbname=app_ro" * reads, self.poolers
+        if pooler or first:
+            dsn = with_hosts(dsn, [pooler] if pooler else [first, *(each for each in machines if each is not first)])
+        client = Client(host or self.application, dsn, reads=reads)
         if not reads:
             self._writers.append(client)
         client.wait_write()
@@ -196,7 +205,7 @@ class Installation:
                 if set(states) != {"active"}:
                     raise NotYet(f"{machine.name}: {dict(zip(units, states))}")
             for machine in self.poolers:
-                server = ask(self.application, f"{DSN} host={machine.address}", "SELECT host(inet_server_addr())")
+                server = ask(self.application, with_hosts(POOLED_DSN, [machine]), "SELECT host(inet_server_addr())")
                 if server != primary.address:
                     raise NotYet(f"the pooler of {machine.name} leads to {server}, not to {primary.name}")
             return primary
