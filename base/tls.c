@@ -541,6 +541,18 @@ void tls_stream_peer(const struct tls_stream *stream, struct tls_identity *ret_i
     tls_identity_read(SSL_get0_peer_certificate(stream->ssl), ret_identity);
 }
 
+const char *tls_stream_peer_address(const struct tls_stream *stream, char ret_address[RESOLVE_ADDRESS_SIZE])
+{
+    struct sockaddr_storage peer;
+    int size = sizeof peer;
+    if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&peer, &size) != 0 ||
+        getnameinfo((struct sockaddr *)&peer, (socklen_t)size, ret_address, RESOLVE_ADDRESS_SIZE, NULL, 0,
+                    NI_NUMERICHOST) != 0) {
+        *ret_address = '\0';
+    }
+    return ret_address;
+}
+
 bool tls_stream_is_for(const struct tls_stream *stream, const char *name)
 {
     return X509_check_host(SSL_get0_peer_certificate(stream->ssl), name, 0,

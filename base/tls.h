@@ -112,6 +112,7 @@ void tls_stream_settle(struct tls_stream *stream);
 /* Once opened. is_for: the certificate holds this name among its subject alternative names. speaks: it is the
  * protocol the dialler asked for. */
 void tls_stream_peer(const struct tls_stream *stream, struct tls_identity *ret_identity);
+const char *tls_stream_peer_address(const struct tls_stream *stream, char ret_address[RESOLVE_ADDRESS_SIZE]);
 bool tls_stream_is_for(const struct tls_stream *stream, const char *name);
 bool tls_stream_speaks(const struct tls_stream *stream, const char *protocol);
 

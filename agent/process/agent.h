@@ -35,6 +35,7 @@ void health_hear_controller(const json_t *view);
 
 const struct routing *health_routing(void);
 uint64_t health_awake_ms(void); /* When the agent started, or last came out of a stall. */
+bool health_is_watching(void);  /* Does it sample the server, and listen to the other agents? */
 bool health_is_connected(void); /* To the local server, right now. */
 
 /* Tells the other agents at once if it has changed. */

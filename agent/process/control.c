@@ -7,6 +7,7 @@
 #include "agent/lock.h"
 #include "agent/process/admissions.h"
 #include "agent/process/agent.h"
+#include "agent/process/direct.h"
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/passwords.h"
@@ -120,6 +121,7 @@ static bool on_request(void *data, json_t *request)
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
         health_hear_controller(json_object_get(request, "arguments"));
+        direct_hear_controller(json_object_get(request, "arguments"));
         admissions_hear_controller(client->agent, json_object_get(request, "arguments"));
         answer_status(client);
     } else if (strcmp(verb, PASSWORDS_VERB) == 0) {
@@ -167,6 +169,8 @@ static void on_opened(struct tls_stream *stream)
         dismiss(client);
         return;
     }
+    char host[RESOLVE_ADDRESS_SIZE];
+    direct_admit_host(tls_stream_peer_address(stream, host));
     tls_stream_settle(stream);
 }
 

@@ -183,3 +183,21 @@ void guard_judge(struct guard *guard, const struct routing *routing, const struc
         (void)text_format(guard->reason, sizeof guard->reason, "%s", found == GUARD_OPEN ? "" : reason);
     }
 }
+
+void guard_judge_server(struct guard *guard, const struct routing *routing, uint64_t awake_ms,
+                        uint64_t now_ms)
+{
+    const struct sample *local = &routing->local;
+    /* A server with the stamp of a successor of this group may be that group's primary. */
+    if (local->is_standby || local->is_taken_over) {
+        *guard = (struct guard){.state = GUARD_OPEN};
+    } else if (!guard_is_misrouted(routing, routing->server, now_ms)) {
+        guard_judge(guard, routing, &(struct guard_facts){.route = routing->server, .awake_ms = awake_ms},
+                    now_ms);
+    } else if (local->epoch <= routing->primary_epoch) {
+        /* With a later stamp it may be the successor, and too busy to say so. */
+        *guard = (struct guard){.state = GUARD_MISROUTED};
+        (void)text_format(guard->reason, sizeof guard->reason, "the primary is %s",
+                          find_primary(routing, now_ms));
+    }
+}

@@ -1,4 +1,4 @@
-/* Whether this host's PgBouncer may admit clients. No I/O and no clock.
+/* Whether this host's PgBouncer, and its server, may admit clients. No I/O and no clock.
  *
  * A client with a list of hosts moves on when a port is closed, but not after a login or an error. So a pooler that
  * leads to the wrong server, or cannot get to the right one, has to close. The rules are in docs/agent.md. Closing
@@ -40,5 +40,10 @@ bool guard_is_misrouted(const struct routing *routing, const char *route, uint64
 
 void guard_judge(struct guard *guard, const struct routing *routing, const struct guard_facts *facts,
                  uint64_t now_ms);
+
+/* The same for the clients of the local server. It is judged like a pooler that leads to it, but waits for no hook. A
+ * standby is always open: it tells clients by itself that it is read-only. */
+void guard_judge_server(struct guard *guard, const struct routing *routing, uint64_t awake_ms,
+                        uint64_t now_ms);
 
 #endif

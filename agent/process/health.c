@@ -6,6 +6,7 @@
 
 #include "agent/files.h"
 #include "agent/process/agent.h"
+#include "agent/process/direct.h"
 #include "agent/process/health_server.h"
 #include "agent/process/passwords.h"
 #include "agent/process/peers.h"
@@ -33,7 +34,7 @@ static struct {
         int error;
     } saving;
     uint64_t ticked_ms, sampled_ms, deaf_until_ms, awake_ms;
-    bool is_report_due, was_primary;
+    bool is_watching, is_report_due, was_primary;
 } health;
 
 static bool serves_checks(void)
@@ -179,6 +180,11 @@ uint64_t health_awake_ms(void)
     return health.awake_ms;
 }
 
+bool health_is_watching(void)
+{
+    return health.is_watching;
+}
+
 bool health_is_connected(void)
 {
     return health.sampler.session != NULL && health.routing.local.is_running;
@@ -206,11 +212,12 @@ static void on_tick(uv_timer_t *timer)
     if (serves_checks()) {
         health_server_open(health.agent, on_request);
     }
-    if (serves_checks() || *health.agent->config.pooler_routes != '\0') {
+    health.is_watching =
+        serves_checks() || *health.agent->config.pooler_routes != '\0' || direct_is_guarded();
+    if (health.is_watching) {
         peers_maintain(health.agent, &health.routing, on_peer);
     }
-    if (look_at_storage() || serves_checks() || *health.agent->config.pooler_routes != '\0' ||
-        control_has_peers()) {
+    if (look_at_storage() || health.is_watching || control_has_peers()) {
         health.is_report_due = true;
         sampler_ask(&health.sampler);
     }

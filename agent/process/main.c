@@ -8,9 +8,11 @@
 #include <unistd.h>
 
 #include "agent/anchor.h"
+#include "agent/barrier/barrier.h"
 #include "agent/lock.h"
 #include "agent/worker/planned_stop.h"
 #include "agent/process/agent.h"
+#include "agent/process/direct.h"
 #include "agent/process/expiry.h"
 #include "agent/process/gate.h"
 #include "agent/process/operation.h"
@@ -27,12 +29,13 @@ enum { EXIT_BAD_CONFIGURATION = 2, RECOVER_TIMEOUT_MS = 60000 };
 
 static const char usage[] =
     "usage: pgregent-agent [--config FILE] [--check-config | --before-stop | --await-route]\n"
-    "       pgregent-agent --supervise | --check-health | --service VERB NAME\n"
+    "       pgregent-agent --barrier | --supervise | --check-health | --service VERB NAME\n"
     "\n"
     "  --config FILE    default: /etc/pgregent/agent.yaml\n"
     "  --check-config   check the file and the certificates, then exit\n"
     "  --before-stop    for PostgreSQL's unit: wait until the clients have moved away\n"
     "  --await-route    for PgBouncer's unit: exit with 1 unless its route is right\n"
+    "  --barrier        for its own unit: turn clients away when the agent asks\n"
     "  --supervise      for a container: be its first process\n"
     "  --check-health   in a container: exit with 1 unless all of it runs\n"
     "  --service VERB   in a container: start, stop, restart, reload or is-active,\n"
@@ -189,6 +192,7 @@ static int run(void)
     recover_files();
     health_open(&agent);
     pooler_configure(&agent);
+    direct_start(&agent);
     vip_start(&agent);
     log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"",
              agent.config.cluster, agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
@@ -217,17 +221,13 @@ static int serve_unit(int option)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"config", required_argument, NULL, 'c'},
-                                            {"check-config", no_argument, NULL, 'k'},
-                                            {"worker", no_argument, NULL, 'w'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {"version", no_argument, NULL, 'V'},
-                                            {"before-stop", no_argument, NULL, 's'},
-                                            {"await-route", no_argument, NULL, 'r'},
-                                            {"supervise", no_argument, NULL, 'S'},
-                                            {"check-health", no_argument, NULL, 'H'},
-                                            {"service", required_argument, NULL, 'v'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'},  {"check-config", no_argument, NULL, 'k'},
+        {"worker", no_argument, NULL, 'w'},        {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'V'},       {"before-stop", no_argument, NULL, 's'},
+        {"await-route", no_argument, NULL, 'r'},   {"barrier", no_argument, NULL, 'b'},
+        {"supervise", no_argument, NULL, 'S'},     {"check-health", no_argument, NULL, 'H'},
+        {"service", required_argument, NULL, 'v'}, {NULL, 0, NULL, 0}};
     struct error err = {0};
     const char *verb = NULL;
     int task = 0;
@@ -235,6 +235,7 @@ int main(int argc, char **argv)
     for (int option; (option = getopt_long(argc, argv, "c:h", options, NULL)) != -1;) {
         switch (option) {
         case 'c': config_path = optarg; break;
+        case 'b':
         case 'k':
         case 's':
         case 'S':
@@ -261,6 +262,9 @@ int main(int argc, char **argv)
         (void)fputs("pgregent-agent: must not run as root; start it as the owner of the data directory\n",
                     stderr);
         return EXIT_BAD_CONFIGURATION;
+    }
+    if (task == 'b') {
+        return barrier_main();
     }
     if (task == 'S') {
         return supervisor_main();

@@ -1,6 +1,7 @@
 # The agent's own process, which never blocks.
 agent_process_sources = files(
-  'admissions.c', 'asker.c', 'control.c', 'expiry.c', 'gate.c', 'guard.c', 'health.c', 'health_server.c', 'http.c',
+  'admissions.c', 'asker.c', 'control.c', 'direct.c', 'expiry.c',
+  'gate.c', 'guard.c', 'health.c', 'health_server.c', 'http.c',
   'lost_hosts.c', 'member.c', 'old_lookup.c', 'operation.c', 'own_roles.c', 'passwords.c',
   'patroni.c', 'peers.c', 'pool_files.c',
   'pool_lists.c', 'pooler.c', 'pools.c', 'reach.c', 'restarter.c', 'revocations.c', 'routes.c', 'routing.c',

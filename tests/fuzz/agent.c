@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/activity.h"
+#include "agent/barrier/sockets.h"
 #include "agent/declared.h"
 #include "cluster/permission.h"
 #include "agent/postmaster.h"
@@ -95,6 +96,7 @@ static void read_postgres_files(const char *text)
     assert(!setting_parse(text, &setting) ||
            (*setting.name != '\0' && strlen(setting.value) < sizeof setting.value));
     assert(settings_count_acks(text) > 0 || text[strspn(text, " \t\r")] == '\0');
+    assert(sockets_parse_client(text, "") == 0 || strchr(text, ')') != NULL);
     postmaster_parse(text, &postmaster);
     assert(postmaster.pid == 0 || postmaster.pid > 1); /* It is signalled. */
     assert(!backup_label_parse(text, &label) || label.start.timeline != 0);

@@ -22,7 +22,7 @@ def verify(unit):
 
 
 @pytest.mark.parametrize("name, folder", [("pgregentd", "controller"), ("pgregent-agent", "agent"),
-                                          ("pgregent-vip", "vip")])
+                                          ("pgregent-vip", "vip"), ("pgregent-barrier", "agent")])
 def test_systemd_has_nothing_to_say_about_the_unit(tmp_path, name, folder):
     unit = tmp_path / f"{name}.service"
     unit.write_text((BUILD / "packaging" / unit.name).read_text().replace("/usr/sbin", str((BUILD / folder).resolve())))

@@ -12,7 +12,7 @@ LAYERS = [
     "cluster yaml raftlog web",
     "vip",
     "health hooks agent setup",
-    "agent/worker agent/supervisor cli controller/core",
+    "agent/barrier agent/worker agent/supervisor cli controller/core",
     "agent/process cli/setup controller/service/config controller/act/action controller/core/format1",
     "controller/act/steps",
     "controller/diagnosis/check",

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "agent/barrier/sockets.h"
 #include "agent/files.h"
 #include "agent/process/guard.h"
 #include "agent/process/routes.h"
@@ -18,7 +19,7 @@
 
 static struct agent_config config = {.cluster = "main", .node = "pg1"};
 static struct routing routing;
-static struct guard guard;
+static struct guard guard, direct;
 static struct guard_facts facts;
 static uint64_t now_ms;
 /* What each repeats every second; NULL: it is silent. */
@@ -55,6 +56,7 @@ static enum guard_state after(uint64_t ms)
         hear("pg2", pg2);
         hear("pg3", pg3);
         guard_judge(&guard, &routing, &facts, now_ms);
+        guard_judge_server(&direct, &routing, facts.awake_ms, now_ms);
     }
     return guard.state;
 }
@@ -66,7 +68,7 @@ static int as_primary(void **state)
     routing = (struct routing){
         .config = &config,
         .local = {.is_running = true, .epoch = 5, .acks = 1, .n_heard = 2, .n_heard_sync = 2}};
-    guard = (struct guard){.state = GUARD_OPEN};
+    guard = direct = (struct guard){.state = GUARD_OPEN};
     facts = (struct guard_facts){.route = "a 5432", .awake_ms = now_ms = 1000};
     hear(NULL, "{" PEERS "}");
     leader = LEADER("pg1", 5);
@@ -299,6 +301,89 @@ static void test_pgbouncers_error_is_shown_without_a_password(void **state)
         pooler_log_find_error(TEXT("%s[8] LOG process up: PgBouncer", log), text, sizeof text), "");
 }
 
+/* --- The server */
+
+static enum guard_state server_after(uint64_t ms)
+{
+    (void)after(ms);
+    return direct.state;
+}
+
+static void test_an_isolated_server_closes_only_while_it_cannot_commit(void **state)
+{
+    (void)state;
+    leader = pg2 = pg3 = NULL;
+    assert_int_equal(server_after(60000), GUARD_OPEN);
+    lose_standbys();
+    assert_int_equal(server_after(900), GUARD_OPEN);
+    assert_int_equal(server_after(300), GUARD_CUT_OFF);
+    routing.local.n_heard_sync = 1;
+    assert_int_equal(server_after(100), GUARD_OPEN);
+}
+
+static void test_a_hung_server_closes_once_it_is_replaced_and_opens_as_a_standby(void **state)
+{
+    (void)state;
+    routing.local = (struct sample){.epoch = 5};
+    assert_int_equal(server_after(20000), GUARD_OPEN);
+    leader = "{'settled': false}";
+    assert_int_equal(server_after(20000), GUARD_OPEN);
+    pg2 = PRIMARY(6);
+    assert_int_equal(server_after(100), GUARD_MISROUTED);
+    assert_string_equal(direct.reason, "the primary is pg2");
+    routing.local = (struct sample){.is_running = true, .is_standby = true, .epoch = 6};
+    assert_int_equal(server_after(100), GUARD_OPEN);
+    leader = pg2 = pg3 = NULL;
+    assert_int_equal(server_after(20000), GUARD_OPEN);
+}
+
+/* The fence fails a login with an error, after which libpq tries no other host. */
+static void test_a_fenced_server_closes(void **state)
+{
+    (void)state;
+    routing.local = (struct sample){.is_running = true, .is_fenced = true, .epoch = 6};
+    leader = LEADER("pg2", 6);
+    assert_int_equal(server_after(100), GUARD_MISROUTED);
+}
+
+static void test_a_server_that_may_be_the_successor_stays_open(void **state)
+{
+    const struct sample samples[] = {
+        {.is_running = true, .epoch = 7},
+        {.epoch = 7},
+        {.is_running = true, .is_unlisted = true, .epoch = 6}, /* An operator has promoted it. */
+        {.is_running = true, .is_taken_over = true, .epoch = 1},
+    };
+    for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
+        assert_int_equal(as_standby(state), 0);
+        routing.local = samples[i];
+        assert_int_equal(server_after(20000), GUARD_OPEN);
+    }
+}
+
+static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
+{
+    static const struct {
+        const char *title;
+        uint16_t port;
+    } rows[] = {
+        {"postgres: 18/main: app app 10.0.3.1(40001) COMMIT waiting for 0/3000148", 40001},
+        {"postgres: postgres pgregent fd00::1(40002) ", 40002},
+        {"postgres: pgregent: pgregent_app a(1) host.example(40003) idle", 40003},
+        {"postgres: app app 10.0.3.1(40004) idle in transaction (aborted)", 40004},
+        {"postgres: 18/main: postgres postgres [local] idle", 0},
+        {"postgres: 18/main: walsender cdc app 10.0.3.1(40001) START_REPLICATION", 0},
+        {"postgres: 18/main: pgregent postgres 10.0.0.12(40001) idle", 0},
+        {"postgres: regent postgres 10.0.0.12(40001) idle", 0},
+        {"postgres: checkpointer ", 0},
+        {"postgres: app app 10.0.3.1(400", 0},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(sockets_parse_client(rows[i].title, "regent"), rows[i].port);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -323,6 +408,12 @@ int main(void)
         cmocka_unit_test(test_a_server_is_found_in_any_list_of_hosts),
         cmocka_unit_test(test_the_first_write_pool_gives_the_route),
         cmocka_unit_test(test_pgbouncers_error_is_shown_without_a_password),
+        cmocka_unit_test_setup(test_an_isolated_server_closes_only_while_it_cannot_commit, as_primary),
+        cmocka_unit_test_setup(test_a_hung_server_closes_once_it_is_replaced_and_opens_as_a_standby,
+                               as_primary),
+        cmocka_unit_test_setup(test_a_fenced_server_closes, as_primary),
+        cmocka_unit_test_setup(test_a_server_that_may_be_the_successor_stays_open, as_primary),
+        cmocka_unit_test_setup(test_only_ordinary_sessions_over_tcp_are_reset, as_primary),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,148 @@
+#include "agent/barrier/sockets.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <linux/inet_diag.h>
+#include <linux/sock_diag.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/postmaster.h"
+#include "cluster/passwords.h"
+#include "cluster/probe_role.h"
+#include "vip/netlink.h"
+
+static bool has_socket(pid_t pid, uint32_t inode)
+{
+    const char *wanted = PHRASE("socket:[%u]", inode);
+    DIR *fds = opendir(PHRASE("/proc/%d/fd", pid));
+    if (fds == NULL) {
+        return false;
+    }
+    bool has = false;
+    for (const struct dirent *entry; !has && (entry = readdir(fds)) != NULL;) {
+        char target[32] = "";
+        has = readlinkat(dirfd(fds), entry->d_name, target, sizeof target - 1) > 0 &&
+              strcmp(target, wanted) == 0;
+    }
+    (void)closedir(fds);
+    return has;
+}
+
+static int visit_sockets(unsigned state, void (*visit)(struct nlmsghdr *item, void *data), void *data)
+{
+    static const uint8_t families[] = {AF_INET, AF_INET6};
+    int error = 0;
+    for (size_t i = 0; error == 0 && i < sizeof families; i++) {
+        const struct inet_diag_req_v2 body = {
+            .sdiag_family = families[i], .sdiag_protocol = IPPROTO_TCP, .idiag_states = 1U << state};
+        const struct netlink_request request =
+            netlink_begin(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &body, sizeof body);
+        error = netlink_ask(NETLINK_SOCK_DIAG, &request, visit, data);
+    }
+    return error;
+}
+
+/* --- Listeners */
+
+struct search {
+    pid_t postmaster;
+    struct listeners *found;
+};
+
+static void note_listener(struct nlmsghdr *item, void *data)
+{
+    const struct search *search = data;
+    const struct inet_diag_msg *entry = NLMSG_DATA(item);
+    if (search->found->n < LISTENERS_MAX && has_socket(search->postmaster, entry->idiag_inode)) {
+        struct listener *listener = &search->found->list[search->found->n++];
+        listener->port = entry->id.idiag_sport;
+        listener->address.is_ipv6 = entry->idiag_family == AF_INET6;
+        (void)memcpy(listener->address.bytes, entry->id.idiag_src, sizeof listener->address.bytes);
+    }
+}
+
+int sockets_find_listeners(pid_t postmaster, struct listeners *ret_listeners)
+{
+    ret_listeners->n = 0;
+    return visit_sockets(TCP_LISTEN, note_listener, &(struct search){postmaster, ret_listeners});
+}
+
+/* --- Clients */
+
+/* "postgres: [CLUSTER_NAME: ]ROLE DATABASE HOST(PORT) ACTIVITY". Only the activity depends on update_process_title. */
+uint16_t sockets_parse_client(const char *title, const char *own_role)
+{
+    const char *const spared[] = {"walsender", INIT_CONTROLLER_ROLE, INIT_REPLICATION_ROLE, own_role};
+    for (size_t i = 0; i < sizeof spared / sizeof spared[0]; i++) {
+        if (strstr(title, PHRASE(": %s ", spared[i])) != NULL) {
+            return 0;
+        }
+    }
+    uint16_t last = 0;
+    for (const char *at = strchr(title, '('); at != NULL; at = strchr(at + 1, '(')) {
+        char *end;
+        unsigned long port = strtoul(at + 1, &end, 10);
+        last = *end == ')' && port <= UINT16_MAX ? (uint16_t)port : last;
+    }
+    return last;
+}
+
+/* One batch of the postmaster's children. */
+struct sweep {
+    pid_t postmaster, after;
+    struct processes children;
+    uint16_t ports[PROCESSES_MAX];
+    int error;
+};
+
+static bool is_in_batch(pid_t pid, const void *data)
+{
+    const struct sweep *sweep = data;
+    return pid > sweep->after && process_is_child(pid, &sweep->postmaster);
+}
+
+static bool is_from_loopback(const struct inet_diag_msg *entry)
+{
+    return entry->idiag_family == AF_INET
+               ? ntohl(entry->id.idiag_dst[0]) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET
+               : memcmp(entry->id.idiag_dst, in6addr_loopback.s6_addr, sizeof entry->id.idiag_dst) == 0;
+}
+
+static void reset_if_client(struct nlmsghdr *item, void *data)
+{
+    struct sweep *sweep = data;
+    const struct inet_diag_msg *entry = NLMSG_DATA(item);
+    for (size_t i = 0; i < sweep->children.n; i++) {
+        if (sweep->ports[i] == ntohs(entry->id.idiag_dport) && !is_from_loopback(entry) &&
+            has_socket(sweep->children.pids[i], entry->idiag_inode)) {
+            const struct inet_diag_req_v2 body = {
+                .sdiag_family = entry->idiag_family, .sdiag_protocol = IPPROTO_TCP, .id = entry->id};
+            const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
+            int error = netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL);
+            bool is_gone = error == 0 || error == ENOENT || error == ESTALE;
+            sweep->error = is_gone ? sweep->error : error;
+        }
+    }
+}
+
+int sockets_reset_clients(pid_t postmaster, const char *own_role)
+{
+    struct sweep sweep = {.postmaster = postmaster};
+    for (;;) {
+        size_t n = processes_find(is_in_batch, &sweep, &sweep.children);
+        for (size_t i = 0; i < n; i++) {
+            char title[1024];
+            (void)file_head(PHRASE("/proc/%d/cmdline", sweep.children.pids[i]), title, sizeof title);
+            sweep.ports[i] = sockets_parse_client(title, own_role);
+        }
+        int error = visit_sockets(TCP_ESTABLISHED, reset_if_client, &sweep);
+        if (error != 0 || n < PROCESSES_MAX) {
+            return error != 0 ? error : sweep.error;
+        }
+        sweep.after = sweep.children.pids[n - 1]; /* /proc lists them in ascending order. */
+    }
+}

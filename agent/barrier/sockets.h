@@ -1,0 +1,25 @@
+/* A server's TCP sockets, as the kernel and /proc show them. The server need not answer. */
+#ifndef BARRIER_SOCKETS_H
+#define BARRIER_SOCKETS_H
+
+#include "agent/barrier/barrier.h"
+
+enum { LISTENERS_MAX = 64 }; /* PostgreSQL's MAXLISTEN. */
+
+struct listeners {
+    unsigned n;
+    struct listener {
+        struct barrier_address address; /* All zeroes: any of its family. */
+        uint16_t port;                  /* In network order. */
+    } list[LISTENERS_MAX];
+};
+
+/* The client's port in the title of a backend. 0 for any other process, and for the sessions that stay: replication,
+ * those on the Unix socket, and those of @own_role and of the two privileged roles from `init`. */
+uint16_t sockets_parse_client(const char *title, const char *own_role);
+
+/* These return 0 or an errno. Connections from a loopback address stay too. */
+int sockets_find_listeners(pid_t postmaster, struct listeners *ret_listeners);
+int sockets_reset_clients(pid_t postmaster, const char *own_role);
+
+#endif

@@ -1,0 +1,168 @@
+#include "agent/process/direct.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "agent/barrier/barrier.h"
+#include "agent/postmaster.h"
+#include "agent/process/guard.h"
+#include "base/address.h"
+#include "base/clock.h"
+#include "base/json_stream.h"
+
+enum { TICK_MS = 200 };
+
+static struct {
+    const struct agent *agent;
+    uv_timer_t timer;
+    struct guard guard;
+    struct barrier_order order;
+    unsigned n_admitted; /* Ever. In a full list the oldest host gives way. */
+    int fd;              /* To the barrier, while it has an order; otherwise -1. */
+    bool is_sent, is_closed, has_complained;
+} direct = {.fd = -1};
+
+/* --- Who is spared */
+
+void direct_admit_host(const char *host)
+{
+    struct barrier_order *order = &direct.order;
+    host += starts_with(host, "::ffff:") ? strlen("::ffff:") : 0;
+    struct barrier_address address = {.is_ipv6 = strchr(host, ':') != NULL};
+    if (inet_pton(address.is_ipv6 ? AF_INET6 : AF_INET, host, address.bytes) != 1) {
+        return;
+    }
+    for (unsigned i = 0; i < order->n_hosts; i++) {
+        if (memcmp(&order->hosts[i], &address, sizeof address) == 0) {
+            return;
+        }
+    }
+    order->hosts[direct.n_admitted++ % BARRIER_HOSTS_MAX] = address;
+    order->n_hosts += order->n_hosts < BARRIER_HOSTS_MAX;
+    direct.is_sent = false;
+}
+
+void direct_hear_controller(const json_t *view)
+{
+    const json_t *controllers = json_object_get(view, "controllers");
+    const char *role = json_text_at(view, "role");
+    for (size_t i = 0; i < json_array_size(controllers); i++) {
+        const char *address = json_string_value(json_array_get(controllers, i));
+        char host[HOST_SIZE];
+        uint16_t port;
+        if (address != NULL && address_parse(address, host, sizeof host, &port)) {
+            direct_admit_host(host);
+        }
+    }
+    if (*role != '\0' && strcmp(role, direct.order.role) != 0) {
+        (void)text_format(direct.order.role, sizeof direct.order.role, "%s", role);
+        direct.is_sent = false;
+    }
+}
+
+/* --- The barrier */
+
+bool direct_is_guarded(void)
+{
+    return path_exists(BARRIER_SOCKET);
+}
+
+static void complain(int error)
+{
+    if (!direct.has_complained) {
+        log_warning(
+            "barrier.failed",
+            "reason_code=server_unguarded message=\"%s\" hint=\"See systemctl status pgregent-barrier.\" "
+            "msg=\"cannot turn the clients of PostgreSQL away, although %s\"",
+            strerror(error), direct.guard.reason);
+    }
+    direct.has_complained = true;
+}
+
+static void hang_up(void)
+{
+    if (direct.fd >= 0) {
+        (void)close(direct.fd);
+    }
+    if (direct.is_closed) {
+        log_info("barrier.opened", "msg=\"the clients of PostgreSQL are no longer turned away\"");
+    }
+    direct.fd = -1;
+    direct.is_sent = direct.is_closed = false;
+}
+
+/* The sample may be from before a restart. A primary becomes a standby only with a new postmaster, which ends the order. */
+static bool call_barrier(void)
+{
+    const struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = BARRIER_SOCKET};
+    const char *data = direct.agent->config.data_dir;
+    struct postmaster postmaster;
+    bool is_listening = postmaster_read(data, &postmaster) && *postmaster.status != '\0';
+    if (path_exists(TEXT("%s/standby.signal", data))) {
+        direct.guard = (struct guard){.state = GUARD_OPEN}; /* Or the verdict would outlast a promotion. */
+        return false;
+    }
+    if (!is_listening) {
+        return false;
+    }
+    direct.order.postmaster = postmaster.pid;
+    direct.fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (direct.fd < 0 || connect(direct.fd, (const struct sockaddr *)&address, sizeof address) != 0) {
+        complain(errno);
+        hang_up();
+    }
+    return direct.fd >= 0;
+}
+
+static void keep_closed(const struct routing *routing)
+{
+    int error;
+    for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
+        direct_admit_host(PHRASE("%.*s", (int)strcspn(peer->server, " "), peer->server));
+    }
+    direct.is_sent = direct.is_sent || send(direct.fd, &direct.order, sizeof direct.order, MSG_NOSIGNAL) > 0;
+    ssize_t length = recv(direct.fd, &error, sizeof error, 0);
+    if (length < 0 && errno == EAGAIN) {
+        return;
+    }
+    if (length != sizeof error) {
+        hang_up();
+    } else if (error != 0) {
+        complain(error);
+    } else if (!direct.is_closed) {
+        log_warning("barrier.closed",
+                    "reason_code=server_closed "
+                    "msg=\"turning the clients of PostgreSQL away, so that they try another host: %s\"",
+                    direct.guard.reason);
+        direct.is_closed = true;
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    const struct routing *routing = health_routing();
+    (void)timer;
+    if (!health_is_watching()) {
+        direct.guard = (struct guard){0};
+        hang_up();
+        return;
+    }
+    uint64_t awake_ms = health_awake_ms();
+    guard_judge_server(&direct.guard, routing, awake_ms, clock_now_ms());
+    if (direct.guard.state == GUARD_OPEN || direct.guard.state == GUARD_UNCONFIRMED) {
+        direct.has_complained = false;
+        hang_up();
+    } else if (direct.fd >= 0 || call_barrier()) {
+        keep_closed(routing);
+    }
+}
+
+void direct_start(const struct agent *agent)
+{
+    direct.agent = agent;
+    (void)uv_timer_init(agent->loop, &direct.timer);
+    (void)uv_timer_start(&direct.timer, on_tick, TICK_MS, TICK_MS);
+}

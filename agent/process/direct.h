@@ -1,0 +1,18 @@
+/* Guards the direct route: asks guard.h whether the local server must turn clients away, and has barrier.h do that. */
+#ifndef AGENT_DIRECT_H
+#define AGENT_DIRECT_H
+
+#include "agent/process/agent.h"
+
+void direct_start(const struct agent *agent);
+
+/* Does this host have a barrier? The guard then needs samples, and the reports of the other agents. */
+bool direct_is_guarded(void);
+
+/* The arguments of a `status` request. */
+void direct_hear_controller(const json_t *view);
+
+/* @host belongs to the cluster, so its connections are never refused. Only an IP address counts. */
+void direct_admit_host(const char *host);
+
+#endif
