@@ -95,6 +95,7 @@ int agent_launch(const struct setup *setup, struct error *err)
                            NULL, err)
              : rv;
     link_rotation_units();
+    (void)SYSTEMCTL(NULL, "link", PGREGENT_UNITDIR "/pgregent-barrier.service");
     rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
 }

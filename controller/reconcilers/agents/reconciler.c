@@ -139,6 +139,19 @@ static void add_orders(json_t *view, const struct contact *contact, bool starts,
     }
 }
 
+/* So that agent/process/direct.h never turns a controller away. */
+static void add_own_sessions(json_t *view, const struct watch *watch, const struct core *core)
+{
+    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    unsigned n = watch->host->list_controllers(watch->host->data, members, RAFTLOG_MEMBERS_MAX);
+    json_t *addresses = json_array();
+    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
+        (void)json_array_append_new(addresses, json_string(members[i].peer));
+    }
+    (void)json_object_set_new(view, "controllers", addresses);
+    (void)json_object_set_new(view, "role", json_string(core->record.settings.login_user));
+}
+
 static void ask(struct watch *watch, const struct core *core, uint32_t node, bool starts)
 {
     struct contact *contact = &watch->contacts[node];
@@ -173,6 +186,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     (void)json_object_set_new(
         order.arguments, "hosts",
         admission_list(watch->host->memo(watch->host->data, core->cluster, ADMISSION_MEMO)));
+    add_own_sessions(order.arguments, watch, core);
     contact->is_wanted = false;
     contact->told_view = view;
     contact->told_peers = watch->peers;
