@@ -88,6 +88,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     assert len(db1.status()["controllers"]) == 3
     frontends = db1.status()["path"]["frontends"]
     assert [(it["state"], it["user"]) for it in frontends] == [("working", "pgregent_probe")] * 3
+    assert db1.status()["direct_route"]["state"] == "working"
     assert db2.path(f"{db2.data}.before-pgregent/PG_VERSION").exists()
 
     check_poolers(site.application, machines, POOLED_DSN)

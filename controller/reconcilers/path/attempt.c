@@ -33,7 +33,7 @@ struct attempt {
     struct frontend_login login;
     /* For the login at the primary itself. */
     char host[HOST_SIZE], sslmode[16];
-    bool requires_binding;
+    bool requires_binding, is_direct;
     uint32_t port;
     struct path_outcome outcome;
     attempt_cb cb; /* NULL: cancelled. */
@@ -63,6 +63,17 @@ static void on_primary_login(struct pg_session *session, void *data, const struc
     finish(attempt, lacks_password ? NULL : &attempt->outcome);
 }
 
+static struct pg_target aim_at_primary(const struct attempt *attempt)
+{
+    return (struct pg_target){.host = attempt->host,
+                              .port = attempt->port,
+                              .user = PROBE_ROLE,
+                              .dbname = PROBE_DATABASE,
+                              .passfile = attempt->login.passfile,
+                              .sslmode = attempt->sslmode,
+                              .requires_binding = attempt->requires_binding};
+}
+
 static void fail(struct attempt *attempt, const struct error *err, const char *doing)
 {
     struct path_outcome *outcome = &attempt->outcome;
@@ -77,13 +88,10 @@ static void fail(struct attempt *attempt, const struct error *err, const char *d
         COPY(outcome->detail, "this controller has no working password of " PROBE_ROLE
                               "; run \"pgregent init\" or \"pgregent join\" again on each host");
     }
-    const struct pg_target target = {.host = attempt->host,
-                                     .port = attempt->port,
-                                     .user = PROBE_ROLE,
-                                     .dbname = PROBE_DATABASE,
-                                     .passfile = attempt->login.passfile,
-                                     .sslmode = attempt->sslmode,
-                                     .requires_binding = attempt->requires_binding};
+    if (attempt->is_direct && path_is_role_denied(err)) {
+        outcome->state = PATH_UNTESTABLE;
+    }
+    const struct pg_target target = aim_at_primary(attempt);
     struct pg_session *direct;
     if (attempt->login.is_probe_role &&
         (outcome->state == PATH_REFUSING || outcome->state == PATH_UNTESTABLE) &&
@@ -141,9 +149,8 @@ static void on_login(struct pg_session *session, void *data, const struct error 
     }
 }
 
-struct attempt *attempt_start(const struct executor_options *options, const struct record *record,
-                              const struct frontend_spec *frontend, bool may_use_probe_role, attempt_cb cb,
-                              void *data, struct path_outcome *ret_outcome)
+static struct attempt *prepare(const struct executor_options *options, const struct record *record,
+                               attempt_cb cb, void *data)
 {
     const struct node_spec *primary = &record->nodes[record->primary].spec;
     struct attempt *attempt = allocate(sizeof *attempt);
@@ -155,7 +162,36 @@ struct attempt *attempt_start(const struct executor_options *options, const stru
     COPY(attempt->host, primary->host);
     COPY(attempt->sslmode, options->sslmode);
     attempt->requires_binding = options->requires_binding;
+    return attempt;
+}
 
+struct attempt *attempt_start_direct(const struct executor_options *options, const struct record *record,
+                                     attempt_cb cb, void *data, struct path_outcome *ret_outcome)
+{
+    struct attempt *attempt = prepare(options, record, cb, data);
+    const struct pg_target target = aim_at_primary(attempt);
+    const char *obstacle = "this controller has no password of " PROBE_ROLE;
+    attempt->is_direct = true;
+    COPY(attempt->outcome.user, PROBE_ROLE);
+    if (probe_role_find_passfile(options, record->settings.cluster, attempt->login.passfile,
+                                 sizeof attempt->login.passfile)) {
+        int code = pg_session_open(options->loop, &target, TIMEOUT_MS, on_login, attempt, &attempt->session);
+        if (code == ERR_OK) {
+            return attempt;
+        }
+        obstacle = error_text(code);
+    }
+    *ret_outcome = (struct path_outcome){.state = PATH_UNTESTABLE};
+    COPY(ret_outcome->detail, obstacle);
+    free(attempt);
+    return NULL;
+}
+
+struct attempt *attempt_start(const struct executor_options *options, const struct record *record,
+                              const struct frontend_spec *frontend, bool may_use_probe_role, attempt_cb cb,
+                              void *data, struct path_outcome *ret_outcome)
+{
+    struct attempt *attempt = prepare(options, record, cb, data);
     const struct pg_target target =
         frontend_login_choose(options, &record->settings, frontend, may_use_probe_role, &attempt->login);
     COPY(attempt->outcome.user, attempt->login.user);

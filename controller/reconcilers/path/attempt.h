@@ -21,6 +21,11 @@ struct attempt *attempt_start(const struct executor_options *options, const stru
                               const struct frontend_spec *frontend, bool may_use_probe_role, attempt_cb cb,
                               void *data, struct path_outcome *ret_outcome);
 
+/* The same for the direct route: the probe role logs in at the primary itself. If that role is missing or not admitted,
+ * the outcome is PATH_UNTESTABLE, and never NULL. */
+struct attempt *attempt_start_direct(const struct executor_options *options, const struct record *record,
+                                     attempt_cb cb, void *data, struct path_outcome *ret_outcome);
+
 /* The callback is not called. */
 void attempt_cancel(struct attempt *attempt);
 

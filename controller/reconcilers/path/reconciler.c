@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/probe_role.h"
 #include "controller/act/action/engine.h"
 #include "controller/reconcilers/path/attempt.h"
 #include "controller/reconcilers/path/status.h"
@@ -15,6 +16,7 @@
 enum {
     EVERY_MS = 5000,       /* PgBouncer logs two lines for each login. */
     PER_FRONTEND_MS = 200, /* A group with more than 25 frontends tests each less often. */
+    DIRECT_FACTOR = 3,     /* Less often by this, because each direct login starts a backend. */
     CONFIRM_EVERY_MS = 1000,
     PER_TICK_MAX = 4,
     PATIENCE_MS = 2000,
@@ -28,6 +30,7 @@ enum {
 
 struct door {
     struct watch *watch;
+    bool is_direct; /* The primary's own port, which has no @spec. */
     struct frontend_spec spec;
     struct path_verdict *verdict;
     struct attempt *attempt; /* NULL: none is under way. */
@@ -47,7 +50,7 @@ struct waiter {
 
 /* Of all clusters together. */
 struct paths {
-    unsigned n_doors;
+    unsigned n_frontends;
     uint64_t started_ms; /* The last tick in which attempts were started. */
 };
 
@@ -61,13 +64,38 @@ struct watch {
     uint64_t since_ms; /* Of that epoch's primary. */
     bool leads, is_recovering;
     uint64_t patience_ms;
-    unsigned n_doors;
-    struct door doors[FRONTENDS_MAX];
-    struct path_verdict verdicts[FRONTENDS_MAX];
+    unsigned n_frontends, n_doors; /* The direct route comes after the frontends. */
+    struct door doors[FRONTENDS_MAX + 1];
+    struct path_verdict verdicts[FRONTENDS_MAX + 1];
     struct waiter *waiters;
 };
 
 /* --- Attempts */
+
+static void on_direct_outcome(void *data, const struct path_outcome *outcome)
+{
+    struct door *door = data;
+    const struct watch *watch = door->watch;
+    enum path_state before = door->verdict->outcome.state;
+    door->attempt = NULL;
+    door->taken_ms = door->began_ms;
+    if (outcome->state == PATH_UNTESTABLE) { /* It raises no alarm, so it needs no confirmation. */
+        *door->verdict = (struct path_verdict){.outcome = *outcome, .last = outcome->state};
+        return;
+    }
+    verdict_take(door->verdict, outcome, door->began_ms, uv_now(watch->loop), watch->patience_ms);
+    enum path_state state = door->verdict->outcome.state;
+    if (!watch->leads || state == before) {
+        return;
+    }
+    if (state != PATH_WORKING) {
+        log_warning("direct_route.failed",
+                    "cluster=%s state=%s reason_code=direct_route_failed msg=\"the direct route %s: %s\"",
+                    watch->cluster, path_state_names[state], path_describe(state), outcome->detail);
+    } else if (before != PATH_PENDING && before != PATH_UNTESTABLE) {
+        log_info("direct_route.restored", "cluster=%s msg=\"the direct route works again\"", watch->cluster);
+    }
+}
 
 static void on_outcome(void *data, const struct path_outcome *outcome)
 {
@@ -108,14 +136,27 @@ static void hang_up(struct door *door)
     door->began_ms = 0;
 }
 
+static bool is_pooled_route_failing(const struct watch *watch)
+{
+    bool is = false;
+    for (unsigned i = 0; i < watch->n_frontends; i++) {
+        is |= path_traps_clients(watch->verdicts[i].last);
+    }
+    return is;
+}
+
 static bool is_due(const struct paths *paths, const struct door *door, uint64_t now)
 {
-    uint64_t every_ms = (uint64_t)paths->n_doors * PER_FRONTEND_MS;
+    uint64_t every_ms = (uint64_t)paths->n_frontends * PER_FRONTEND_MS;
     every_ms = every_ms < EVERY_MS ? EVERY_MS : every_ms;
     if (!verdict_is_settled(door->verdict)) {
         every_ms = CONFIRM_EVERY_MS;
+    } else if (door->is_direct && door->verdict->outcome.state == PATH_UNTESTABLE) {
+        every_ms = ROLE_RETRY_MS;
     } else if (door->verdict->outcome.state != PATH_WORKING) {
         every_ms /= 2; /* So that a fix is noticed soon. */
+    } else if (door->is_direct && !is_pooled_route_failing(door->watch)) {
+        every_ms *= DIRECT_FACTOR;
     }
     return door->attempt == NULL && (door->began_ms == 0 || now - door->began_ms >= every_ms);
 }
@@ -136,10 +177,13 @@ static void start_attempts(struct watch *watch, const struct record *record)
         }
         door->began_ms = paths->started_ms = now;
         door->tries_role = now >= door->role_due_ms;
-        door->attempt = attempt_start(&watch->host->executor->options, record, &door->spec, door->tries_role,
-                                      on_outcome, door, &failure);
+        const struct executor_options *options = &watch->host->executor->options;
+        attempt_cb cb = door->is_direct ? on_direct_outcome : on_outcome;
+        door->attempt = door->is_direct ? attempt_start_direct(options, record, cb, door, &failure)
+                                        : attempt_start(options, record, &door->spec, door->tries_role, cb,
+                                                        door, &failure);
         if (door->attempt == NULL) {
-            on_outcome(door, &failure);
+            cb(door, &failure);
         }
     }
 }
@@ -197,16 +241,27 @@ static void forget(void *self)
         return;
     }
     watch->is_active = false;
-    watch->paths->n_doors -= watch->n_doors;
+    watch->paths->n_frontends -= watch->n_frontends;
     for (unsigned i = 0; i < watch->n_doors; i++) {
         hang_up(&watch->doors[i]);
     }
     release_waiters(watch, true);
 }
 
+/* Only a cluster from `init` has the probe role. */
+static bool tests_direct_route(const struct settings *settings)
+{
+    return strcmp(settings->replication_user, INIT_REPLICATION_ROLE) == 0;
+}
+
+static unsigned count_doors(const struct settings *settings)
+{
+    return settings->n_frontends + tests_direct_route(settings);
+}
+
 static bool is_in_charge(const struct watch *watch, const struct core *core)
 {
-    return core->record.adopted && core->record.settings.n_frontends > 0 &&
+    return core->record.adopted && count_doors(&core->record.settings) > 0 &&
            (core->leads || !watch->host->has_leader(watch->host->data));
 }
 
@@ -227,8 +282,9 @@ static bool has_primary(const struct watch *watch, const struct core *core, stru
 static bool is_current(const struct watch *watch, const struct record *record)
 {
     bool is = watch->is_active && watch->epoch == record->epoch &&
-              watch->n_doors == record->settings.n_frontends && !record_is_unsettled(record);
-    for (unsigned i = 0; is && i < watch->n_doors; i++) {
+              watch->n_frontends == record->settings.n_frontends &&
+              watch->n_doors == count_doors(&record->settings) && !record_is_unsettled(record);
+    for (unsigned i = 0; is && i < watch->n_frontends; i++) {
         const struct frontend_spec *known = &watch->doors[i].spec, *now = &record->settings.frontends[i];
         is = strcmp(known->name, now->name) == 0 && strcmp(known->dsn, now->dsn) == 0;
     }
@@ -244,12 +300,15 @@ static void activate(struct watch *watch, const struct core *core)
                             .is_active = true};
     watch->epoch = core->record.epoch;
     watch->since_ms = uv_now(watch->loop);
-    watch->n_doors = core->record.settings.n_frontends;
-    for (unsigned i = 0; i < watch->n_doors; i++) {
+    watch->n_frontends = core->record.settings.n_frontends;
+    watch->n_doors = count_doors(&core->record.settings);
+    watch->doors[watch->n_frontends] =
+        (struct door){.watch = watch, .is_direct = true, .verdict = &watch->verdicts[watch->n_frontends]};
+    for (unsigned i = 0; i < watch->n_frontends; i++) {
         watch->doors[i] = (struct door){
             .watch = watch, .spec = core->record.settings.frontends[i], .verdict = &watch->verdicts[i]};
     }
-    watch->paths->n_doors += watch->n_doors;
+    watch->paths->n_frontends += watch->n_frontends;
 }
 
 /* Failures from before a redirection ended, or from while this controller was cut off, are no evidence now. */
@@ -292,7 +351,7 @@ static void tick(void *self, const struct core *core)
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    static const struct path_verdict pending[FRONTENDS_MAX];
+    static const struct path_verdict pending[FRONTENDS_MAX + 1];
     const struct watch *watch = self;
     if (!is_in_charge(watch, core)) {
         return;
@@ -303,7 +362,14 @@ static void report(void *self, const struct core *core, struct reconciler_report
     for (unsigned i = 0; is_known && i < watch->n_doors; i++) {
         is_role_refused |= watch->doors[i].is_role_refused;
     }
-    path_report(core, is_known ? watch->verdicts : pending, is_role_refused, ret_report);
+    const struct settings *settings = &core->record.settings;
+    const struct path_verdict *verdicts = is_known ? watch->verdicts : pending;
+    if (settings->n_frontends > 0) {
+        path_report(core, verdicts, is_role_refused, ret_report);
+    }
+    if (tests_direct_route(settings)) {
+        path_report_direct(core, &verdicts[settings->n_frontends].outcome, ret_report);
+    }
 }
 
 static void open_paths(void *self, const struct reconciler_scope *scope)

@@ -1,4 +1,5 @@
-/* Tests the application's path: a login through each frontend must lead to the primary. It only reports. */
+/* Tests the application's path: a login through each frontend must lead to the primary, and so must a direct one. It
+ * only reports. */
 #ifndef PATH_RECONCILER_H
 #define PATH_RECONCILER_H
 

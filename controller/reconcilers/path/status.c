@@ -239,3 +239,41 @@ void path_report(const struct core *core, const struct path_verdict *verdicts, b
         report, "path",
         json_pack("{s:s, s:o, s:o}", "state", state, "reason", encode(reason), "frontends", frontends));
 }
+
+/* --- The direct route */
+
+void path_report_direct(const struct core *core, const struct path_outcome *outcome,
+                        struct reconciler_report *report)
+{
+    enum path_state state = outcome->state;
+    report_member(report, "direct_route",
+                  json_pack("{s:s, s:o, s:o}", "state", path_state_names[state], "user",
+                            encode(outcome->user), "error", encode(outcome->detail)));
+    if (state == PATH_PENDING || state == PATH_UNTESTABLE) {
+        return;
+    }
+    const char *primary = core->record.nodes[core->record.primary].spec.name;
+    const char *message = PHRASE("the direct route %s", path_describe(state));
+    report_gauge(report, "pgregent_direct_route_up",
+                 "1 if an ordinary role gets a read-write session on the primary's own port.", NULL,
+                 state == PATH_WORKING);
+    if (state == PATH_WORKING) {
+        report_finding(report, REPORT_NOTICE, PROBLEM(.subject = primary, .message = message));
+        return;
+    }
+    char hint[LINE_SIZE];
+    if (state == PATH_FULL || state == PATH_READ_ONLY) {
+        compose_hint(core, outcome, hint);
+    } else {
+        (void)snprintf(hint, sizeof hint,
+                       "Read PostgreSQL's log on %s, and check that host's load and firewall.", primary);
+    }
+    const struct problem problem = {.code = "direct_route_failed",
+                                    .subject = primary,
+                                    .message = message,
+                                    .detail = outcome->detail,
+                                    .hint = hint};
+    enum report_level level = core->leads && path_traps_clients(state) ? REPORT_ERROR : REPORT_WARNING;
+    report_finding(report, level, problem);
+    problem_list_add(report->problems, level, NULL, problem);
+}

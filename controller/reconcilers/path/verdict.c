@@ -58,3 +58,11 @@ enum path_state path_classify(const struct error *err, bool was_reached)
     }
     return err->code == ERR_TIMEOUT ? PATH_HUNG : PATH_REFUSING;
 }
+
+bool path_is_role_denied(const struct error *err)
+{
+    /* Class 28 is for pg_hba.conf and passwords. libpq's own refusal of a method has no SQLSTATE. */
+    return strncmp(err->sqlstate, "28", 2) == 0 || strcmp(err->sqlstate, "42501") == 0 ||
+           strcmp(err->sqlstate, "3D000") == 0 || strcmp(err->sqlstate, "55000") == 0 ||
+           (err->sqlstate[0] == '\0' && strstr(err->message, "channel binding") != NULL);
+}

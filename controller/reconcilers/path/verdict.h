@@ -61,4 +61,7 @@ void verdict_forgive(struct path_verdict *verdict);
 /* What an error of pg_session.h means for a client. @was_reached: the frontend had accepted the connection. */
 enum path_state path_classify(const struct error *err, bool was_reached);
 
+/* Has PostgreSQL refused a login for a reason that need not apply to other roles and databases? */
+bool path_is_role_denied(const struct error *err);
+
 #endif

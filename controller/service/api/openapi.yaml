@@ -909,6 +909,7 @@ components:
           items: {$ref: "#/components/schemas/Site"}
           description: Missing unless a node has a site.
         path: {$ref: "#/components/schemas/Path"}
+        direct_route: {$ref: "#/components/schemas/DirectRoute"}
         slots:
           type: array
           nullable: true
@@ -1161,6 +1162,20 @@ components:
             controller that saw a failure has no leader. pending: there is no primary, or no result for it yet.
         reason: {$ref: "#/components/schemas/Text"}
         frontends: {type: array, items: {$ref: "#/components/schemas/FrontendTest"}}
+
+    DirectRoute:
+      type: object
+      description: >-
+        Whether an ordinary role gets a read-write session on the primary's own port. Only for a cluster from `init`, and
+        absent from a follower that knows a leader but had to answer for itself.
+      required: [state, user, error]
+      properties:
+        state:
+          type: string
+          enum: [pending, working, closed, full, untestable, refusing, hung, misrouted, read-only]
+          description: "untestable: the role is missing or not admitted, which says nothing about other roles."
+        user: {type: string, nullable: true, description: The role that logged in.}
+        error: {$ref: "#/components/schemas/Text"}
 
     FrontendTest:
       type: object

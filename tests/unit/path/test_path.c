@@ -232,6 +232,24 @@ static void test_the_reason_stays_short_with_the_most_frontends(void **state)
     report_release(&report);
 }
 
+static void test_the_direct_route_raises_no_alarm_for_a_role_that_is_not_admitted(void **state)
+{
+    (void)state;
+    assert_true(path_is_role_denied(&(struct error){.sqlstate = "28000"}));
+    assert_true(path_is_role_denied(&(struct error){.sqlstate = "28P01"}));
+    assert_false(path_is_role_denied(&(struct error){.sqlstate = "53300"}));
+    assert_false(path_is_role_denied(&(struct error){.code = ERR_TIMEOUT}));
+    for (enum path_state found = PATH_PENDING; found <= PATH_READ_ONLY; found++) {
+        struct reconciler_report report;
+        bool is_known = found != PATH_PENDING && found != PATH_UNTESTABLE;
+        report_init(&report);
+        path_report_direct(&core, &(struct path_outcome){.state = found}, &report);
+        assert_int_equal(json_array_size(report.gauges), is_known);
+        assert_int_equal(json_array_size(report.problems), is_known && found != PATH_WORKING);
+        report_release(&report);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -246,6 +264,7 @@ int main(void)
         cmocka_unit_test(test_a_controller_without_a_leader_only_doubts),
         cmocka_unit_test(test_a_pooler_that_its_agent_has_closed_is_not_reported_twice),
         cmocka_unit_test(test_the_reason_stays_short_with_the_most_frontends),
+        cmocka_unit_test(test_the_direct_route_raises_no_alarm_for_a_role_that_is_not_admitted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
