@@ -15,6 +15,18 @@ static bool has(const json_t *object, const char *name)
 
 /* --- The headlines */
 
+static bool show_direct_route(const json_t *cluster)
+{
+    const char *state = text_of(json_object_get(cluster, "direct_route"), "state");
+    if (*state == '\0' || strcmp(state, "working") == 0 || strcmp(state, "pending") == 0 ||
+        strcmp(state, "untestable") == 0) {
+        return false;
+    }
+    say_in(stdout, COLOR_YELLOW, "may not be accepting writes");
+    say(": the direct route is %s (primary %s is up)\n", state, text_of(cluster, "primary"));
+    return true;
+}
+
 /* The primary commits. Returns false if the path to it has nothing to say against that. */
 static bool show_path(const json_t *cluster)
 {
@@ -27,9 +39,11 @@ static bool show_path(const json_t *cluster)
     } else if (strcmp(state, "unknown") == 0) {
         say_in(stdout, COLOR_YELLOW, "may not be accepting writes");
     } else {
-        return false;
+        return show_direct_route(cluster);
     }
-    say(": %s (primary %s is up)\n", text_of(path, "reason"), text_of(cluster, "primary"));
+    bool works_directly = strcmp(text_of(json_object_get(cluster, "direct_route"), "state"), "working") == 0;
+    say(": %s (primary %s is up%s)\n", text_of(path, "reason"), text_of(cluster, "primary"),
+        works_directly ? ", and the direct route works" : "");
     return true;
 }
 
