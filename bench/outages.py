@@ -1,11 +1,12 @@
 """How long an ordinary client cannot write to a real installation: ./dev bench outages [--hosts db1,…] [EVENT…]
 
 Each event happens to each host while that has the primary, and no operator helps. The result is the longest time
-between two acknowledged commits, from the event until the installation is healthy again.
+between two acknowledged commits, from the event until the installation is healthy again, on each route.
 """
 import argparse
 import collections
 import contextlib
+import itertools
 import os
 import pathlib
 import platform
@@ -17,7 +18,7 @@ sys.path.insert(0, str(ROOT / "tests"))
 
 from lab.hosts import Lab  # noqa: E402
 from lab.installation import Installation, choose_version  # noqa: E402
-from lab.outages import EVENTS, Event, Outcome, endure  # noqa: E402
+from lab.outages import EVENTS, ROUTES, Event, Outcome, endure  # noqa: E402
 
 HOSTS = ("db1", "db2", "db3")
 FAILOVERS = 2  # After so many the cooldown applies to every node, and before that to each one that has failed.
@@ -55,7 +56,8 @@ def use_installation(cases: collections.deque[Case], results: Results, problems:
                 site.make_primary(machine)
                 site.wait_healthy(can_fail_over=True)
                 results[case] = outcome = endure(site, event, machine)
-                print(f"{event.name} on {host}: {outcome.gap_s:.2f} s;", *(each["kind"] for each in outcome.recoveries),
+                print(f"{event.name} on {host}: {outcome.describe_gaps()};",
+                      *(each["kind"] for each in outcome.recoveries),
                       *{each.error for each in outcome.failures}, file=sys.stderr, flush=True)
             if results[case] is None:
                 return 0
@@ -68,15 +70,17 @@ def use_installation(cases: collections.deque[Case], results: Results, problems:
 
 
 def print_results(events: list[Event], hosts: list[str], results: Results) -> None:
-    heading = ["event", *hosts, "longest", "target", "failed at another pooler"]
+    heading = ["event", "route", *hosts, "longest", "target", "failed at another pooler"]
     rows = [heading, ["---"] * len(heading)]
-    for event in events:
+    for event, route in itertools.product(events, ROUTES):
+        target_s, is_held = event.target_on(route), event.is_planned and route == "pooled"
         outcomes = [results[event, host] for host in hosts]
         ended = [outcome for outcome in outcomes if outcome]
-        longest = max(outcome.gap_s for outcome in ended) if ended == outcomes else float("inf")
-        rows.append([event.words, *(f"{each.documented_gap_s:.1f}" if each else "no end" for each in outcomes),
-                     f"**{longest:.1f}**", f"{event.target_s:g}" + ", MISSED" * (longest > event.target_s),
-                     str(sum(len(outcome.failures) for outcome in ended)) if event.is_planned else ""])
+        longest = max(outcome.gaps_s[route] for outcome in ended) if ended == outcomes else float("inf")
+        rows.append([event.words, route,
+                     *(f"{each.documented_gaps_s[route]:.1f}" if each else "no end" for each in outcomes),
+                     f"**{longest:.1f}**", f"{target_s:g}" + ", MISSED" * (longest > target_s),
+                     str(sum(len(outcome.failures) for outcome in ended)) if is_held else ""])
     print(f"PostgreSQL {choose_version()}, {os.cpu_count()} cores, {platform.machine()}. Seconds without an "
           "acknowledged commit, by the primary's host.\nThe longest includes a client that lists that host first.\n")
     for row in rows:

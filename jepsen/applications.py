@@ -1,4 +1,4 @@
-"""The workloads of the fault tests on a real installation, through its PgBouncers, and their checks."""
+"""The workloads of the fault tests on a real installation, on both routes, and their checks."""
 import contextlib
 import json
 import pathlib
@@ -25,7 +25,8 @@ class Applications:
         self.site, self.directory, self.start = site, directory, start
         pools = [f"{site.pooled_dsn} host={machine.address}" for machine in site.poolers]
         settings = {"directory": str(directory), "seed": seed, "start_ns": round(start * 1e9), "write_pools": pools,
-                    "read_pools": [f"{dsn} dbname=app_ro" for dsn in pools]}
+                    "read_pools": [f"{dsn} dbname=app_ro" for dsn in pools],
+                    "servers": [f"{site.dsn} host={machine.address}" for machine in site.machines]}
         ask(site.application, site.dsn, f"{LOCK_TIMEOUT}; {workloads.TABLES}")
         site.wait_caught_up()
         self._process = site.application.start([sys.executable, "-m", "jepsen.clients", json.dumps(settings)],

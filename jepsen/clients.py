@@ -2,7 +2,7 @@
 
 SETTINGS is JSON: `directory` for the histories, `servers`, `pooler`, `balancer` and its port for `readers` as DSNs, `seed`,
 `start_ns`, the monotonic time that the histories count from, and whether one client `prepares` transactions. On an
-installation, the DSNs of its `write_pools` and `read_pools` take the place of the others.
+installation, the DSNs of its `write_pools` and `read_pools` take the place of the pooler and the balancer.
 """
 import json
 import pathlib
@@ -56,6 +56,7 @@ def list_crew(settings):
     """The kind of each client, and where it connects."""
     if "write_pools" in settings:
         return (distribute(workloads.WRITE_POOLS, settings["write_pools"]) +
+                distribute(workloads.DIRECT, settings["servers"]) +
                 distribute(workloads.READ_POOLS, settings["read_pools"]))
     servers = settings["servers"]
     crew = distribute([*workloads.ANYWHERE, workloads.Batch if settings["prepares"] else workloads.PlainBatch], servers)

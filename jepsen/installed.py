@@ -1,7 +1,7 @@
 """A run on a real installation: the events of lab/outages.py, in random order, on any host, one at a time.
 
-It is judged by the ledger, by the histories of applications.py, and by the longest gap of an ordinary client that
-runs from the first event to the last.
+It is judged by the ledger, by the histories of applications.py, and by the longest gap of an ordinary client on
+each route, which runs from the first event to the last.
 """
 import dataclasses
 import json
@@ -20,7 +20,7 @@ from lab.client import Client
 from lab.hosts import Lab
 from lab.installation import Installation, choose_version
 from lab.machines import Machine
-from lab.outages import EVENTS, Event, Outcome, endure
+from lab.outages import EVENTS, ROUTES, Event, Outcome, endure
 
 LONGEST_CAUSE_S = 8  # A cause outlasts the outage by up to this time.
 COOLDOWN_S, PATIENCE_S = 300, 30  # failover.cooldown, and what it adds to a failover.
@@ -30,8 +30,8 @@ CRASHES, CRASHES_S = 2, 600  # More crashes of one program within that time may 
 class Nemesis:
     """Strikes, and notes in @result what came of it."""
 
-    def __init__(self, site: Installation, client: Client, result: dict[str, Any]) -> None:
-        self.site, self.client, self.result = site, client, result
+    def __init__(self, site: Installation, clients: dict[str, Client], result: dict[str, Any]) -> None:
+        self.site, self.clients, self.result = site, clients, result
         self.start = time.monotonic()
         self._random = random.Random(result["seed"])
         self._past: list[tuple[Machine, Outcome]] = []
@@ -63,17 +63,18 @@ class Nemesis:
             fault["skipped"] = "it has crashed too often"
             return
         is_patient = event.is_failure and machine is primary and self._is_in_cooldown(primary)
-        limit_s = event.target_s + PATIENCE_S * is_patient
         since = self._past[-1][1].ended if self._past else self.start  # The time between events counts too.
         outcome = endure(self.site, event, machine, self._random.uniform(0, LONGEST_CAUSE_S))
         self._past.append((machine, outcome))
-        gap_s = max(outcome.gap_s, self.client.longest_gap(since, outcome.ended))
-        fault.update(end=self.now(), proof=f"on {'the primary' if machine is primary else 'a standby'}; "
-                                           f"longest gap {gap_s:.1f} s of {limit_s:g}")
         self.result["recoveries"] += outcome.recoveries
-        if gap_s > limit_s:
-            self.late.append((f"no write for {gap_s:.1f} s, not {limit_s:g}: {fault['words']}", since - self.start,
-                              self.now()))
+        fault.update(end=self.now(), proof=f"on {'the primary' if machine is primary else 'a standby'}")
+        for route, client in self.clients.items():
+            limit_s = event.target_on(route) + PATIENCE_S * is_patient
+            gap_s = max(outcome.gaps_s[route], client.longest_gap(since, outcome.ended))
+            fault["proof"] = f"{fault['proof']}; longest {route} gap {gap_s:.1f} s of {limit_s:g}"
+            if gap_s > limit_s:
+                self.late.append((f"no {route} write for {gap_s:.1f} s, not {limit_s:g}: {fault['words']}",
+                                  since - self.start, self.now()))
 
     def play(self, plan: Plan) -> None:
         """Each event once, or in rounds until the plan's time is over."""
@@ -121,8 +122,8 @@ def run(directory: pathlib.Path, seed: int, plan: Plan) -> dict[str, Any]:
     result = {**begin_result(directory, seed, plan), "postgres": choose_version()}
     with noting(result, "unknown"), Lab() as lab:
         site = Installation(lab)
-        client = site.client()
-        nemesis = Nemesis(site, client, result)
+        clients = {route: site.client(direct=route == "direct") for route in ROUTES}
+        nemesis = Nemesis(site, clients, result)
         applications = Applications(site, directory, seed, nemesis.start)
         pressure, result["began_s"] = Pressure(nemesis.start), time.time()
         with noting(result, "invalid"):
@@ -131,7 +132,7 @@ def run(directory: pathlib.Path, seed: int, plan: Plan) -> dict[str, Any]:
         pressure.close()
         with noting(result, "unknown"):
             applications.stop()
-        note_client(client, nemesis.start, directory, result)
+        note_client(clients["pooled"], nemesis.start, directory, result)
         for late in nemesis.late:
             words, is_busy = rules.judge_time(result, *late)
             result["reasons"]["unknown" if is_busy else "invalid"].append(words)

@@ -310,4 +310,5 @@ READERS = [ServerRead, Balance]
 EACH_SERVER = [ServerRead, Balance, Follow, Snapshot]
 # On an installation, where all go through the PgBouncers.
 WRITE_POOLS = [Append, Append, PooledAppend, Register, Register, Register, Transfer, Transfer]
+DIRECT = [Append, Register, Transfer]
 READ_POOLS = [Balance]

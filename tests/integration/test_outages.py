@@ -4,6 +4,7 @@ The limits here leave room for a shared machine. `./dev bench outages` measures 
 """
 import itertools
 
+import psycopg2
 import pytest
 
 from lab.installation import Installation
@@ -23,7 +24,7 @@ def check_events(site, events):
         is_in_cooldown = any(recovery["kind"] == "failover" for recovery in site.history())
         outcome = endure(site, event, machine, lasts_s=0)
         kinds = [recovery["kind"] for recovery in outcome.recoveries]
-        print(f"{event.name} on {machine.name}: gap {outcome.gap_s:.1f} s, {kinds}")
+        print(f"{event.name} on {machine.name}: {outcome.describe_gaps()}, {kinds}")
         may_wait = is_in_cooldown and event.is_failure and event.moves
         assert outcome.gap_s <= event.target_s + SHARED_MACHINE_S + COOLDOWN_S * may_wait, outcome
         if event.is_planned:
@@ -37,9 +38,13 @@ def check_switchovers_in_a_row(site):
     """Each begins as soon as all nodes stream. All but the first go back to the node that has only just rejoined."""
     db1, db2, db3 = site.machines
     clients = [site.client(pooler=machine) for machine in site.machines for _ in range(CLIENTS_PER_POOLER)]
+    with site.application.network():
+        idle = psycopg2.connect(site.dsn)
     for target in db2, db1, db2:
         db3.run(f"pgregent switchover main --to {target.name} --yes")
         wait_for(lambda it=target: find_primary(db3.status(), site.machines) is it, f"all follow {target.name}")
+    with pytest.raises(psycopg2.OperationalError):  # It is not left on a server that is read-only now.
+        idle.cursor().execute("SELECT 1")
     for client in clients:
         client.wait_write(db2.address)
         assert client.failures() == []
@@ -48,10 +53,11 @@ def check_switchovers_in_a_row(site):
 
 @pytest.mark.timeout(600)
 def test_planned_work_fails_no_transaction_and_crashes_are_short(lab):
-    """The quick start's test cuts the power, and that of the virtual address the network."""
+    """The quick start's test cuts the power."""
     site = Installation(lab)
     check_switchovers_in_a_row(site)
-    check_events(site, ((EVENTS[name], site.wait_healthy()) for name in ("pooler", "reboot", "upgrade", "postmaster")))
+    names = "pooler", "reboot", "upgrade", "cut", "postmaster"
+    check_events(site, ((EVENTS[name], site.wait_healthy()) for name in names))
 
 
 @pytest.mark.on_request

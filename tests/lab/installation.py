@@ -9,7 +9,8 @@
     print(client.longest_gap())
     assert site.verdict().sound
 
-An event that lasts is a context manager, whose end is the end of the cause. No event runs a pgregent command.
+An event that lasts is a context manager, whose end is the end of the cause. Only a switchover runs a command
+of pgregent.
 """
 import concurrent.futures
 import contextlib
@@ -237,6 +238,11 @@ class Installation:
         return check(ledger, *self.machines)
 
     # Events
+
+    def switch_over(self, machine):
+        """Away from it if it has the primary, and otherwise to it."""
+        target = "" if machine.status()["primary"] == machine.name else f"--to {machine.name}"
+        machine.run(f"pgregent switchover main {target} --yes --wait")
 
     def kill_postmaster(self, machine):
         machine.run(f"pid=$(head -1 {machine.data}/postmaster.pid); kill -KILL $pid; "

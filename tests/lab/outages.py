@@ -1,7 +1,7 @@
 """The events that an Installation must get over without an operator, and how long its clients may have to wait.
 
     outcome = endure(site, EVENTS["power"], db1)
-    print(outcome.gap_s, "of", outcome.event.target_s)
+    print(outcome.gaps_s["direct"], "of", outcome.event.target_on("direct"))
 
 The integration test, `./dev bench outages` and `./dev jepsen installed` all use this table.
 """
@@ -11,6 +11,7 @@ import time
 
 from lab.installation import Installation
 
+ROUTES = ("direct", "pooled")
 TIMEOUT_S = 120  # Without a write for so long, the cluster is waiting for an operator.
 
 
@@ -25,12 +26,17 @@ class Event:
     moves: bool = False  # The server cannot take writes while it lasts.
     is_failure: bool = False  # Of a primary, it counts for the cooldown.
     is_planned: bool = False  # Transactions through the other hosts' poolers should wait, and not fail.
+    direct_target_s: float | None = None  # If that route has another one.
+
+    def target_on(self, route):
+        return self.direct_target_s if route == "direct" and self.direct_target_s else self.target_s
 
 
 EVENTS = {event.name: event for event in (
     Event("pooler", "PgBouncer is killed", 5, Installation.kill_pooler),
     Event("controller", "The controller is killed", 5, Installation.kill_controller),
     Event("agent", "The agent is killed", 5, Installation.kill_agent),
+    Event("switchover", "An operator switches over", 3, Installation.switch_over, is_planned=True),
     Event("reboot", "The host is rebooted", 3, Installation.rebooting, moves=True, is_planned=True),
     Event("upgrade", "PostgreSQL's package is upgraded", 3, Installation.upgrade_postgres, is_planned=True),
     Event("stop", "PostgreSQL's unit is stopped", 3, Installation.stopped, moves=True, is_planned=True),
@@ -38,7 +44,8 @@ EVENTS = {event.name: event for event in (
     Event("power", "The host loses power", 10, Installation.without_power, moves=True, is_failure=True),
     Event("cut", "The host is cut off from the other two", 10, Installation.cut_off, moves=True, is_failure=True),
     Event("disk", "The host's disk is full", 10, Installation.full_disk, moves=True, is_failure=True),
-    Event("postmaster", "The postmaster is killed", 5, Installation.kill_postmaster, is_failure=True),
+    Event("postmaster", "The postmaster is killed", 5, Installation.kill_postmaster, is_failure=True,
+          direct_target_s=3),
     Event("both", "The postmaster is killed after its controller", 5, Installation.without_controller_and_postmaster,
           is_failure=True),
 )}
@@ -51,10 +58,17 @@ class Outcome:
     event: Event
     began: float
     ended: float
-    documented_gap_s: float  # Of the client with the documented connection string.
-    gap_s: float  # The longer of that and of a client whose list begins with the host concerned.
+    documented_gaps_s: dict  # By route: of the client with the documented connection string.
+    gaps_s: dict  # The longer of that and of a client whose list begins with the host concerned.
     failures: list  # Of a planned event: the transactions that failed at another host's pooler.
     recoveries: list  # The failovers and switchovers that it led to, as in `pgregent history`.
+
+    @property
+    def gap_s(self):
+        return max(self.gaps_s.values())
+
+    def describe_gaps(self):
+        return ", ".join(f"{route} {gap_s:.1f} s" for route, gap_s in self.gaps_s.items())
 
 
 def endure(site, event, machine, lasts_s=1):
@@ -63,7 +77,9 @@ def endure(site, event, machine, lasts_s=1):
 
     The clients are new, because one that has moved to another pooler would be spared what happens at the first.
     """
-    clients = [site.client()] + ([] if machine is site.machines[0] else [site.client(first=machine)])
+    firsts = [None] if machine is site.machines[0] else [None, machine]
+    by_route = {route: [site.client(first=first, direct=route == "direct") for first in firsts] for route in ROUTES}
+    clients = [client for some in by_route.values() for client in some]
     pinned = [site.client(pooler=site.others(machine)[-1])] if event.is_planned else []
     known = {recovery["id"] for recovery in site.history()}
     began = time.monotonic()
@@ -78,7 +94,8 @@ def endure(site, event, machine, lasts_s=1):
     ended = time.monotonic()
     for client in clients + pinned:
         client.stop()
-    gaps = [client.longest_gap(began, ended) for client in clients]
-    return Outcome(event, began, ended, gaps[0], max(gaps),
+    gaps = {route: [client.longest_gap(began, ended) for client in some] for route, some in by_route.items()}
+    return Outcome(event, began, ended, {route: some[0] for route, some in gaps.items()},
+                   {route: max(some) for route, some in gaps.items()},
                    [failure for client in pinned for failure in client.failures(began, ended)],
                    [recovery for recovery in site.history() if recovery["id"] not in known])

@@ -1,0 +1,114 @@
+"""A primary that cannot serve its direct clients turns them away, and only such a one. test_outages.py has the plain
+cut."""
+import contextlib
+import shutil
+
+import psycopg2
+import psycopg2.extras
+import pytest
+
+from lab.disks import Disk
+from lab.installation import PASSWORD, Installation, ask, with_hosts
+from lab.machines import Machine
+from lab.vip import VipInstallation
+from lab.waits import wait_for
+
+pytestmark = pytest.mark.on_request
+
+WAITING = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+
+
+class MachineWithDisk(Machine):
+    def __init__(self, lab, name, *arguments, **options):
+        self.disk = Disk(lab.directory / f"{name}-disk")
+        shutil.chown(self.disk.place, "postgres", "postgres")
+        super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": self.disk.place}, **options)
+
+
+def is_refused(site, machine, host=None):
+    try:
+        ask(host or site.application, f"{with_hosts(site.dsn, [machine])} target_session_attrs=any", "SELECT 1")
+    except psycopg2.OperationalError as error:
+        return "Connection refused" in str(error)
+    return False
+
+
+def check_rejoined(site, old):
+    assert site.wait_healthy() is not old
+    assert not is_refused(site, old)
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+
+
+def test_a_primary_that_stays_admits_clients_again(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    client = site.client(direct=True)
+    db1.sql(f"CREATE ROLE consumer LOGIN REPLICATION PASSWORD '{PASSWORD}'")
+    with site.application.network():
+        consumer = psycopg2.connect(f"{site.dsn} user=consumer",
+                                    connection_factory=psycopg2.extras.LogicalReplicationConnection)
+    with contextlib.ExitStack() as stack:
+        stack.callback(consumer.close)
+        for machine in site.machines:
+            stack.enter_context(site.without_controller(machine))
+        end = client.wait_write().end + 6  # Longer than any evidence lasts.
+        wait_for(lambda: client.wait_write().end > end, "the client writes without controllers")
+        assert client.failures() == []
+
+        with site.cut_off(db1):
+            cut_short = wait_for(client.failures, "the waiting commit loses its connection")[0]
+            assert cut_short.kind == "info" and db1.value(WAITING) == 1
+            assert is_refused(site, db1) and not is_refused(site, db1, db1.host)
+            consumer.cursor().execute("IDENTIFY_SYSTEM")
+
+            db1.run("systemctl stop pgregent-agent")
+            assert not is_refused(site, db1)
+            db1.run("systemctl start pgregent-agent")
+            wait_for(lambda: is_refused(site, db1), "a new agent closes it", every=0.2)
+            for unit in "pgregent-barrier", "pgregent-agent":
+                db1.run(f"systemctl kill --kill-whom=main --signal=KILL {unit}")
+                wait_for(lambda: not is_refused(site, db1), f"{unit} leaves nothing behind")
+                wait_for(lambda: is_refused(site, db1), "it closes again", every=0.2)
+        client.wait_write(db1.address)
+    assert site.wait_healthy() is db1
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+
+
+def test_clients_leave_a_cut_off_primary_with_a_full_disk_and_no_pgbouncer(lab):
+    site = VipInstallation(lab, without_poolers=True)
+    db1 = site.machines[0]
+    client = site.client(direct=True)
+    with site.cut_off(db1), site.full_disk(db1):
+        client.wait_write(other_than=db1.address)
+        assert is_refused(site, db1)
+    check_rejoined(site, db1)
+
+
+def test_clients_of_both_routes_leave_a_primary_whose_disk_hangs(lab):
+    site = Installation(lab, machine_type=MachineWithDisk)
+    db1 = site.machines[0]
+    clients = [site.client(direct=True), *(site.client(first=machine) for machine in site.machines)]
+    with db1.disk.hung():
+        for client in clients:
+            client.wait_write(other_than=db1.address)
+        assert is_refused(site, db1)
+    check_rejoined(site, db1)
+
+
+def test_status_tests_the_direct_route(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+
+    def check():
+        db1.run("pgregent check", expect=None)
+        status = db1.status()
+        return status["direct_route"]["state"], "direct_route_failed" in str(status["problems"])
+
+    assert check() == ("working", False)
+    db1.sql("ALTER ROLE pgregent_probe SET session_preload_libraries = missing")
+    assert check() == ("refusing", True)
+    db1.sql("ALTER ROLE pgregent_probe RESET session_preload_libraries")
+    db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC, pgregent_probe")
+    assert check() == ("untestable", False)
