@@ -152,7 +152,7 @@ class Installation:
         if is_copy:
             assert self.history() == []
         else:
-            ask(self.application, self.dsn, LEDGER)
+            ask(self.application, self.pooled_dsn or self.dsn, LEDGER)
             self.wait_caught_up()  # The commit has waited for only one standby.
 
     def _save_original(self, directory):
