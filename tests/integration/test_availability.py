@@ -53,6 +53,7 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(lab):
         machine.upgrade_pgregent()
         machine.run("systemctl restart pgregentd pgregent-agent")
         site.wait_healthy()
+        machine.run("systemctl is-active pgregent-barrier")
         if machine is db2:  # The old primary's agent and controller are still those of 0.2.0.
             site.make_primary(db2)
     site.make_primary(db3)

@@ -1,6 +1,7 @@
 """A primary that cannot serve its direct clients turns them away, and only such a one. test_outages.py has the plain
 cut."""
 import contextlib
+import json
 import shutil
 
 import psycopg2
@@ -88,12 +89,24 @@ def test_clients_leave_a_cut_off_primary_with_a_full_disk_and_no_pgbouncer(lab):
 
 def test_clients_of_both_routes_leave_a_primary_whose_disk_hangs(lab):
     site = Installation(lab, machine_type=MachineWithDisk)
-    db1 = site.machines[0]
+    db1, db2, _ = site.machines
     clients = [site.client(direct=True), *(site.client(first=machine) for machine in site.machines)]
+    for host, address in (db1.host, "fd00::11"), (site.application, "fd00::31"):
+        device = json.loads(host.run(["ip", "-json", "route", "get", db2.address]).stdout)[0]["dev"]
+        assert host.run(["ip", "address", "add", f"{address}/64", "dev", device, "nodad"]).returncode == 0
+    db1.run(f"echo 'hostssl app app fd00::/64 scram-sha-256' >>{db1.etc}/pg_hba.conf; systemctl reload {db1.unit}")
+    by_ipv6 = f"{site.dsn} host=fd00::11"
+    wait_for(lambda: ask(site.application, by_ipv6, "SELECT 1"), "the rule is in effect")
+    with site.application.network():
+        idle = psycopg2.connect(by_ipv6)
     with db1.disk.hung():
         for client in clients:
             client.wait_write(other_than=db1.address)
-        assert is_refused(site, db1)
+        assert is_refused(site, db1) and not is_refused(site, db1, db2.host)
+        with pytest.raises(psycopg2.OperationalError, match="Connection refused"):
+            ask(site.application, by_ipv6, "SELECT 1")
+        with pytest.raises(psycopg2.OperationalError):
+            idle.cursor().execute("SELECT 1")
     check_rejoined(site, db1)
 
 
