@@ -68,6 +68,19 @@ def test_links_lead_somewhere(page):
             assert not anchor or anchor in anchors(other), f"{target}#{anchor}"
 
 
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_connection_strings_survive_a_silent_host(page):
+    """Those of libpq that are to outlast a server: they have several hosts, or are the application's."""
+    needed = {"connect_timeout", "keepalives_idle", "keepalives_interval", "keepalives_count"}
+    pairs = r"(?:\b[a-z_]+=[^\s'\"`]+\s*)+"
+    uri = r"(?<!jdbc:)\bpostgres(?:ql)?://[^\s'\"`]+"
+    text = re.sub(r"^```go\n[\s\S]*?^```$", "", page.read_text(), flags=re.MULTILINE)  # Its dialer has the settings.
+    for string in re.findall(f"{pairs}|{uri}", text):
+        if re.search(r"^postgres(ql)?:|\bhost=[\w.-]+,\w|\bhost=.*\suser=app\b", string, re.DOTALL):
+            assert needed - set(re.findall(r"(\w+)=[1-9]", string)) == set(), string
+            assert "tcp_user_timeout=" in string, string  # It is 0 for a bulk load.
+
+
 def test_pages_that_the_code_mentions_exist():
     mentioned = {page for folder in FOLDERS for path in (ROOT / folder).rglob("*.[ch]")
                  for page in re.findall(r"docs/[\w-]+\.md", path.read_text())}
