@@ -9,6 +9,12 @@ const char *pg_skip_address(const char *message)
     return cause != NULL ? cause + strlen(" failed: ") : message;
 }
 
+const char *pg_cell(const PGresult *result, int row, const char *title)
+{
+    int column = PQfnumber(result, title);
+    return column < 0 || row >= PQntuples(result) ? "" : PQgetvalue(result, row, column);
+}
+
 /* After a broken connection, PQgetResult() has the error. */
 static bool await_result(PGconn *connection, pg_patience_cb keeps_waiting, void *data)
 {

@@ -16,6 +16,9 @@ typedef bool (*pg_patience_cb)(void *data);
 PGresult *pg_blocking_run(PGconn *connection, const char *sql, pg_patience_cb keeps_waiting, void *data,
                           struct error *err);
 
+/* By the title of its column; "" if there is none. */
+const char *pg_cell(const PGresult *result, int row, const char *title);
+
 /* An error of libpq without the address at its start, which would leave no room in a status line for the cause. */
 const char *pg_skip_address(const char *message);
 

@@ -7,3 +7,6 @@ declaration = static_library('declaration', 'declaration.c', 'permission.c', dep
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)
 admission = static_library('admission', 'admission.c', dependencies: net_dep)
 admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)
+policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settings.c', 'pooled_rules.c',
+  dependencies: [net_dep, pg_dep])
+policy_dep = declare_dependency(link_with: policy, dependencies: [net_dep, pg_dep])

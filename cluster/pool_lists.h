@@ -1,4 +1,4 @@
-/* What the agent and the set-up commands agree on about PgBouncer's lists of users and databases. */
+/* What the agent and the set-up commands agree on about PgBouncer's lists of users, databases and rules. */
 #ifndef CLUSTER_POOL_LISTS_H
 #define CLUSTER_POOL_LISTS_H
 
@@ -7,6 +7,8 @@
 #define USERS_END       "; END pgregent roles"
 #define DATABASES_BEGIN "# BEGIN pgregent databases"
 #define DATABASES_END   "# END pgregent databases"
+#define RULES_BEGIN     "# BEGIN pgregent rules"
+#define RULES_END       "# END pgregent rules"
 
 /* No password has this verifier. */
 #define ZERO_KEY        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="

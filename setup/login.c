@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/scram.h"
-#include "setup/hba.h"
+#include "cluster/hba.h"
 #include "setup/text.h"
 
 enum { MD5_TEXT_LENGTH = 35 };

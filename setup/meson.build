@@ -1,6 +1,6 @@
 configure_file(output: 'install_paths.h', configuration: paths_header)
 
-setup_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, vip_dep]
+setup_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, vip_dep]
 setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c', 'console.c',
   'container_peers.c', 'container_variables.c', 'container_volume.c',
   'credentials.c', 'exchange.c', 'exposure.c',

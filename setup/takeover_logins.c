@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/json_stream.h"
-#include "setup/hba.h"
+#include "cluster/hba.h"
 #include "setup/login.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
@@ -108,9 +108,9 @@ static json_t *rules_before(const struct comparison *it, const char *source)
                                       .is_same_host = true};
     struct hba_client plain = client;
     plain.has_tls = false;
-    json_t *rules = hba_filter(it->rules, &client);
+    json_t *rules = keep_json(hba_filter(it->rules, &client));
     if (*it->sslmode == '\0') { /* That means no TLS before PgBouncer 1.20. */
-        (void)json_array_extend(rules, hba_filter(it->rules, &plain));
+        (void)json_array_extend(rules, keep_json(hba_filter(it->rules, &plain)));
     }
     return rules;
 }
@@ -123,7 +123,7 @@ static json_t *rules_after(const struct comparison *it, bool is_same_host)
                                       .host_name = find_host_name(it, bundle->address),
                                       .has_tls = strcmp(it->sslmode, "disable") != 0,
                                       .is_same_host = is_same_host};
-    json_t *rules = hba_filter(it->rules, &client);
+    json_t *rules = keep_json(hba_filter(it->rules, &client));
     if (client.has_tls) {
         (void)json_array_append_new(rules, json_pack("{s:[s], s:[s], s:s}", "database", "all", "user_name",
                                                      "all", "auth_method", bundle->client_method));

@@ -25,11 +25,12 @@ NOT_OURS = {
     "libpq": [
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
         "Connection refused"],
-    "PgBouncer": ["login rejected", "no such user", "client connections exceeded"],
+    "PgBouncer": ["login rejected", "no such user", "client connections exceeded", "max_client_conn"],
     "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
         "on_shortage: block", "site: other", "restore_command ", "data_directory ", " user=",
-        "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent"],
+        "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent",
+        "# BEGIN pgregent ", "hostssl all all "],
     # Fixed marks in what programs tell each other, which no message may reword.
     "the log": [" reason_code="],
     "the output of a hook": ["warning: ", "ssh-node: "],

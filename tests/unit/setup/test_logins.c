@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "base/json_stream.h"
+#include "cluster/hba.h"
 #include "setup/hba.h"
 #include "setup/login.h"
 #include "setup/text.h"
@@ -42,7 +43,8 @@ static int find_line(struct hba_client client, const char *database, const char 
     for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
         (void)json_array_append(all, parse(rules[i]));
     }
-    const json_t *rule = hba_find(hba_filter(all, &client), database, role, parse("['app', 'staff']"));
+    const json_t *rule =
+        hba_find(keep_json(hba_filter(all, &client)), database, role, parse("['app', 'staff']"));
     return (int)json_count_at(rule, "line_number");
 }
 
