@@ -40,6 +40,7 @@ bool health_is_connected(void); /* To the local server, right now. */
 
 /* Tells the other agents at once if it has changed. */
 void health_share_vip(struct vip_standing standing);
+void health_tell_peers(void);
 /* Takes an extra sample if the server may be about to become the primary, or to stop being it. */
 void health_follow_recovery(void);
 
@@ -50,7 +51,7 @@ enum pooler_service pooler_find_service(void);
 /* Keeps the virtual address in its place from now on, whenever vip.yaml names one. */
 void vip_start(struct agent *agent);
 
-/* Keeps PgBouncer's users and databases. Every second. */
+/* Keeps PgBouncer's users, databases, rules and limits. Every second. */
 void pools_tick(const struct agent *agent);
 
 /* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
@@ -83,6 +84,7 @@ bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */
 
 /* For the answer to `status`; NULL if there is nothing to tell. */
 json_t *pooler_describe(void);
+json_t *pools_describe_findings(void);
 json_t *restarter_describe(void);
 json_t *restarter_describe_startup(void);
 json_t *space_describe(void);

@@ -18,6 +18,7 @@ struct asker {
 
     struct pg_session *session;
     struct pg_query query;
+    char server[HOST_SIZE + 8]; /* Of the session, for primary_view_ask(). */
     const char *sql;
     asker_cb cb;
 };

@@ -10,6 +10,7 @@
 #include "agent/process/health_server.h"
 #include "agent/process/passwords.h"
 #include "agent/process/peers.h"
+#include "agent/process/pool_sizer.h"
 #include "agent/process/sampler.h"
 #include "agent/process/storage.h"
 #include "base/clock.h"
@@ -96,6 +97,7 @@ static void tell_peers(uint64_t now)
 {
     json_t *report = routing_describe(&health.routing, now);
     old_lookup_report(report);
+    pool_sizer_report(report);
     control_tell_peers(report);
     json_decref(report);
 }
@@ -131,6 +133,7 @@ static void on_peer(const char *name, const json_t *state)
     if (!is_deaf()) {
         routing_hear_peer(&health.routing, name, state, clock_now_ms());
         old_lookup_hear_peer(name, state);
+        pool_sizer_hear_peer(name, state);
     }
     if (health.routing.primary_epoch != epoch) {
         save();
@@ -157,6 +160,11 @@ void health_share_vip(struct vip_standing standing)
         health.routing.vip = standing;
         tell_peers(clock_now_ms());
     }
+}
+
+void health_tell_peers(void)
+{
+    tell_peers(clock_now_ms());
 }
 
 void health_follow_recovery(void)

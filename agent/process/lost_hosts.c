@@ -1,13 +1,10 @@
 #include "agent/process/lost_hosts.h"
 
-#include <dirent.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include "agent/files.h"
+#include "agent/process/pooler_sockets.h"
 #include "agent/process/reach.h"
 #include "agent/process/routes.h"
 #include "base/clock.h"
@@ -26,8 +23,9 @@ static struct {
 } hosts[NODES_MAX];
 
 /* Unlike getpeername(), SO_PEERNAME also answers while the socket is connecting. */
-static bool leads_to(int fd, const struct sockaddr_in6 *server)
+static bool leads_to(int fd, const void *data)
 {
+    const struct sockaddr_in6 *server = data;
     struct sockaddr_in6 peer = {0};
     bool is_ipv6 = server->sin6_family == AF_INET6;
     socklen_t size = is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
@@ -40,39 +38,10 @@ static bool leads_to(int fd, const struct sockaddr_in6 *server)
                    : peer.sin6_flowinfo == server->sin6_flowinfo;
 }
 
-/* Returns their number, or -errno. A process may borrow the sockets of another one of its user, unless Yama forbids it.
- * Connecting to AF_UNSPEC also drops unsent data, which shutdown() would deliver if the host came back. */
-static int abort_connections(pid_t pid, const struct sockaddr_in6 *server)
-{
-    int process = (int)syscall(SYS_pidfd_open, pid, 0); /* glibc 2.34 has no wrapper. */
-    DIR *directory = process < 0 ? NULL : opendir(TEXT("/proc/%d/fd", pid));
-    int n = directory == NULL ? -errno : 0;
-    for (const struct dirent *entry; directory != NULL && n >= 0 && (entry = readdir(directory)) != NULL;) {
-        if (*entry->d_name == '.') {
-            continue;
-        }
-        int fd = (int)syscall(SYS_pidfd_getfd, process, (int)strtol(entry->d_name, NULL, 10), 0);
-        if (fd < 0) {
-            n = errno == EBADF ? n : -errno; /* It has been closed meanwhile. */
-            continue;
-        }
-        n += leads_to(fd, server) &&
-             connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof(struct sockaddr)) == 0;
-        (void)close(fd);
-    }
-    if (directory != NULL) {
-        (void)closedir(directory);
-    }
-    if (process >= 0) {
-        (void)close(process);
-    }
-    return n;
-}
-
 static void cut_off(const struct peer *peer, const struct sockaddr_in6 *server, pid_t pooler)
 {
     static bool has_complained;
-    int n = pooler > 0 ? abort_connections(pooler, server) : 0;
+    int n = pooler > 0 ? pooler_sockets_abort(pooler, leads_to, server) : 0;
     if (n > 0) {
         log_warning(
             "pooler.host_lost",

@@ -15,7 +15,9 @@
 #include <unistd.h>
 
 #include "agent/files.h"
+#include "agent/local_pooler.h"
 #include "agent/process/pool_lists.h"
+#include "agent/process/pool_rules.h"
 #include "agent/process/routes.h"
 #include "base/memory.h"
 #include "cluster/passwords.h"
@@ -24,12 +26,13 @@
 
 enum { LEASE_S = 60 }; /* No pause lasts longer by default. A power failure can leave the lease behind. */
 
-enum list { DATABASES, USERS, LISTS_NR };
+/* In the order of writing, so that a reload never finds a user without the rules that restrict it. */
+enum list { RULES, LIMITS, DATABASES, USERS, LISTS_NR };
 
 struct file {
     const char *path;
     struct stat status;
-    char *text;
+    char *text, *wanted; /* Both NULL for a file that the agent does not keep. */
 };
 
 /* --- The hook */
@@ -77,6 +80,9 @@ static int fail(struct error *err, const char *verb, const char *path)
 
 static int read_file(struct file *file, struct error *err)
 {
+    if (*file->path == '\0') {
+        return ERR_OK;
+    }
     if (stat(file->path, &file->status) != 0) {
         return fail(err, "read", file->path);
     }
@@ -124,42 +130,50 @@ static bool was_written_this_second(const struct file *file)
     return file->status.st_mtime == time(NULL);
 }
 
-/* --- Both */
+static bool differs(const struct file *file)
+{
+    return file->text != NULL && file->wanted != NULL && strcmp(file->text, file->wanted) != 0;
+}
+
+/* --- All */
 
 /* The lock is held only for the writes: a failover must not wait for a merge or for the disk. */
-static int write_files(const struct agent_config *config, const struct file files[LISTS_NR],
-                       char *const texts[LISTS_NR], bool *ret_is_reload_due, struct error *err)
+static int write_files(struct pool_update *update, const struct file files[LISTS_NR], struct error *err)
 {
-    bool differs[LISTS_NR] = {strcmp(files[DATABASES].text, texts[DATABASES]) != 0,
-                              strcmp(files[USERS].text, texts[USERS]) != 0};
-    if ((!differs[DATABASES] && !differs[USERS]) ||
-        (differs[USERS] && was_written_this_second(&files[USERS]))) {
+    update->is_written = true;
+    for (int i = 0; i < LISTS_NR; i++) {
+        update->is_written &= !differs(&files[i]);
+    }
+    if (update->is_written || (differs(&files[USERS]) && was_written_this_second(&files[USERS]))) {
         return ERR_OK;
     }
-    int rv = ERR_OK, lock = lock_hook_out(config, LOCK_EX);
+    int rv = ERR_OK, lock = lock_hook_out(&update->config, LOCK_EX);
     if (lock < 0) {
         return ERR_OK;
     }
-    const char *due = TEXT("%s/" RELOAD_DUE_FILE, config->run_dir);
-    bool was_due = path_exists(due), has_written = false;
-    if (is_as_read(&files[DATABASES]) && is_as_read(&files[USERS])) {
+    const char *due = TEXT("%s/" RELOAD_DUE_FILE, update->config.run_dir);
+    bool was_due = path_exists(due), has_written = false, are_as_read = true;
+    for (int i = 0; i < LISTS_NR; i++) {
+        are_as_read &= files[i].text == NULL || is_as_read(&files[i]);
+    }
+    if (are_as_read) {
         (void)file_replace(due, "", false);
-        for (int i = 0; i < LISTS_NR; i++) { /* One that cannot be written does not hold up the other. */
-            int code = differs[i] ? overwrite(&files[i], texts[i], err) : ERR_OK;
-            has_written |= differs[i] && code == ERR_OK;
+        for (int i = 0; i < LISTS_NR; i++) { /* One that cannot be written does not hold up the others. */
+            int code = differs(&files[i]) ? overwrite(&files[i], files[i].wanted, err) : ERR_OK;
+            has_written |= differs(&files[i]) && code == ERR_OK;
             rv = code != ERR_OK ? code : rv;
         }
+        update->is_written = rv == ERR_OK;
     }
     /* The first list takes a restart: PgBouncer 1.18 dies of a role that has moved there from auth_query. */
-    bool reloads = has_written && strstr(files[USERS].text, USERS_BEGIN) != NULL;
-    if (!was_due && !reloads) {
+    update->is_reload_due = has_written && strstr(files[USERS].text, USERS_BEGIN) != NULL;
+    if (!was_due && !update->is_reload_due) {
         (void)unlink(due);
     }
     let_hook_in(lock);
     for (int i = 0; has_written && i < LISTS_NR; i++) {
-        rv = differs[i] && !path_sync(files[i].path) ? fail(err, "sync", files[i].path) : rv;
+        rv = differs(&files[i]) && !path_sync(files[i].path) ? fail(err, "sync", files[i].path) : rv;
     }
-    *ret_is_reload_due |= reloads;
     return rv;
 }
 
@@ -177,26 +191,77 @@ static char *compose_users(const char *text, json_t *roles, struct console_chang
     return merged;
 }
 
-int pool_files_update(const struct agent_config *config, json_t *roles, json_t *databases,
-                      struct console_change *console, bool *ret_is_reload_due, struct error *err)
+/* The lines of pool_rules.h; NULL while the rules are unknown. They take long with many roles, so they are kept. */
+static const char *derive_rules(struct pool_update *update, json_t *entries)
 {
-    struct file files[LISTS_NR] = {{.path = config->pooler_routes}, {.path = config->pooler_users}};
-    struct file settings = {.path = config->pooler_settings};
-    char *texts[LISTS_NR] = {0};
-    int rv = read_file(&files[DATABASES], err);
-    rv = rv == ERR_OK ? read_file(&files[USERS], err) : rv;
-    rv = rv == ERR_OK && *settings.path != '\0' ? read_file(&settings, err) : rv;
-    if (rv == ERR_OK) {
-        texts[DATABASES] =
-            database_list_merge(files[DATABASES].text, databases, settings.text != NULL ? settings.text : "");
-        texts[USERS] = compose_users(files[USERS].text, roles, console);
-        rv = texts[DATABASES] != NULL ? write_files(config, files, texts, ret_is_reload_due, err)
-                                      : error_set(err, ERR_INVALID, "%s has no entry with a host and a port",
-                                                  config->pooler_routes);
+    static struct {
+        json_t *policy, *entries, *findings;
+        char *lines;
+    } last;
+    const struct primary_view *primary = update->primary;
+    if (primary->policy != last.policy || !json_equal(entries, last.entries)) {
+        const bool has_rules = json_object_get(primary->policy, "rules") != NULL;
+        json_decref(last.policy);
+        json_decref(last.entries);
+        json_decref(last.findings);
+        free(last.lines);
+        last.policy = json_incref(primary->policy);
+        last.entries = json_incref(entries);
+        last.lines = has_rules ? pool_rules_format(last.policy, primary->settings.access, entries) : NULL;
+        last.findings =
+            has_rules ? pool_rules_review(last.policy, primary->settings.access, entries, primary->address)
+                      : NULL;
     }
+    json_decref(entries);
+    update->entries = last.entries;
+    update->findings = last.findings;
+    return last.lines;
+}
+
+static int compose(struct pool_update *update, struct file files[LISTS_NR], const char *ini,
+                   struct error *err)
+{
+    char text[PATH_MAX];
+    const char *routes = files[DATABASES].wanted =
+        database_list_merge(files[DATABASES].text, update->databases, ini);
+    if (routes == NULL || files[USERS].text == NULL) {
+        return error_set(err, ERR_INVALID, "%s has no entry with a host and a port", files[DATABASES].path);
+    }
+    files[USERS].wanted = compose_users(files[USERS].text, update->roles, &update->console);
+    const char *lines = derive_rules(update, database_list_read(routes, ini));
+    update->needs_primary = files[RULES].text != NULL || files[LIMITS].text != NULL;
+    update->keeps_rules = files[RULES].text != NULL;
+    update->keeps_limits = files[LIMITS].text != NULL && update->primary->policy != NULL;
+    update->has_own_size = *pooler_setting(ini, "default_pool_size", text) != '\0';
+    update->has_own_idle_timeout = *pooler_setting(ini, "server_idle_timeout", text) != '\0';
+    if (update->keeps_rules && lines != NULL) {
+        files[RULES].wanted = rule_list_merge(files[RULES].text, lines);
+    }
+    if (update->keeps_limits) {
+        files[LIMITS].wanted = pool_limits_format(&update->primary->settings, allocate(PHRASE_SIZE));
+    }
+    return ERR_OK;
+}
+
+int pool_files_update(struct pool_update *update, struct error *err)
+{
+    const struct agent_config *config = &update->config;
+    char rules_path[PATH_MAX], limits_path[PATH_MAX];
+    struct file settings = {.path = config->pooler_settings};
+    int rv = read_file(&settings, err);
+    const char *ini = settings.text != NULL ? settings.text : "";
+    struct file files[LISTS_NR] = {[RULES] = {.path = pooler_rules_path(ini, rules_path)},
+                                   [LIMITS] = {.path = pooler_limits_path(config, ini, limits_path)},
+                                   [DATABASES] = {.path = config->pooler_routes},
+                                   [USERS] = {.path = config->pooler_users}};
+    for (int i = 0; i < LISTS_NR && rv == ERR_OK; i++) {
+        rv = read_file(&files[i], err);
+    }
+    rv = rv == ERR_OK ? compose(update, files, ini, err) : rv;
+    rv = rv == ERR_OK ? write_files(update, files, err) : rv;
     for (int i = 0; i < LISTS_NR; i++) {
         free(files[i].text);
-        free(texts[i]);
+        free(files[i].wanted);
     }
     free(settings.text);
     return rv;

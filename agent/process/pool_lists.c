@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/files.h"
+#include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/pool_lists.h"
 
@@ -214,11 +215,12 @@ char *user_list_replace(const char *text, const char *name, const char *verifier
 
 struct entry {
     char name[WORD_SIZE], host[WORD_SIZE], port[WORD_SIZE], dbname[WORD_SIZE];
-    bool has_other_options, is_ours;
+    bool has_other_options, has_size, is_ours;
 };
 
 struct pools {
     json_t *operators;           /* The names of their entries, each with its database. */
+    json_t *entries;             /* All, as for database_list_read(), but with "hosts" and "port". */
     struct entry writer, reader; /* Whose routes are copied: the first of ours, or else of theirs. */
     bool is_in_other_section, block_needs_heading, had_wildcard;
 };
@@ -249,7 +251,7 @@ static bool read_entry(const char *line, struct entry *entry)
 {
     char key[WORD_SIZE], other[WORD_SIZE];
     *entry->host = *entry->port = *entry->dbname = '\0';
-    entry->has_other_options = false;
+    entry->has_other_options = entry->has_size = false;
     line = read_word(line, BLANKS "=", entry->name);
     if (line == NULL || *line++ != '=') {
         return false;
@@ -264,6 +266,7 @@ static bool read_entry(const char *line, struct entry *entry)
                       : strcmp(key, "dbname") == 0 ? entry->dbname
                                                    : other;
         entry->has_other_options |= value == other;
+        entry->has_size |= strcmp(key, "pool_size") == 0;
         line = read_word(line + 1, BLANKS, value);
     }
     entry->has_other_options |= line == NULL || *line != '\0';
@@ -316,27 +319,55 @@ static bool read_pool(void *data, const char *line, enum place place)
     if (is_better && is_address(entry.host) && is_address(entry.port)) {
         *model = entry;
     }
+    json_t *database = json_string_nocheck(*entry.dbname != '\0' ? entry.dbname : entry.name);
     if (!entry.is_ours) {
-        (void)json_object_set_new_nocheck(
-            pools->operators, entry.name,
-            json_string_nocheck(*entry.dbname != '\0' ? entry.dbname : entry.name));
+        (void)json_object_set_nocheck(pools->operators, entry.name, database);
     }
+    (void)json_object_set_new_nocheck(pools->entries, entry.name,
+                                      json_pack("{s:o, s:o, s:o, s:b, s:b}", "database", database, "hosts",
+                                                json_string_nocheck(PHRASE(",%s,", entry.host)), "port",
+                                                json_string_nocheck(entry.port), "has_size", entry.has_size,
+                                                "is_ours", entry.is_ours));
     return !entry.is_ours;
+}
+
+/* Whether the name @database_ro stands for its read pool. A database of that name takes it only from the same owner:
+ * any role with CREATEDB could otherwise capture another's clients, in either direction. */
+static bool keeps_read_name(const struct pools *pools, json_t *databases, const char *database)
+{
+    const char *read_name = PHRASE("%s" READ_SUFFIX, database);
+    const json_t *entry = json_object_get(pools->entries, read_name);
+    char *owner, *rivals_owner;
+    if (json_object_get(databases, database) == NULL || json_object_get(databases, read_name) == NULL) {
+        return json_object_get(databases, database) != NULL;
+    }
+    const bool is_older = strtoul(json_text_at(databases, database), &owner, 10) <
+                          strtoul(json_text_at(databases, read_name), &rivals_owner, 10);
+    return strcmp(owner, rivals_owner) != 0 &&
+           (entry != NULL ? strcmp(json_text_at(entry, "database"), database) == 0 : is_older);
+}
+
+static bool has_read_pool(const struct pools *pools, json_t *databases, const char *name)
+{
+    const char *read_name = PHRASE("%s" READ_SUFFIX, name);
+    const char *operators = json_string_value(json_object_get(pools->operators, name));
+    return (operators == NULL || strcmp(operators, name) == 0) && database_is_listable(name) &&
+           database_is_listable(read_name) && json_object_get(pools->operators, read_name) == NULL &&
+           keeps_read_name(pools, databases, name);
 }
 
 static void add_pools(FILE *stream, const struct pools *pools, json_t *databases, const char *name)
 {
     const struct entry *reader = *pools->reader.host != '\0' ? &pools->reader : &pools->writer;
-    const char *read_name = TEXT("%s" READ_SUFFIX, name);
-    const char *operators = json_string_value(json_object_get(pools->operators, name));
-    if (operators == NULL) {
+    const bool is_taken =
+        ends_with(name, READ_SUFFIX) &&
+        has_read_pool(pools, databases, PHRASE("%.*s", (int)(strlen(name) - strlen(READ_SUFFIX)), name));
+    if (json_object_get(pools->operators, name) == NULL && !is_taken) {
         (void)fprintf(stream, "%s = host=%s port=%s\n", name, pools->writer.host, pools->writer.port);
     }
-    if ((operators == NULL || strcmp(operators, name) == 0) && database_is_listable(read_name) &&
-        json_object_get(databases, read_name) == NULL &&
-        json_object_get(pools->operators, read_name) == NULL) {
-        (void)fprintf(stream, "%s = host=%s port=%s dbname=%s\n", read_name, reader->host, reader->port,
-                      name);
+    if (has_read_pool(pools, databases, name)) {
+        (void)fprintf(stream, "%s" READ_SUFFIX " = host=%s port=%s dbname=%s\n", name, reader->host,
+                      reader->port, name);
     }
 }
 
@@ -358,16 +389,43 @@ static void add_wildcard(FILE *stream, const struct pools *pools, json_t *databa
     (void)fputs(pools->had_wildcard ? NO_WILDCARD : "", stream);
 }
 
+static void read_pools(const char *text, const char *settings, struct pools *ret_pools,
+                       struct text *ret_before, struct text *ret_after)
+{
+    const struct pools empty = {.operators = json_object(), .entries = json_object()};
+    *ret_pools = empty;
+    take_apart(settings, DATABASES_BEGIN, DATABASES_END, read_pool, ret_pools, ret_before, ret_after);
+    free(put_together(ret_before, ret_after));
+    *ret_pools = empty; /* The hook does not route those. */
+    take_apart(text, DATABASES_BEGIN, DATABASES_END, read_pool, ret_pools, ret_before, ret_after);
+}
+
+json_t *database_list_read(const char *text, const char *settings)
+{
+    struct pools pools;
+    struct text before, after;
+    const char *name;
+    json_t *entry;
+    read_pools(text, settings, &pools, &before, &after);
+    free(put_together(&before, &after));
+    json_object_foreach(pools.entries, name, entry)
+    {
+        const bool is_on_primary =
+            strstr(json_text_at(entry, "hosts"), PHRASE(",%s,", pools.writer.host)) != NULL &&
+            strcmp(json_text_at(entry, "port"), pools.writer.port) == 0;
+        (void)json_object_set_new(entry, "is_on_primary", json_boolean(is_on_primary));
+    }
+    json_decref(pools.operators);
+    return pools.entries;
+}
+
 char *database_list_merge(const char *text, json_t *databases, const char *settings)
 {
-    struct pools pools = {.operators = json_object()};
+    struct pools pools;
     struct text before, after;
     const char *name;
     json_t *value;
-    take_apart(settings, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
-    free(put_together(&before, &after));
-    pools = (struct pools){.operators = pools.operators}; /* The hook does not route those. */
-    take_apart(text, DATABASES_BEGIN, DATABASES_END, read_pool, &pools, &before, &after);
+    read_pools(text, settings, &pools, &before, &after);
     (void)fprintf(before.stream,
                   "%s" DATABASES_BEGIN ", kept by pgregent-agent. Put your own lines outside.\n",
                   pools.block_needs_heading ? "[databases]\n" : "");
@@ -380,10 +438,31 @@ char *database_list_merge(const char *text, json_t *databases, const char *setti
     add_wildcard(before.stream, &pools, databases);
     (void)fputs(DATABASES_END "\n", before.stream);
     json_decref(pools.operators);
+    json_decref(pools.entries);
     char *merged = put_together(&before, &after);
     if (*pools.writer.host == '\0') {
         free(merged);
         return NULL;
     }
     return merged;
+}
+
+/* --- Rules */
+
+static bool is_outside(void *data, const char *line, enum place place)
+{
+    (void)data;
+    (void)line;
+    return place != INSIDE;
+}
+
+char *rule_list_merge(const char *text, const char *lines)
+{
+    struct text before, after;
+    take_apart(text, RULES_BEGIN, RULES_END, is_outside, NULL, &before, &after);
+    (void)fprintf(before.stream,
+                  RULES_BEGIN
+                  ", copied from pg_hba.conf by pgregent-agent. Put your own lines above.\n%s" RULES_END "\n",
+                  lines);
+    return put_together(&before, &after);
 }

@@ -21,7 +21,14 @@ char *user_list_replace(const char *text, const char *name, const char *verifier
 
 /* The keys of @databases each get a write pool and a read pool, unless @text or @settings, which is pgbouncer.ini, has
  * an entry of that name. They lead where the present entries do: routing is the hook's. NULL: there is none.
- * `*` serves those that cannot be listed. */
+ * `*` serves those that cannot be listed. The values are "OID OWNER", and decide whether NAME_ro is a read pool or the
+ * database of that name. */
 char *database_list_merge(const char *text, json_t *databases, const char *settings);
+
+/* A new object of the entries in both: {NAME: {"database": …, "is_on_primary": …, "has_size": …, "is_ours": …}} */
+json_t *database_list_read(const char *text, const char *settings);
+
+/* An auth_hba_file with these @lines (pool_rules.h) between its marks. */
+char *rule_list_merge(const char *text, const char *lines);
 
 #endif

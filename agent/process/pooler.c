@@ -1,6 +1,5 @@
 /* Guards this host's PgBouncer: finds out where it leads, asks guard.h, and ends the process if it has to close.
  * gate.h keeps it from starting again until the route is right. */
-#define _GNU_SOURCE /* struct ucred */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -8,10 +7,10 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "agent/files.h"
+#include "agent/local_pooler.h"
 #include "agent/process/agent.h"
 #include "agent/process/gate.h"
 #include "agent/process/lost_hosts.h"
@@ -48,23 +47,9 @@ static struct {
 
 /* --- The process */
 
-/* The kernel accepts the connection and names the process even if that hangs. 0: none listens. */
 static pid_t find_process(void)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    struct ucred owner = {0};
-    socklen_t size = sizeof owner;
-    (void)text_format(address.sun_path, sizeof address.sun_path, "%s", pooler.agent->config.pooler_socket);
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) {
-        return 0;
-    }
-    if (connect(fd, (const struct sockaddr *)&address, sizeof address) != 0 ||
-        getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &owner, &size) != 0) {
-        owner.pid = 0;
-    }
-    (void)close(fd);
-    return owner.pid;
+    return pooler_find_process(&pooler.agent->config);
 }
 
 static void complain(const char *what, const char *why)
@@ -318,7 +303,7 @@ json_t *pooler_describe(void)
         return json_pack("{s:s, s:o*}", "state", "closed", "reason", json_printable(pooler.guard.reason));
     }
     if (pooler.is_listening) {
-        return json_pack("{s:s}", "state", "open");
+        return json_pack("{s:s, s:o*}", "state", "open", "findings", pools_describe_findings());
     }
     (void)pooler_log_find_error(file_tail(config->pooler_log, log, sizeof log), error, sizeof error);
     return json_pack("{s:s, s:o*}", "state", "down", "reason", json_printable(error));

@@ -1,29 +1,31 @@
-/* Keeps PgBouncer's users and databases equal to the catalogs. Each round reads those, updates the files
- * (pool_files.h), and has PgBouncer load them if that is due.
+/* Keeps PgBouncer in step with PostgreSQL. Each round reads the catalogs and then the primary's policy (primary_view.h),
+ * updates the files (pool_files.h), and has PgBouncer load them or renew its server connections if that is due.
  *
  * The catalogs are the local server's, or the primary's while that one is down or behind. If neither answers, the files
  * stay as they are: an older state would bring back roles and passwords that are gone. */
-#include <stdlib.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "agent/files.h"
+#include "agent/local_pooler.h"
 #include "agent/process/agent.h"
 #include "agent/process/asker.h"
+#include "agent/process/eviction.h"
 #include "agent/process/passwords.h"
 #include "agent/process/pool_files.h"
 #include "agent/process/pool_lists.h"
-#include "agent/process/routes.h"
+#include "agent/process/pool_sizer.h"
 #include "agent/process/stranded.h"
 #include "base/clock.h"
+#include "base/problem_json.h"
 #include "cluster/privileged_roles.h"
 
 enum {
     TIMEOUT_MS = 2500,
-    LOGINS_PATIENCE_MS = 1000, /* A login to a host that is gone takes longer. */
+    LOGINS_PATIENCE_MS = 2500, /* For a large pool to fill. A login to a host that is gone takes longer. */
     LOGINS_POLL_MS = 10,
     RETEST_MS = 5000, /* A test that fails writes to PgBouncer's log. */
-    ROUTES_SIZE = 64 * 1024,
 };
 
 /* Names are bytes: the shared catalogs have no encoding. The first row is about the server, and is "current" on a standby
@@ -38,7 +40,7 @@ static const char greeting[] =
     "  FROM pg_stat_get_wal_receiver()"
     " UNION ALL SELECT 1, rolname, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ") THEN rolpassword END"
     "  FROM pg_authid WHERE rolcanlogin AND rolpassword IS NOT NULL AND (rolvaliduntil > now()) IS NOT false"
-    " UNION ALL SELECT 2, datname, NULL FROM pg_database"
+    " UNION ALL SELECT 2, datname, oid || ' ' || datdba FROM pg_database"
     "  WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2"
     ") AS item ORDER BY kind, name <> 'postgres', name";
 
@@ -47,23 +49,20 @@ enum column { KIND, NAME, VALUE, COLUMN_NR };
 
 static struct {
     const struct agent *agent;
-    bool is_busy, is_reload_due;
+    bool is_busy, is_reload_due, is_renewal_due;
+    bool is_asked;   /* A worker waits for this round (REFRESH_TAKEN_FILE). */
+    bool is_current; /* This round has put the present state into the files. */
+    json_t *findings;
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
     struct asker local, primary, console;
-    char primary_server[PEER_ADDRESS_SIZE]; /* Of that session. */
-    struct error refusal;                   /* Of this round's servers. */
+    struct error refusal; /* Of this round's servers. */
     char complaint[sizeof((struct error *)0)->message];
     unsigned n_skipped;
     uv_timer_t timer;
     uint64_t patient_until_ms, retest_ms;
-    struct { /* The thread's, while it runs. */
-        uv_work_t work;
-        struct agent_config config;
-        json_t *roles, *databases;
-        struct console_change console;
-        bool is_reload_due;
-        struct error err;
-    } update;
+    uv_work_t work;
+    struct pool_update update; /* This and the next are the thread's, while it runs. */
+    struct error err;
 } pools;
 
 static void complain(const char *message)
@@ -71,7 +70,7 @@ static void complain(const char *message)
     if (strcmp(message, pools.complaint) != 0) {
         log_warning("pools.failed",
                     "reason_code=pool_lists_stale message=\"%s\" "
-                    "msg=\"changes of roles and databases do not reach PgBouncer\"",
+                    "msg=\"changes of roles, databases and rules do not reach PgBouncer\"",
                     message);
     }
     (void)text_format(pools.complaint, sizeof pools.complaint, "%s", message);
@@ -79,8 +78,36 @@ static void complain(const char *message)
 
 /* --- The reload */
 
+static void answer_worker(void)
+{
+    const char *path = TEXT("%s/" REFRESH_TAKEN_FILE, pools.agent->config.run_dir);
+    if (pools.is_current && (pools.is_stopped || !(pools.is_reload_due || pools.is_renewal_due))) {
+        (void)unlink(path);
+        pools.is_asked = false;
+    } else {
+        (void)file_replace(path, pools.complaint, false);
+    }
+}
+
+static void hear_worker(void)
+{
+    char wish[sizeof REFRESH_RENEWS];
+    const char *run_dir = pools.agent->config.run_dir, *taken = TEXT("%s/" REFRESH_TAKEN_FILE, run_dir);
+    if (rename(TEXT("%s/" REFRESH_ASKED_FILE, run_dir), taken) == 0) {
+        pools.is_renewal_due |= *file_head(taken, wish, sizeof wish) != '\0';
+        pools.retest_ms = 0;
+    }
+    pools.is_asked = path_exists(taken);
+}
+
 static void end_round(void)
 {
+    if (pools.is_asked) {
+        answer_worker();
+    }
+    if (!pools.is_reload_due || pools.is_stopped) {
+        eviction_tick(pools.agent);
+    }
     asker_hang_up(&pools.console);
     pools.is_busy = false;
 }
@@ -88,6 +115,18 @@ static void end_round(void)
 static void ask_console(const char *command, asker_cb cb)
 {
     asker_ask_console(&pools.console, &pools.agent->config, command, cb);
+}
+
+static void look_at_logins(uv_timer_t *timer);
+
+static void on_renewed(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    if (err == NULL) {
+        log_info("pools.renewed", "msg=\"PgBouncer replaces its server connections\"");
+    }
+    pools.is_renewal_due = err != NULL;
+    end_round();
 }
 
 static void on_reloaded(const PGresult *result, const struct error *err)
@@ -102,7 +141,12 @@ static void on_reloaded(const PGresult *result, const struct error *err)
         (void)unlink(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
         pools.is_reload_due = false;
     }
-    end_round();
+    pools.is_current &= err == NULL;
+    if (err == NULL && pools.is_renewal_due) {
+        look_at_logins(NULL);
+    } else {
+        end_round();
+    }
 }
 
 static bool has_logins(const PGresult *result)
@@ -116,14 +160,13 @@ static bool has_logins(const PGresult *result)
     return false;
 }
 
-static void look_at_logins(uv_timer_t *timer);
-
-/* Before 1.24, a RELOAD with TLS closes the server connections. PgBouncer takes that for a failure of one that is
- * logging in, and then disconnects the pool's clients. So it comes at a moment without such a login. */
+/* RECONNECT closes the server connections, as does a RELOAD with TLS before 1.24. PgBouncer takes that for a failure of
+ * one that is logging in, and then disconnects the pool's clients. So it comes at a moment without such a login. */
 static void on_pools(const PGresult *result, const struct error *err)
 {
     pools.is_stopped =
         err != NULL && (err->code == ERR_NOT_LISTENING || !path_exists(pools.agent->config.pooler_socket));
+    pools.is_renewal_due &= !pools.is_stopped;
     if (err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0') {
         complain(err->message);
     }
@@ -131,7 +174,10 @@ static void on_pools(const PGresult *result, const struct error *err)
         end_round();
     } else if (has_logins(result) && clock_now_ms() < pools.patient_until_ms) {
         (void)uv_timer_start(&pools.timer, look_at_logins, LOGINS_POLL_MS, 0);
+    } else if (!pools.is_reload_due) {
+        ask_console("RECONNECT", on_renewed);
     } else {
+        pools.is_renewal_due &= PQfnumber(result, "load_balance_hosts") >= 0; /* A column of 1.24. */
         ask_console("RELOAD", on_reloaded);
     }
 }
@@ -145,15 +191,15 @@ static void look_at_logins(uv_timer_t *timer)
 static void test_files(uv_work_t *work)
 {
     (void)work;
-    (void)pool_files_test(&pools.update.config, &pools.update.err);
+    (void)pool_files_test(&pools.update.config, &pools.err);
 }
 
 static void on_tested(uv_work_t *work, int status)
 {
     (void)work;
     (void)status;
-    if (pools.update.err.code != ERR_OK) {
-        complain(pools.update.err.message);
+    if (pools.err.code != ERR_OK) {
+        complain(pools.err.message);
         pools.retest_ms = clock_now_ms() + RETEST_MS;
         end_round();
     } else {
@@ -167,8 +213,11 @@ static void reload_if_due(void)
     pools.is_reload_due |= path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
     if (pools.is_reload_due && clock_now_ms() >= pools.retest_ms) {
         pools.update.config = pools.agent->config;
-        pools.update.err.code = ERR_OK;
-        (void)uv_queue_work(pools.agent->loop, &pools.update.work, test_files, on_tested);
+        pools.err.code = ERR_OK;
+        (void)uv_queue_work(pools.agent->loop, &pools.work, test_files, on_tested);
+    } else if (pools.is_renewal_due && pools.is_current && !pools.is_reload_due) {
+        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
+        look_at_logins(NULL);
     } else {
         end_round();
     }
@@ -179,20 +228,64 @@ static void reload_if_due(void)
 static void update_files(uv_work_t *work)
 {
     (void)work;
-    (void)pool_files_update(&pools.update.config, pools.update.roles, pools.update.databases,
-                            &pools.update.console, &pools.update.is_reload_due, &pools.update.err);
+    (void)pool_files_update(&pools.update, &pools.err);
+}
+
+static json_t *list_findings(const struct pool_update *update)
+{
+    if (update->keeps_rules || update->entries == NULL || *update->config.pooler_settings == '\0') {
+        return json_deep_copy(update->findings);
+    }
+    return json_pack(
+        "[o]",
+        problem_encode(PROBLEM(.code = "rule_not_pooled",
+                               .message = PHRASE("PgBouncer on %s does not apply pg_hba.conf to its clients",
+                                                 update->config.node),
+                               .hint = "Run \"pgregent init\" or \"pgregent join\" there again.")));
+}
+
+json_t *pools_describe_findings(void)
+{
+    json_t *findings = pools.findings != NULL ? json_copy(pools.findings) : json_array();
+    if (*pools.complaint != '\0') {
+        (void)json_array_insert_new(
+            findings, 0,
+            problem_encode(PROBLEM(.code = "pool_lists_stale",
+                                   .message = PHRASE(
+                                       "changes of roles, databases and rules do not reach PgBouncer on %s",
+                                       pools.agent->config.node),
+                                   .detail = pools.complaint)));
+    }
+    return findings;
+}
+
+/* A server that is down, stops or starts is no news. */
+static bool is_refusal(const struct error *err)
+{
+    return err != NULL &&
+           (err->code == ERR_REFUSED || (err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57P")));
 }
 
 static void on_updated(uv_work_t *work, int status)
 {
     (void)work;
     (void)status;
+    const struct primary_view *primary = pools.update.primary;
+    pools.is_current = pools.update.is_written && (primary->is_fresh || !pools.update.needs_primary);
+    if (pools.update.is_written) {
+        eviction_note(pools.update.roles, pools.update.entries);
+    }
+    pool_sizer_follow(pools.agent, &pools.update);
+    json_decref(pools.findings);
+    pools.findings = list_findings(&pools.update);
     stranded_note_roles(pools.update.roles);
     json_decref(pools.update.roles);
     json_decref(pools.update.databases);
     pools.is_reload_due |= pools.update.is_reload_due;
-    if (pools.update.err.code != ERR_OK) {
-        complain(pools.update.err.message);
+    if (pools.err.code != ERR_OK) {
+        complain(pools.err.message);
+    } else if (pools.update.needs_primary && is_refusal(&primary->failure)) {
+        complain(primary->failure.message);
     } else if (!pools.is_reload_due) {
         *pools.complaint = '\0';
     }
@@ -201,6 +294,14 @@ static void on_updated(uv_work_t *work, int status)
         passwords_note_console(&pools.update.console);
     }
     reload_if_due();
+}
+
+static void on_view(const struct primary_view *view, bool is_outdated)
+{
+    pools.is_renewal_due |= is_outdated;
+    pools.update.primary = view;
+    pools.err.code = ERR_OK;
+    (void)uv_queue_work(pools.agent->loop, &pools.work, update_files, on_updated);
 }
 
 static void begin_update(const PGresult *result)
@@ -229,7 +330,7 @@ static void begin_update(const PGresult *result)
                     n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
-    (void)uv_queue_work(pools.agent->loop, &pools.update.work, update_files, on_updated);
+    primary_view_look(pools.agent->loop, &pools.agent->config, on_view);
 }
 
 /* --- The catalogs */
@@ -240,10 +341,9 @@ static bool server_is(const PGresult *result, const char *state)
            strcmp(PQgetvalue(result, 0, VALUE), state) == 0;
 }
 
-/* A server that is down, stops or starts is no news. */
 static void note_refusal(const struct error *err)
 {
-    if (err != NULL && err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57P")) {
+    if (is_refusal(err)) {
         pools.refusal = *err;
     }
 }
@@ -261,30 +361,6 @@ static void on_primary(const PGresult *result, const struct error *err)
     reload_if_due();
 }
 
-/* The server that PgBouncer leads to. */
-static void ask_primary(void)
-{
-    static char text[ROUTES_SIZE];
-    const struct agent_config *config = &pools.agent->config;
-    struct route route;
-    if (*config->pooler_primary_dsn == '\0' ||
-        !routes_find(file_head(config->pooler_routes, text, sizeof text), config->pooler_database, &route)) {
-        on_primary(NULL, NULL);
-        return;
-    }
-    if (strcmp(route.server, pools.primary_server) != 0) {
-        asker_hang_up(&pools.primary);
-        (void)text_format(pools.primary_server, sizeof pools.primary_server, "%s", route.server);
-    }
-    char *port = route.server, *host = strsep(&port, " ");
-    const struct pg_target target = {.host = host,
-                                     .port = port != NULL ? (uint32_t)strtoul(port, NULL, 10) : 0,
-                                     .dbname = "postgres",
-                                     .application_name = ASKER_SESSION_NAME,
-                                     .dsn = config->pooler_primary_dsn};
-    asker_ask(&pools.primary, &target, "EXECUTE catalogs", on_primary);
-}
-
 static void on_local(const PGresult *result, const struct error *err)
 {
     const char *primary = health_routing()->primary;
@@ -294,7 +370,7 @@ static void on_local(const PGresult *result, const struct error *err)
         begin_update(result);
     } else {
         note_refusal(err);
-        ask_primary();
+        primary_view_ask(&pools.primary, &pools.agent->config, "EXECUTE catalogs", on_primary);
     }
 }
 
@@ -313,12 +389,15 @@ void pools_tick(const struct agent *agent)
     if (*agent->config.pooler_users == '\0') {
         asker_hang_up(&pools.local);
         asker_hang_up(&pools.primary);
+        primary_view_hang_up();
         return;
     }
     if (!pools.is_reload_due) {
         stranded_tick(agent);
     }
+    hear_worker();
     pools.is_busy = true;
+    pools.is_current = false;
     pools.refusal.code = ERR_OK;
     asker_ask_local(&pools.local, &agent->config, NULL, "EXECUTE catalogs", on_local);
 }

@@ -10,6 +10,7 @@
 #include "agent/files.h"
 #include "agent/process/asker.h"
 #include "agent/process/pool_files.h"
+#include "base/pg_blocking.h"
 
 enum {
     TIMEOUT_MS = 2500,
@@ -44,15 +45,9 @@ void stranded_note_roles(json_t *roles)
     stranded.verifiers = json_incref(roles);
 }
 
-static const char *cell(const PGresult *result, int row, const char *title)
-{
-    int column = PQfnumber(result, title);
-    return column < 0 ? "" : PQgetvalue(result, row, column);
-}
-
 static long number(const PGresult *result, int row, const char *title)
 {
-    return strtol(cell(result, row, title), NULL, 10);
+    return strtol(pg_cell(result, row, title), NULL, 10);
 }
 
 static void ask(const char *command, asker_cb cb)
@@ -88,10 +83,10 @@ static void on_lowered(const PGresult *result, const struct error *err)
 static void on_config(const PGresult *result, const struct error *err)
 {
     for (int row = 0; err == NULL && row < PQntuples(result); row++) {
-        if (strcmp(cell(result, row, "key"), "query_wait_timeout") == 0 &&
+        if (strcmp(pg_cell(result, row, "key"), "query_wait_timeout") == 0 &&
             !pool_files_are_hooks(&stranded.agent->config) && file_replace(LOWERED_FILE, "", false)) {
             (void)text_format(stranded.restore, sizeof stranded.restore, "SET query_wait_timeout = '%g'",
-                              strtod(cell(result, row, "value"), NULL));
+                              strtod(pg_cell(result, row, "value"), NULL));
             ask("SET query_wait_timeout = 1", on_lowered);
             return;
         }
@@ -108,7 +103,7 @@ static void on_pools(const PGresult *result, const struct error *err)
     const char *role = NULL;
     bool spares_others = true;
     for (int row = 0; row < PQntuples(result); row++) {
-        const char *user = cell(result, row, "user");
+        const char *user = pg_cell(result, row, "user");
         const json_t *watch = json_object_get(stranded.watched, user);
         long waited_ms = 1000 * number(result, row, "maxwait") + number(result, row, "maxwait_us") / 1000;
         long n_servers = number(result, row, "sv_active") + number(result, row, "sv_idle") +
@@ -142,9 +137,9 @@ static const char *newest_login(const PGresult *servers, const char *role)
 {
     const char *newest = "";
     for (int row = 0; row < PQntuples(servers); row++) {
-        const char *time = cell(servers, row, "connect_time");
-        if (strcmp(cell(servers, row, "user"), role) == 0 &&
-            strcmp(cell(servers, row, "state"), "new") != 0 && strcmp(time, newest) > 0) {
+        const char *time = pg_cell(servers, row, "connect_time");
+        if (strcmp(pg_cell(servers, row, "user"), role) == 0 &&
+            strcmp(pg_cell(servers, row, "state"), "new") != 0 && strcmp(time, newest) > 0) {
             newest = time;
         }
     }

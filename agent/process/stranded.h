@@ -2,7 +2,7 @@
  *
  * PgBouncer logs in to PostgreSQL with the SCRAM key of the role's last client. A new verifier makes that key useless,
  * even if the password is the same, and clients would wait for query_wait_timeout. One that gets an error connects
- * again, which renews the key for all. */
+ * again, which renews the key for all. This is for the hosts on which eviction.h cannot disconnect them. */
 #ifndef AGENT_STRANDED_H
 #define AGENT_STRANDED_H
 

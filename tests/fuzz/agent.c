@@ -10,7 +10,9 @@
 #include "agent/postmaster.h"
 #include "agent/process/http.h"
 #include "agent/process/patroni.h"
+#include "agent/local_pooler.h"
 #include "agent/process/pool_lists.h"
+#include "cluster/hba.h"
 #include "agent/process/routes.h"
 #include "agent/process/routing.h"
 #include "agent/settings.h"
@@ -152,6 +154,21 @@ static void read_waldump(char *text)
     waldump_release(&dump);
 }
 
+static void read_access_rule(const char *text)
+{
+    char shown[PATH_MAX];
+    json_t *rule = hba_parse(text);
+    assert(strchr(hba_format(rule, shown), '\n') == NULL);
+    (void)hba_has_client(rule, &(struct hba_client){.address = "10.0.0.1", .host_name = text});
+    json_decref(rule);
+    json_decref(database_list_read(text, text));
+    assert(strchr(pooler_setting(text, "auth_type", shown), '\n') == NULL);
+    char *merged = rule_list_merge(text, "x\n"), *again = rule_list_merge(merged, "x\n");
+    assert(strcmp(merged, again) == 0);
+    free(merged);
+    free(again);
+}
+
 /* The first line also serves as a name. Lists that changed in every round would have PgBouncer reload for ever. */
 static void merge_lists(const char *text)
 {
@@ -225,6 +242,7 @@ void fuzz_agent(const uint8_t *bytes, size_t length)
     char *text = strndup(rest, length - 1);
     assert(text != NULL);
     switch (bytes[0]) {
+    case 'a': read_access_rule(text); break;
     case 'd': read_declared(text); break;
     case 'h': read_http(rest, length - 1); break;
     case 'l': merge_lists(text); break;

@@ -1,5 +1,5 @@
 """Checks of the users and databases that the agents keep for PgBouncer. They share the labs of other tests."""
-import re
+import select
 
 import psycopg2
 import pytest
@@ -74,27 +74,21 @@ def check_changes_reach_every_pooler(site, primary):
 
 def check_a_password_that_is_set_again_strands_no_client(site, primary):
     """The new verifier has another salt, so PgBouncer can no longer log in for a client that it has admitted."""
-    def setting():
-        return re.search(r"^query_wait_timeout\|(\w+)", primary.run(
-            "cd /; runuser -u postgres -- psql -XAt -p 6432 -U pgbouncer pgbouncer -c 'SHOW CONFIG'"), re.MULTILINE)[1]
-
     run_each(primary, f"CREATE ROLE steady LOGIN PASSWORD '{PASSWORD}'", "CREATE TABLE marks (id int)",
              "GRANT ALL ON marks TO steady")
     wait_login(site, ("steady", "postgres", "false"), "steady", "postgres")
-    dsn, before = f"{POOLED_DSN} host={primary.address} user=steady dbname=postgres", setting()
+    dsn = f"{POOLED_DSN} host={primary.address} user=steady dbname=postgres"
     with site.application.network():
         connection = psycopg2.connect(dsn)
     connection.autocommit = True
     run_each(primary, f"ALTER ROLE steady PASSWORD '{PASSWORD}'", f"CREATE ROLE witness LOGIN PASSWORD '{PASSWORD}'")
     wait_login(site, ("witness", "app", "false"), "witness")
-    wait_for(lambda: not primary.sql("SELECT 1 FROM pg_stat_activity WHERE usename = 'steady'"),
-             "its server connections are gone", every=0.3)
+    wait_for(lambda: select.select([connection], [], [], 0)[0], "the client is disconnected", every=0.3)
     with pytest.raises(psycopg2.OperationalError):
         connection.cursor().execute("INSERT INTO marks VALUES (1)")
-    assert "pools.stranded" in primary.run("journalctl -u pgregent-agent")
+    assert "pools.evicted" in primary.run("journalctl -u pgregent-agent")
     count = "SELECT ARRAY[count(*)] FROM marks"
     assert wait_for(lambda: ask(site.application, dsn, count), "a new login heals the pool", every=0.2) == [0]
-    wait_for(lambda: setting() == before, "the timeout is as it was", every=0.2)
 
 
 def check_a_misspelt_setting_is_not_loaded(site, primary):

@@ -3,9 +3,11 @@
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "base/problem_json.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum { FULL_BYTES = 1 << 20 }; /* With less, tables cannot grow. */
+enum { FINDINGS_MAX = 10 };
 
 static const char *find_word(const char *text, const char *const *words)
 {
@@ -51,6 +53,23 @@ static void read_text(const json_t *object, const char *key, char *ret_text, siz
     json_t *text = json_printable(json_text_at(object, key));
     (void)snprintf(ret_text, size, "%s", text == NULL ? "" : json_string_value(text));
     json_decref(text);
+}
+
+static json_t *read_findings(const json_t *given)
+{
+    static const char *const codes[] = {"pool_lists_stale", "pool_name_taken", "pooler_locked_out",
+                                        "rule_not_pooled", NULL};
+    json_t *findings = json_array();
+    for (size_t i = 0; i < json_array_size(given) && i < FINDINGS_MAX; i++) {
+        const struct problem it = problem_decode(json_array_get(given, i));
+        if (find_word(it.code, codes) != NULL) {
+            (void)json_array_append_new(findings, json_pack("{s:s, s:o*, s:o*, s:o*}", "reason_code", it.code,
+                                                            "message", json_printable(it.message), "detail",
+                                                            json_printable(it.detail), "hint",
+                                                            json_printable(it.hint)));
+        }
+    }
+    return findings;
 }
 
 static void read_suspects(const json_t *suspect, struct news *news)
@@ -113,6 +132,8 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     news->pooler_since_ms = state == news->pooler ? news->pooler_since_ms : now_ms;
     news->pooler = state;
     read_text(pooler, "reason", news->pooler_reason, sizeof news->pooler_reason);
+    json_decref(contact->findings);
+    contact->findings = read_findings(json_object_get(pooler, "findings"));
     read_vip(json_object_get(result, "vip"), &news->vip, now_ms);
 
     news->is_locked_out = json_is_true(json_object_get(result, "locked_out"));

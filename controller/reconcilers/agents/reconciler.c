@@ -25,9 +25,10 @@ static void hang_up(struct contact *contact)
     }
     json_decref(contact->progress);
     json_decref(contact->discarded);
+    json_decref(contact->findings);
     json_decref(contact->settings);
     contact->link = NULL;
-    contact->progress = contact->discarded = contact->settings = NULL;
+    contact->progress = contact->discarded = contact->findings = contact->settings = NULL;
     contact->is_asking = contact->has_answered = false;
 }
 

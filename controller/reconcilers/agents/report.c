@@ -3,6 +3,7 @@
 
 #include "base/container.h"
 #include "base/json_stream.h"
+#include "base/problem_json.h"
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
@@ -103,6 +104,23 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
     }
 }
 
+/* The hosts mostly find the same. */
+static void report_findings(const struct watch *watch, struct reconciler_report *report)
+{
+    json_t *told = json_object();
+    for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
+        for (size_t i = 0; contact->has_answered && i < json_array_size(contact->findings); i++) {
+            struct problem problem = problem_decode(json_array_get(contact->findings, i));
+            problem.subject = contact->name;
+            if (json_object_get(told, problem.message) == NULL) {
+                report_finding(report, REPORT_WARNING, problem);
+            }
+            (void)json_object_set_new(told, problem.message, json_true());
+        }
+    }
+    json_decref(told);
+}
+
 static void report_suspects(const struct contact *contact, struct reconciler_report *report)
 {
     const struct news *news = &contact->news;
@@ -179,6 +197,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         problem_list_add(report->problems, REPORT_ERROR, lockout.subject, problem_borrow(&lockout));
         report_finding(report, REPORT_ERROR, problem_borrow(&lockout));
     }
+    report_findings(watch, report);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
         struct node_status status;

@@ -1,5 +1,5 @@
 foreach name : ['answer', 'declared', 'discard', 'files', 'guard', 'pool_lists', 'repair', 'routing',
-    'supervisor', 'throughput',
+    'pool_rules', 'pool_sizes', 'supervisor', 'throughput',
     'vip']
   test('agent_' + name, executable('test_agent_' + name, 'test_' + name + '.c', dependencies: [agent_dep, cmocka],
     c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')

@@ -139,6 +139,17 @@ static void test_only_the_named_user_gets_a_new_verifier(void **state)
     free(text);
 }
 
+static void test_no_role_takes_the_pool_of_another(void **state)
+{
+    (void)state;
+    const char *rival = POOLS("app" WRITE "app_ro" WRITE "app_ro_ro" READ "app_ro\n");
+    check_pools(POOLS(APP), json_pack("{s:s, s:s}", "app", "9 1", "app_ro", "5 2"), "",
+                POOLS(APP "app_ro_ro" READ "app_ro\n"));
+    check_pools(POOLS("app_ro" WRITE "app_ro_ro" READ "app_ro\n"),
+                json_pack("{s:s, s:s}", "app", "5 1", "app_ro", "9 2"), "", rival);
+    check_pools(POOLS(APP), json_pack("{s:s, s:s}", "app", "5 1", "app_ro", "9 1"), "", rival);
+}
+
 static void write_at_time(const char *path, const char *text, time_t when)
 {
     assert_true(file_replace(path, text, false));
@@ -148,12 +159,12 @@ static void write_at_time(const char *path, const char *text, time_t when)
 static bool update(const struct agent_config *config)
 {
     json_t *roles = CATALOG("md5x", "app"), *databases = CATALOG("", "app");
-    bool is_reload_due = false;
-    struct console_change console = {0};
-    assert_int_equal(pool_files_update(config, roles, databases, &console, &is_reload_due, NULL), ERR_OK);
+    struct pool_update it = {
+        .config = *config, .roles = roles, .databases = databases, .primary = &(struct primary_view){0}};
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
     json_decref(roles);
     json_decref(databases);
-    return is_reload_due;
+    return it.is_reload_due;
 }
 
 static void test_the_files_wait_for_the_hook(void **state)
@@ -202,6 +213,7 @@ int main(void)
         cmocka_unit_test(test_the_operators_entries_stay_and_win),
         cmocka_unit_test(test_the_wildcard_lasts_while_a_name_needs_it),
         cmocka_unit_test(test_no_database_breaks_the_list),
+        cmocka_unit_test(test_no_role_takes_the_pool_of_another),
         cmocka_unit_test(test_the_files_wait_for_the_hook),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,186 @@
+#include "agent/process/primary_view.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "agent/process/agent.h"
+#include "agent/process/routes.h"
+#include "base/clock.h"
+#include "base/pg_blocking.h"
+#include "cluster/policy.h"
+
+enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_SIZE = 128 };
+
+#define SETTING(name)       ", current_setting('" name "', true) AS \"" name "\""
+#define DIGEST(row, source) "(SELECT sum(hashtext((" row ")::text)) FROM " source ")"
+
+/* PgBouncer remembers the "reported" parameters from a pool's first login, and sets them for every client. */
+// clang-format off
+static const char greeting[] =
+    "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
+    " SET jit = off; PREPARE pulse AS WITH sessions AS (SELECT datid, usesysid, state, query"
+    "  FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')"
+    " SELECT NOT pg_is_in_recovery() AS is_primary, has_table_privilege('pg_authid', 'SELECT')"
+    "  AND has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AS is_permitted,"
+    " pg_conf_load_time() AS loaded, host(inet_client_addr()) AS address, concat_ws(' ',"
+    DIGEST("oid, rolname, rolcanlogin, rolinherit, rolconnlimit, rolsuper", "pg_roles") ","
+    DIGEST("datname, datallowconn, datistemplate, datdba, datconnlimit, datacl", "pg_database") ","
+    DIGEST("m", "pg_auth_members AS m") "," DIGEST("s", "pg_db_role_setting AS s") ") AS digest,"
+    " md5(concat(current_setting('TimeZone'), current_setting('DateStyle'), current_setting('IntervalStyle'),"
+    "  current_setting('standard_conforming_strings'))) AS reported,"
+    POOL_CONNECTIONS_SQL " AS connections, (SELECT count(*) FROM sessions) AS n_sessions,"
+    " EXISTS (SELECT FROM sessions WHERE state = 'active' AND query ~* '(drop|create|alter)[[:space:]]+database')"
+    " OR EXISTS (SELECT FROM sessions JOIN pg_roles ON oid = usesysid WHERE rolconnlimit >= 0"
+    "  GROUP BY oid HAVING count(*) >= min(rolconnlimit))"
+    " OR EXISTS (SELECT FROM sessions JOIN pg_database ON oid = datid WHERE datconnlimit >= 0"
+    "  GROUP BY oid HAVING count(*) >= min(datconnlimit)) AS wants_idle_closed"
+    SETTING(POOL_ACCESS) SETTING(POOL_CLIENTS) SETTING(POOL_SIZE_MOST) SETTING(POOL_RESERVED);
+// clang-format on
+
+struct marks {
+    char loaded[MARK_SIZE], digest[MARK_SIZE], reported[MARK_SIZE];
+};
+
+static struct {
+    const struct agent_config *config;
+    struct asker asker, granter;
+    uint64_t grant_due_ms;
+    primary_view_cb cb;
+    struct primary_view view;
+    struct pool_settings settings; /* They count together with the rules of the same reload. */
+    struct marks known, seen;
+} look;
+
+void primary_view_ask(struct asker *asker, const struct agent_config *config, const char *sql, asker_cb cb)
+{
+    static char text[ROUTES_SIZE];
+    struct route route;
+    if (*config->pooler_primary_dsn == '\0' ||
+        !routes_find(file_head(config->pooler_routes, text, sizeof text), config->pooler_database, &route)) {
+        cb(NULL, &(struct error){.code = ERR_NOT_FOUND, .message = "there is no route to the primary"});
+        return;
+    }
+    if (strcmp(route.server, asker->server) != 0) {
+        asker_hang_up(asker);
+        (void)text_format(asker->server, sizeof asker->server, "%s", route.server);
+    }
+    char *port = route.server, *host = strsep(&port, " ");
+    const struct pg_target target = {.host = host,
+                                     .port = port != NULL ? (uint32_t)strtoul(port, NULL, 10) : 0,
+                                     .dbname = "postgres",
+                                     .application_name = ASKER_SESSION_NAME,
+                                     .dsn = config->pooler_primary_dsn};
+    asker_ask(asker, &target, sql, cb);
+}
+
+static void finish(const struct error *err, bool is_outdated)
+{
+    look.view.is_fresh = err == NULL;
+    look.view.failure = err != NULL ? *err : (struct error){0};
+    if (err == NULL) {
+        look.known = look.seen;
+        look.view.settings = look.settings;
+    }
+    look.cb(&look.view, is_outdated);
+}
+
+/* pg_hba_file_rules shows the file, whose rules count only from a reload on, and only if it has no error. */
+static void on_policy(const PGresult *result, const struct error *err)
+{
+    if (err != NULL) {
+        finish(err, false);
+        return;
+    }
+    json_t *old = look.view.policy, *policy = look.view.policy = policy_read(result);
+    if (strcmp(look.seen.loaded, look.known.loaded) == 0 || json_object_get(policy, "rules") == NULL) {
+        (void)json_object_set(policy, "rules", json_object_get(old, "rules"));
+    }
+    const bool is_outdated =
+        policy_outdates_sessions(old, policy) || strcmp(look.seen.reported, look.known.reported) != 0;
+    json_decref(old);
+    finish(NULL, is_outdated);
+}
+
+/* `pgregent config` refuses an invalid value. One that was set by hand changes nothing, and never opens PgBouncer. */
+static void read_settings(const PGresult *result)
+{
+    char fault[PHRASE_SIZE];
+    look.settings.access = look.settings.connections == 0 ? ACCESS_RULES : look.settings.access;
+    look.settings.connections = strtol(pg_cell(result, 0, "connections"), NULL, 10);
+    for (size_t i = 0; i < POOL_PARAMETERS_NR; i++) {
+        if (!pool_settings_set(&look.settings, pool_parameters[i], pg_cell(result, 0, pool_parameters[i]),
+                               fault)) {
+            log_warning(
+                "pools.failed",
+                "reason_code=setting_invalid message=\"%s\" msg=\"ignoring a parameter of the primary\"",
+                fault);
+        }
+    }
+}
+
+static void on_granted(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    (void)err; /* The next look tells. */
+    asker_hang_up(&look.granter);
+}
+
+/* A cluster of an earlier release lacks the grants, and no set-up runs in a container while it is the primary. */
+static void grant_if_primary(void)
+{
+    if (routing_is_primary(health_routing(), clock_now_ms()) && clock_now_ms() >= look.grant_due_ms) {
+        look.grant_due_ms = clock_now_ms() + GRANT_EVERY_MS;
+        look.granter = (struct asker){.loop = look.asker.loop, .timeout_ms = TIMEOUT_MS};
+        asker_ask_local(&look.granter, look.config, "postgres", POLICY_GRANTS_SQL, on_granted);
+    }
+}
+
+static void on_pulse(const PGresult *result, const struct error *err)
+{
+    static const struct error standby = {.code = ERR_NOT_FOUND, .message = "PgBouncer leads to a standby"};
+    static const struct error denied = {
+        .code = ERR_REFUSED,
+        .message =
+            "the agent may not read the primary's rules until \"pgregent init\" or \"pgregent join\" has run "
+            "again on the primary's host"};
+    err = err != NULL                                  ? err
+          : *pg_cell(result, 0, "is_primary") != 't'   ? &standby
+          : *pg_cell(result, 0, "is_permitted") != 't' ? &denied
+                                                       : NULL;
+    if (err == &denied) {
+        grant_if_primary();
+    }
+    if (err != NULL) {
+        finish(err, false);
+        return;
+    }
+    look.view.n_sessions = strtol(pg_cell(result, 0, "n_sessions"), NULL, 10);
+    look.view.wants_idle_closed = *pg_cell(result, 0, "wants_idle_closed") == 't';
+    (void)text_format(look.view.address, sizeof look.view.address, "%s", pg_cell(result, 0, "address"));
+    look.seen = (struct marks){0};
+    (void)text_format(look.seen.loaded, MARK_SIZE, "%s", pg_cell(result, 0, "loaded"));
+    (void)text_format(look.seen.digest, MARK_SIZE, "%s", pg_cell(result, 0, "digest"));
+    (void)text_format(look.seen.reported, MARK_SIZE, "%s", pg_cell(result, 0, "reported"));
+    if (memcmp(&look.seen, &look.known, sizeof look.seen) == 0) {
+        finish(NULL, false);
+    } else {
+        read_settings(result);
+        primary_view_ask(&look.asker, look.config, policy_sql, on_policy);
+    }
+}
+
+void primary_view_look(uv_loop_t *loop, const struct agent_config *config, primary_view_cb cb)
+{
+    if (look.config == NULL) {
+        look.asker = (struct asker){.loop = loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting};
+    }
+    look.config = config;
+    look.cb = cb;
+    primary_view_ask(&look.asker, config, "EXECUTE pulse", on_pulse);
+}
+
+void primary_view_hang_up(void)
+{
+    asker_hang_up(&look.asker);
+}
