@@ -36,7 +36,7 @@ enum exit_code {
     X(WATCH, "watch", "", "refresh every second")                                                            \
     X(FILE, "file", "FILE", "the cluster specification, or - for standard input (short: -f)")                \
     X(DRY_RUN, "dry-run", "", "report what would happen, and change nothing")                                \
-    X(FORCE, "force", "", "apply even if the cluster could never fail over")                                 \
+    X(FORCE, "force", "", "apply even if the cluster could never fail over, or rules lock clients out")      \
     X(TAKE_OVER, "take-over", "GROUP",                                                                       \
       "take the servers over from another group, whose controllers are gone")                                \
     X(RELEASE, "release", "", "first restore plain replication settings on the servers")                     \

@@ -67,7 +67,7 @@ static enum omission omission_in_get(const struct cli *cli)
 #define USE_RESTART_AT USE_AS(AT, "restart them at this time: 02:30, \"2027-01-31 02:30\" or +2h")
 #define CHANGE_OPTIONS                                                                                       \
     USE_AS(DRY_RUN, "show what would change on each node, and whether that needs a restart"), USE(RESTART),  \
-        USE_RESTART_AT
+        USE_RESTART_AT, USE_AS(FORCE, "even if the rules lock out clients or PgBouncer")
 
 const struct command operation_commands[] = {
     {.name = "status",

@@ -189,6 +189,8 @@ int config_change(struct cli *cli, config_edit_cb edit, void *data)
                    cli->arguments[0]);
     target_add(change.target, sizeof change.target, "dry_run",
                cli->options[OPTION_DRY_RUN] == NULL ? NULL : "true");
+    target_add(change.target, sizeof change.target, "force",
+               cli->options[OPTION_FORCE] == NULL ? NULL : "true");
     int exit_code = config_add_restart(cli, change.target, sizeof change.target);
     while (exit_code == EXIT_DONE && (exit_code = attempt(&change)) == AGAIN) {
         (void)usleep(RETRY_MS * 1000);

@@ -107,6 +107,14 @@ static int conclude(const struct watch *watch, const json_t *entry)
                                    .message = PHRASE("the servers have %s, but were not all restarted", what),
                                    .detail = text_of(entry, "reason"), .hint = restart_hint));
     }
+    if (is_in(entry, "applied") && *text_of(entry, "reason") != '\0') {
+        return complain_of(
+            EXIT_FAILED,
+            PROBLEM(.code = "pool_lists_stale", .subject = node,
+                    .message = PHRASE("the servers have %s, but PgBouncer on %s does not", what, node),
+                    .detail = text_of(entry, "reason"),
+                    .hint = "Remove the cause. Its agent then updates it within seconds."));
+    }
     if (watch->cli->output != OUTPUT_TEXT) {
         return EXIT_DONE;
     }

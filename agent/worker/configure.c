@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cluster/permission.h"
+#include "agent/worker/clients.h"
 #include "agent/worker/effect.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/local.h"
@@ -34,7 +35,7 @@ static bool is_action(const struct job *job, const char *action)
 
 bool configure_only_reads(const struct job *job)
 {
-    return strcmp(job->verb, AGENT_CONFIGURE) == 0 && is_action(job, "check");
+    return strcmp(job->verb, AGENT_CONFIGURE) == 0 && (is_action(job, "check") || is_action(job, "refresh"));
 }
 
 static json_t *member_of(const json_t *trial, const char *state, const char *member)
@@ -443,6 +444,11 @@ void verb_configure(struct job *job)
         }
         read_change(job, &change);
         check(job, &change);
+        clients_check_change(job, change.paths.of[DECLARED_HBA], change.present, change.settings);
+        return;
+    }
+    if (is_action(job, "refresh")) {
+        clients_refresh_pooler(job);
         return;
     }
     rollback_settle(job);

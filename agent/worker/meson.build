@@ -1,5 +1,5 @@
 # What a worker process does to the server, one request at a time.
-agent_worker_sources = files('admit.c',
+agent_worker_sources = files('admit.c', 'clients.c',
   'archive.c', 'archiver.c', 'backoff.c', 'certificates.c', 'check.c', 'clone.c', 'configure.c', 'copy.c', 'crash.c',
   'discard.c', 'effect.c', 'fork.c', 'inventory.c', 'job.c', 'journal.c', 'kept.c', 'last_wal.c', 'local.c', 'node.c',
   'own_files.c', 'places.c', 'planned_stop.c', 'primary.c', 'program.c', 'proof.c', 'relations.c', 'rewind.c',

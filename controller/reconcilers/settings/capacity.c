@@ -26,7 +26,9 @@ enum capacity capacity_judge(const json_t *change, const char *node, unsigned n_
          {.code = "too_few_slots",
           .detail = "the standbys",
           .hint = "a clone and each consumer need one too"}},
-        {"max_connections", 0, {.hint = "it has to cover all that the pools of every PgBouncer may open"}},
+        {"max_connections",
+         0,
+         {.hint = "it has to cover the direct clients, and every pool that has a size of its own"}},
     };
     const char *name = json_text_at(change, "name"), *to_text = json_text_at(change, "to");
     const long from = strtol(json_text_at(change, "from"), NULL, 10), to = strtol(to_text, NULL, 10);

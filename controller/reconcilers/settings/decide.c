@@ -189,9 +189,18 @@ static struct settings_move spread(const struct settings_world *world)
     return call(world, MOVE_TRY, world->primary, world->trial);
 }
 
+static bool needs_refresh(const struct settings_world *world, const struct settings_node *node)
+{
+    return world->state == VERSION_TRYING && node->is_heard && node->needs_refresh;
+}
+
 static struct settings_move conclude(const struct settings_world *world)
 {
     const uint32_t holding = find(world, will_release), low = find(world, is_too_low);
+    const uint32_t stale = find(world, needs_refresh);
+    if (stale != NO_NODE) {
+        return (struct settings_move){.kind = MOVE_REFRESH, .node = stale, .version = world->trial};
+    }
     if (!world->is_surveyed) {
         return just(MOVE_SURVEY, NO_NODE);
     }

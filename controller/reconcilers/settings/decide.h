@@ -41,6 +41,8 @@ struct settings_node {
     bool is_blaming;    /* because the version on trial failed there, */
     bool has_expired;   /* or because nobody confirmed that in time. */
 
+    bool needs_refresh; /* Its PgBouncer may lack the version on trial. */
+
     bool is_resting;  /* The last call failed, and the next is not due. */
     bool is_refusing; /* And will hardly go better. */
 
@@ -77,6 +79,7 @@ enum move_kind {
     MOVE_PROVE,   /* That the node works with the version on trial, then confirm it. */
     MOVE_CONFIRM, /* A version that has had its trial. */
     MOVE_REVERT,  /* From the version, on the node. */
+    MOVE_REFRESH, /* The node's PgBouncer, once all servers have the version. */
     MOVE_SURVEY,
     MOVE_RESTART, /* The node; NO_NODE: all that need it, in the order of restart/plan.h. */
     MOVE_CANCEL_RESTART,

@@ -1,11 +1,13 @@
 #include "controller/reconcilers/settings/memo.h"
 
+#include <fnmatch.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/fields.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
+#include "cluster/pool_settings.h"
 
 enum { HISTORY_ENTRIES_MAX = 50, HISTORY_BYTES_MAX = 128 * 1024 };
 
@@ -71,6 +73,48 @@ const json_t *settings_declaration(const json_t *memo)
 int64_t settings_version(const json_t *memo)
 {
     return memo_version(find_declared(memo));
+}
+
+/* A session reads these only when it starts, or PgBouncer remembers them from then. An extension may do either. */
+static bool is_read_at_login(const char *name)
+{
+    static const char *const patterns[] = {"*_preload_libraries",
+                                           "log_*connections",
+                                           "jit_*_support",
+                                           "ignore_system_indexes",
+                                           "post_auth_delay",
+                                           "temp_buffers",
+                                           "ssl_*",
+                                           "timezone",
+                                           "*style",
+                                           "standard_conforming_strings",
+                                           "client_encoding",
+                                           "application_name",
+                                           "search_path",
+                                           "*.*"};
+    size_t i = 0;
+    while (i < sizeof patterns / sizeof patterns[0] && fnmatch(patterns[i], name, 0) != 0) {
+        i++;
+    }
+    return i < sizeof patterns / sizeof patterns[0];
+}
+
+enum reach memo_trial_reach(const json_t *memo)
+{
+    const json_t *changes = json_object_get(memo_find_entry(memo, memo_version(memo_trial(memo))), "changes");
+    enum reach reach = REACH_SERVERS;
+    for (size_t i = 0; i < json_array_size(changes); i++) {
+        const json_t *change = json_array_get(changes, i);
+        const char *name = json_text_at(change, "name");
+        const bool is_rule = strcmp(json_text_at(change, "section"), "hba") == 0;
+        /* The agents see for themselves when the primary's rules change. */
+        if (starts_with(name, POOL_PREFIX) || (is_rule && *json_text_at(change, "node") == '\0')) {
+            reach = REACH_POOLERS;
+        } else if (is_rule || is_read_at_login(name)) {
+            return REACH_POOLED_SESSIONS;
+        }
+    }
+    return reach;
 }
 
 json_t *memo_show_entry(const json_t *entry)

@@ -32,6 +32,10 @@ const json_t *memo_find_entry(const json_t *memo, int64_t version);
 int64_t memo_version(const json_t *object);
 enum version_state memo_state(const json_t *object);
 
+/* What has to take up the version on trial before new clients see it. */
+enum reach { REACH_SERVERS, REACH_POOLERS, REACH_POOLED_SESSIONS };
+enum reach memo_trial_reach(const json_t *memo);
+
 /* An entry of the history as the API shows it. */
 json_t *memo_show_entry(const json_t *entry);
 
@@ -48,8 +52,8 @@ json_t *memo_begin(const json_t *memo, const struct new_trial *given);
 /* For the version on trial, which has not been restarted for. */
 json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *proposal, uint64_t restart_id);
 
-/* @reason says why the trial rolls back, or why its restart is pending although it was asked for. It and @node may be
- * NULL. */
+/* @reason says why the trial rolls back, why its restart is pending although it was asked for, or why the PgBouncer of
+ * @node lacks a version that is applied. Both may be NULL. */
 struct transition {
     enum version_state state;
     int64_t time_ms;

@@ -7,8 +7,10 @@
 #include "base/failpoint.h"
 #include "base/json_stream.h"
 #include "base/log.h"
+#include "base/problem_json.h"
 #include "cluster/agent_protocol.h"
 #include "cluster/declaration.h"
+#include "cluster/pool_settings.h"
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
@@ -20,6 +22,7 @@ enum {
     SETTINGS_FORMAT = 3,
     CONTACT_PATIENCE_MS = 3000, /* A new leader has yet to hear the agents. */
     CHECK_DEADLINE_MS = 15000,
+    WARNINGS_MAX = 4 * NODES_MAX,
     VERSION_MAX = 1000000000, /* Of those that an agent is believed to know. */
 };
 
@@ -61,7 +64,15 @@ static void send_answer(struct settings_order *order)
 
 static void warn(struct settings_order *order, const char *text)
 {
-    (void)json_array_append_new(json_object_get(order->answer, "warnings"), json_printable(text));
+    json_t *warnings = json_object_get(order->answer, "warnings"), *warning = json_printable(text);
+    size_t i = 0;
+    while (i < json_array_size(warnings) && !json_equal(json_array_get(warnings, i), warning)) {
+        i++;
+    }
+    if (i == json_array_size(warnings) && i < WARNINGS_MAX) {
+        (void)json_array_append(warnings, warning);
+    }
+    json_decref(warning);
 }
 
 void settings_order_abandon(struct settings_order *order, struct problem why)
@@ -110,6 +121,25 @@ static bool is_supported(struct settings_state *state, const struct core *core)
     return (core->record.adopted && !core->record.released) ||
            refuse(&state->order, PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
                                          .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
+}
+
+static bool has_common_pools(struct settings_order *order)
+{
+    const char *node;
+    json_t *scope;
+    json_object_foreach(json_object_get(order->declaration, "nodes"), node, scope)
+    {
+        for (size_t i = 0; i < POOL_PARAMETERS_NR; i++) {
+            if (json_object_get(json_object_get(scope, "parameters"), pool_parameters[i]) != NULL) {
+                return refuse(order, PROBLEM(.code = "setting_reserved", .subject = pool_parameters[i],
+                                             .message = PHRASE("parameter %s cannot be declared for one node",
+                                                               pool_parameters[i]),
+                                             .detail = "Every PgBouncer takes the value of the primary.",
+                                             .hint = "Leave --node out, or edit that host's pgbouncer.ini."));
+            }
+        }
+    }
+    return true;
 }
 
 static bool has_standby_to_try(struct settings_order *order, const struct core *core)
@@ -231,6 +261,31 @@ static bool has_capacity(struct settings_order *order, const struct core *core)
     return true;
 }
 
+static void warn_of(struct settings_order *order, struct problem problem)
+{
+    warn(order, TEXT("%s.%s%s%s%s", problem.message, *problem.detail != '\0' ? " " : "", problem.detail,
+                     *problem.hint != '\0' ? " " : "", problem.hint));
+}
+
+/* Returns false after refusing. */
+static bool keeps_clients(struct settings_order *order, const char *node)
+{
+    const json_t *warnings = json_object_get(order->job.result, "warnings");
+    struct problem lockout = problem_decode(json_object_get(order->job.result, "lockout"));
+    if (*lockout.code != '\0' && !order->proposal.is_forced) {
+        lockout.subject = node;
+        lockout.hint = PHRASE("%s To make the change anyway, pass --force.", lockout.hint);
+        return refuse(order, lockout);
+    }
+    if (*lockout.code != '\0') {
+        warn(order, lockout.message);
+    }
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        warn_of(order, problem_decode(json_array_get(warnings, i)));
+    }
+    return true;
+}
+
 static void end_check(struct settings_order *order, const struct core *core)
 {
     const struct job *job = &order->job;
@@ -241,7 +296,7 @@ static void end_check(struct settings_order *order, const struct core *core)
         (void)refuse(order, problem_borrow(&job->problem));
     } else if (job->code != ERR_OK) {
         pass_over(order, core, problem_borrow(&job->problem));
-    } else if (has_capacity(order, core)) {
+    } else if (has_capacity(order, core) && keeps_clients(order, name)) {
         add_node(order, name, job->result);
         if (job->has_probe) {
             (void)json_object_set_new(order->probed, name, json_true());
@@ -399,7 +454,7 @@ void settings_order_take(struct settings_state *state, const struct core *core,
     order->proposal.based_on =
         proposal->based_on == BASED_ON_ANY ? settings_version(memo) : proposal->based_on;
     if (is_current(order, memo) && !answer_if_unchanged(state, memo) && is_supported(state, core) &&
-        !proposal->is_dry_run) {
+        has_common_pools(order) && !proposal->is_dry_run) {
         (void)can_begin(state, core);
     }
 }

@@ -25,8 +25,9 @@ struct settings_proposal {
     const char *operator_name;
     int64_t based_on; /* It is refused unless settings_version() is still this; or BASED_ON_ANY. */
     bool is_dry_run;
-    bool restarts; /* Restart the servers that need it, */
-    int64_t at_ms; /* but not before this time of the wall clock; 0: at once. */
+    bool is_forced; /* Even if its rules lock clients out. */
+    bool restarts;  /* Restart the servers that need it, */
+    int64_t at_ms;  /* but not before this time of the wall clock; 0: at once. */
 };
 
 /* These read the memo SETTINGS_MEMO, which may be NULL. Every controller has it. */

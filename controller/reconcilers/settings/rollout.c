@@ -159,6 +159,28 @@ static void prove(const struct turn *turn, const struct settings_world *world,
     configure(turn, move, run_prove_settings, "confirm", "has to admit logins with");
 }
 
+static void refresh(const struct turn *turn, const struct settings_move *move)
+{
+    configure_prepare(turn->job, json_pack("{s:s, s:b}", "action", "refresh", "renews",
+                                           memo_trial_reach(turn->memo) == REACH_POOLED_SESSIONS));
+    note_wait(turn, PHRASE("%s updates its PgBouncer", name_of(turn, move->node)));
+    job_run(turn->job, turn->state->host, turn->core, run_agent_configure, move->node, CONFIGURE_DEADLINE_MS,
+            false);
+}
+
+/* A PgBouncer that lags is no reason to take a version from the servers, least of all a rule that keeps somebody out. */
+static void enter_applied(const struct turn *turn)
+{
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        const struct node_notes *notes = &turn->state->nodes[i];
+        if (notes->refreshed_version == memo_version(turn->trial) && *notes->refresh_failure != '\0') {
+            enter(turn, VERSION_APPLIED, i, notes->refresh_failure);
+            return;
+        }
+    }
+    enter(turn, VERSION_APPLIED, NO_NODE, NULL);
+}
+
 /* Only for a standby that cannot replay otherwise. */
 static bool restarts_unasked(const struct turn *turn)
 {
@@ -208,6 +230,7 @@ static void begin(const struct turn *turn, const struct settings_world *world,
     case MOVE_PROVE: prove(turn, world, move); return;
     case MOVE_CONFIRM: configure(turn, move, run_agent_configure, "confirm", "keeps"); return;
     case MOVE_REVERT: configure(turn, move, run_agent_configure, "revert", "takes back"); return;
+    case MOVE_REFRESH: refresh(turn, move); return;
     case MOVE_SURVEY:
         state->surveyed_ms = 0;
         state->surveyed_view = world_view(turn->core);
@@ -218,6 +241,10 @@ static void begin(const struct turn *turn, const struct settings_world *world,
     case MOVE_RESTART:
     case MOVE_CANCEL_RESTART: request_restart(turn, move); return;
     case MOVE_ENTER:
+        if (move->state == VERSION_APPLIED) {
+            enter_applied(turn);
+            return;
+        }
         enter(turn, move->state, NO_NODE,
               move->state == VERSION_RESTART_PENDING ? explain_missed_restart(turn, world) : NULL);
         return;
@@ -311,6 +338,20 @@ static void end_call(const struct turn *turn, const struct settings_move *move)
     }
 }
 
+/* A failover holds the poolers, so it is tried again afterwards. An agent of release 0.3.0 does not know the action. */
+static void end_refresh(const struct turn *turn, const struct settings_move *move)
+{
+    struct node_notes *notes = &turn->state->nodes[move->node];
+    const bool has_failed = turn->job->code != ERR_OK && !has_code(turn->job, "request_invalid");
+    if (!has_failed || (turn->state->epoch == turn->core->record.epoch && !world_is_suspended(turn->core))) {
+        notes->refreshed_version = move->version;
+    }
+    (void)text_format(notes->refresh_failure, sizeof notes->refresh_failure, "%s",
+                      has_failed ? DESCRIBE(&turn->job->problem) : "");
+    turn->state->progress_ms = turn->now_ms;
+    job_release(turn->job);
+}
+
 static void end_restart_request(const struct turn *turn, const struct settings_move *move)
 {
     const struct job *job = turn->job;
@@ -338,6 +379,8 @@ static void end(const struct turn *turn)
     const struct settings_move move = state->move;
     if (move.kind == MOVE_RESTART || move.kind == MOVE_CANCEL_RESTART) {
         end_restart_request(turn, &move);
+    } else if (move.kind == MOVE_REFRESH) {
+        end_refresh(turn, &move);
     } else if (move.kind != MOVE_ENTER && move.kind != MOVE_SURVEY) {
         end_call(turn, &move);
     } else if (turn->job->code != ERR_OK) {

@@ -15,7 +15,8 @@ struct node_notes {
     uint64_t rests_until_ms;
     bool is_refusing;
     struct kept_problem trouble; /* Of the last call. */
-    int64_t proven_version, restarted_version;
+    int64_t proven_version, restarted_version, refreshed_version;
+    char refresh_failure[PHRASE_SIZE];
 };
 
 /* A job about one node. */

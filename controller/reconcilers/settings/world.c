@@ -223,6 +223,7 @@ void world_describe(const struct settings_state *state, const struct core *core,
     const struct record *record = &core->record;
     const json_t *memo = settings_memo(state, core), *trial = memo_trial(memo);
     const nodeset in_service = fitness_in_service(core), delayed = fitness_delayed(core);
+    const enum reach reach = memo_trial_reach(memo);
     const bool needs_facts = needs_survey(state, core, trial);
     const bool has_facts = needs_facts && state->surveyed_ms != 0 &&
                            state->surveyed_view == world_view(core) &&
@@ -245,6 +246,7 @@ void world_describe(const struct settings_state *state, const struct core *core,
         node->is_needed = fitness_commits_need(core, i);
         node->is_repaired = record->nodes[i].duty != DUTY_NONE;
         node->is_delayed = (delayed & NODE_BIT(i)) != 0;
+        node->needs_refresh = reach != REACH_SERVERS && state->nodes[i].refreshed_version != ret_world->trial;
         describe_agent(state, core, i, ret_world);
         if (has_facts) {
             describe_facts(state, trial, i, ret_world);

@@ -333,6 +333,7 @@ paths:
         - *cluster
         - {name: file, in: query, schema: {type: string}}
         - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: force, in: query, schema: {type: boolean}}
         - {name: if_version, in: query, schema: {type: integer}}
         - {name: restart, in: query, schema: {type: boolean}}
         - {name: at, in: query, schema: {type: string}}
@@ -349,6 +350,7 @@ paths:
                 specification: {type: string, description: "The content of the section `postgresql`, as YAML or JSON."}
                 file: {type: string, description: "The name of the file, for error messages."}
                 dry_run: {type: boolean, description: Only have the nodes check it.}
+                force: {type: boolean, description: Even if the rules lock clients out.}
                 if_version: {type: integer, description: Refuse unless this `version` is declared.}
                 restart: {type: boolean, description: Restart the servers whose new settings need it.}
                 at: {type: string, format: date-time, description: Restart them at this time.}

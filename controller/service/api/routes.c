@@ -34,7 +34,7 @@ const struct route routes[] = {
     {"POST", "/v1/apply", ACCESS_OPERATOR, PLACE_LEADER, change_specification, 0,
      "file dry_run force take_over if_revision restart at"},
     {"POST", CLUSTER "/settings/apply", ACCESS_OPERATOR, PLACE_LEADER, change_settings, 0,
-     "file dry_run if_version restart at"},
+     "file dry_run force if_version restart at"},
     {"POST", CLUSTER "/forget", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_FORGET, "release"},
     {"POST", CLUSTER "/switchover", ACCESS_OPERATOR, PLACE_LEADER, change_request, REQUEST_SWITCHOVER,
      "to deadline dry_run skip_hooks at"},

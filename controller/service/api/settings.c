@@ -143,6 +143,7 @@ static void propose(struct exchange *exchange, const struct core *core, bool is_
                                                .operator_name = exchange->call.caller,
                                                .based_on = exchange->based_on,
                                                .is_dry_run = is_dry_run,
+                                               .is_forced = argument_is_true(exchange, "force"),
                                                .restarts = asks_for_restart(exchange),
                                                .at_ms = exchange->restart_at_ms};
     exchange->api->source.declare(exchange->api->source.data, core, &proposal, done, exchange);
