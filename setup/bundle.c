@@ -78,6 +78,8 @@ static const char *find_bad_member(const struct bundle *b)
         {"networks", network_is_list(b->networks)},
         {"vip", b->vip == NULL || vip_address_parse(b->vip, &(struct vip_address){0})},
         {"client_method", *b->client_method == '\0' || text_lists("scram-sha-256,md5", b->client_method)},
+        {"clients", b->clients == NULL || (network_is_list(b->clients) && b->direct_method != NULL &&
+                                           text_lists("scram-sha-256,md5", b->direct_method))},
         {"controller_password", is_password(b->controller_password)},
         {"replication_password", is_password(b->replication_password)},
         {"pooler_password", is_password(b->pooler_password)},
@@ -110,6 +112,8 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
     ret_bundle->declared = keep_json(json_incref(json_object_get(json, "declared")));
     ret_bundle->guards_pooler = json_is_true(json_object_get(json, "guards_pooler"));
     ret_bundle->vip = json_string_value(json_object_get(json, "vip"));
+    ret_bundle->clients = json_string_value(json_object_get(json, "clients"));
+    ret_bundle->direct_method = json_string_value(json_object_get(json, "direct_method"));
     if (failed != 0) {
         return error_set(err, ERR_INVALID, "it is damaged: %s", why.text);
     }
@@ -146,6 +150,10 @@ json_t *bundle_encode(const struct bundle *bundle)
     }
     if (bundle->vip != NULL) {
         (void)json_object_set_new(json, "vip", json_string(bundle->vip));
+    }
+    if (bundle->clients != NULL) {
+        (void)json_object_set_new(json, "clients", json_string(bundle->clients));
+        (void)json_object_set_new(json, "direct_method", json_string(bundle->direct_method));
     }
     if (bundle->guards_pooler) {
         (void)json_object_set_new(json, "guards_pooler", json_true());

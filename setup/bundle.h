@@ -21,6 +21,7 @@ struct bundle {
     const char *vip;       /* The virtual address; NULL: there is none. */
     /* How pg_hba.conf checks the roles that come through PgBouncer; "" if there is no PgBouncer. */
     const char *client_method;
+    const char *clients, *direct_method; /* The subnets of `init --clients` and their method, or both NULL. */
     int guards_pooler; /* The hook for PgBouncer has `guarded: true` on the host that wrote the bundle. */
     int verifies;      /* Every server's certificate is from server-ca.crt. */
     const char *controller_password, *replication_password;

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "cluster/declared_files.h"
+#include "setup/client_access.h"
 #include "setup/exposure.h"
 #include "setup/server.h"
 #include "setup/tuning.h"
@@ -117,12 +118,6 @@ static const char *own_rules(const struct setup *setup)
                        list_rules(setup, "replication " REPLICATION_ROLE, "scram-sha-256"));
 }
 
-static const char *client_rules(const struct setup *setup)
-{
-    return *setup->bundle.client_method == '\0' ? ""
-                                                : list_rules(setup, "all all", setup->bundle.client_method);
-}
-
 static bool refers_to_files(const char *rules)
 {
     for (char **line = text_split(rules, '\n'); *line != NULL; line++) {
@@ -150,11 +145,11 @@ static bool plan_access(struct setup *setup)
         }
         return true;
     }
-    const char *clients = text_trim(client_rules(setup));
+    const char *clients = text_trim(client_access_rules(&setup->bundle));
     plan_add(setup, "Add to %s, above your rules:\n%s%s%s", host->hba_file, text_trim(own_rules(setup)),
              *clients == '\0'
                  ? ""
-                 : "\nand below them, for PgBouncer. This admits every role that has or gets a password:\n",
+                 : "\nand below them, for clients. This admits every role that has or gets a password:\n",
              clients);
     return true;
 }
@@ -166,7 +161,7 @@ static int run_access(struct setup *setup, struct error *err)
         int rv = file_edit_as(&setup->postgres, host->hba_file, setup->bundle.hba, err);
         return rv == ERR_OK ? file_edit_as(&setup->postgres, host->ident_file, setup->bundle.ident, err) : rv;
     }
-    const char *old, *clients = client_rules(setup);
+    const char *old, *clients = client_access_rules(&setup->bundle);
     int rv = file_get_as(&setup->postgres, host->hba_file, &old, err);
     return rv != ERR_OK ? rv
                         : file_edit_as(&setup->postgres, host->hba_file,

@@ -118,7 +118,12 @@ static int inspect(const struct setup *setup, struct console *ret, struct error 
     return rv;
 }
 
-static const char *rules_for_all_addresses(const char *who, const char *method)
+int pooler_put_rules(const struct setup *setup, const char *text, struct error *err)
+{
+    return file_put(POOLER_HBA, text, setup->postgres.uid, setup->postgres.gid, 0644, err);
+}
+
+const char *pooler_rules_for_all(const char *who, const char *method)
 {
     return text_printf("local all %s %s\nhost all %s 0.0.0.0/0 %s\nhost all %s ::/0 %s\n", who, method, who,
                        method, who, method);
@@ -140,7 +145,7 @@ static const char *own_rules(const struct setup *setup, const struct console *co
          console->admits_controllers && *network != NULL; network++) {
         text_add(&text, "host " PROBE_DATABASE " " CONTROLLER_ROLE " %s scram-sha-256\n", *network);
     }
-    text_add(&text, "%s", rules_for_all_addresses(CONSOLE_USER "," CONTROLLER_ROLE, "reject"));
+    text_add(&text, "%s", pooler_rules_for_all(CONSOLE_USER "," CONTROLLER_ROLE, "reject"));
     return text_end(&text);
 }
 
@@ -175,11 +180,11 @@ static struct files compose(const struct setup *setup, const struct console *con
     }
     if (setup->host.pooler == POOLER_NEW && text_lists("scram-sha-256,md5", method)) {
         files.ini = ini_set(ini_set(files.ini, "auth_hba_file", POOLER_HBA), "auth_type", "hba");
-        files.hba = *files.hba != '\0' ? files.hba : rules_for_all_addresses("all", method);
+        files.hba = *files.hba != '\0' ? files.hba : pooler_rules_for_all("all", method);
     }
     if (uses_our_rules(files.ini)) {
         const char *others = *files.hba != '\0' ? block_remove(files.hba, "console")
-                                                : rules_for_all_addresses("all", setup->bundle.client_method);
+                                                : pooler_rules_for_all("all", setup->bundle.client_method);
         files.hba = text_printf("%s%s", block_format("console", own_rules(setup, console)), others);
     }
     /* Without a line, a role could pass by auth_query, or with the empty password that a reload leaves it. */
@@ -274,7 +279,7 @@ static int write_files(const struct setup *setup, struct console *ret_console, s
     }
     struct files wanted = compose(setup, ret_console);
     if (strcmp(wanted.hba, ret_console->now.hba) != 0) {
-        rv = file_put(POOLER_HBA, wanted.hba, 0, 0, 0644, err);
+        rv = pooler_put_rules(setup, wanted.hba, err);
     }
     rv = rv == ERR_OK ? file_edit_as(&ret_console->chooser, ret_console->users_path, wanted.users, err) : rv;
     return rv == ERR_OK ? file_edit(POOLER_INI, wanted.ini, err) : rv;

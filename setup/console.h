@@ -9,6 +9,11 @@
 #define CONSOLE_PASSFILE ETC_DIR "/" CONSOLE_PASSFILE_NAME
 #define POOLER_HBA       POOLER_DIR "/pgregent_hba.conf"
 
+/* Lines for the users @who, whatever their database and address. */
+const char *pooler_rules_for_all(const char *who, const char *method);
+/* Replaces POOLER_HBA, so that the agent can write to it. */
+int pooler_put_rules(const struct setup *setup, const char *text, struct error *err);
+
 /* How the hook logs in. */
 const char *console_conninfo(const struct setup *setup);
 

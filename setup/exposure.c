@@ -31,6 +31,13 @@ static const char *printable(const char *text)
     return copy;
 }
 
+static const char *list_subnets(const struct bundle *bundle)
+{
+    return bundle->clients == NULL          ? bundle->networks
+           : *bundle->client_method == '\0' ? bundle->clients
+                                            : text_printf("%s,%s", bundle->networks, bundle->clients);
+}
+
 static void warn_of_roles(struct setup *setup, struct session *session)
 {
     const char *roles = session_run(session, EXPOSED_ROLES_SQL);
@@ -39,7 +46,7 @@ static void warn_of_roles(struct setup *setup, struct session *session)
                   PROBLEM(.code = "access_widened",
                           .message = text_printf("These privileged roles will be able to log in "
                                                  "to PostgreSQL from %s with their password: %s.",
-                                                 setup->bundle.networks, printable(roles)),
+                                                 list_subnets(&setup->bundle), printable(roles)),
                           .detail = "They are superusers, replication roles, or members of such roles.",
                           .hint = text_printf(
                               "To prevent that, first add a line with the method \"reject\" for them to %s.",
@@ -77,7 +84,7 @@ void exposure_warn(struct setup *setup)
         return; /* It gets the rules of the inviting host. */
     }
     struct session session = session_open(setup, "postgres", NULL);
-    if (admits_all) {
+    if (admits_all || setup->bundle.clients != NULL) {
         warn_of_roles(setup, &session);
     }
     if (json_object_get(setup->host.settings, "listen_addresses") != NULL) {

@@ -46,6 +46,21 @@ static void put(json_t *object, const char *key, const char *value)
     (void)json_object_set_new_nocheck(object, key, json_string_nocheck(value));
 }
 
+/* Their file goes with the routes. Without the agent, only a short timeout lets DROP DATABASE pass. */
+static json_t *keep_limits(json_t *settings, const char *ini)
+{
+    json_t *limits = ini_section(file_text(POOLER_LIMITS), "databases"), *value;
+    const char *key;
+    json_object_foreach(limits, key, value)
+    {
+        if (text_lists("max_client_conn,default_pool_size,server_idle_timeout", key) &&
+            ini_setting(ini, key, NULL) == NULL) {
+            put(settings, key, strcmp(key, "server_idle_timeout") == 0 ? "3" : json_string_value(value));
+        }
+    }
+    return settings;
+}
+
 /* Takes the files of ETC_DIR out of @settings. The server's own certificate need not be from pgregent's CA any more. */
 static int move_certificate(const struct leave *leave, json_t *settings, struct error *err)
 {
@@ -157,7 +172,7 @@ static int restore_ini(const struct leave *leave, const char *ini, struct error 
     json_t *entries = is_new ? NULL : find_changed_entries(leave, restored);
     bool keeps_settings = strcmp(ini, restored) != 0 && has_added_entries(leave, restored);
     json_t *settings = undo_pooler_settings(ini, !keeps_settings);
-    int rv = keeps_settings ? move_certificate(leave, settings, err) : ERR_OK;
+    int rv = keeps_settings ? move_certificate(leave, keep_limits(settings, ini), err) : ERR_OK;
     if (rv == ERR_OK && leave->outcome == OUTCOME_ALONE && json_object_size(entries) > 0) {
         rv = admit(&leave->setup, find_local_host(&leave->setup), err);
     } else if (json_object_size(entries) > 0 && ini_setting(restored, "server_tls_sslmode", NULL) == NULL) {
@@ -186,7 +201,7 @@ static int write_standalone_ini(const struct leave *leave, const char *ini, stru
             put(entries, name, entry_reroute(json_string_value(value), host, setup->host.port));
         }
     }
-    json_t *settings = undo_pooler_settings(ini, false);
+    json_t *settings = keep_limits(undo_pooler_settings(ini, false), ini);
     int rv = move_certificate(leave, settings, err);
     rv = rv == ERR_OK ? admit(setup, host, err) : rv;
     rv = rv == ERR_OK ? file_put(STANDALONE ".ini", pools_format(entries), setup->postgres.uid,

@@ -93,7 +93,6 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
     } wanted[] = {
         {"listen_addr", "*", false},
         {"pool_mode", "transaction", false},
-        {"max_client_conn", "800", false},                          /* Within systemd's 1024 files. */
         {"ignore_startup_parameters", "extra_float_digits", false}, /* JDBC sends it. */
         {"auth_type", setup->bundle.client_method, false},
         {"client_tls_sslmode", "require", false},
@@ -164,7 +163,7 @@ static bool plan_pooler(struct setup *setup)
 
 /* The hook replaces the file. An entry can hold a password, so only PgBouncer's group may read it. The
  * agent writes to it as a member of that group. */
-static int write_routes(const struct setup *setup, const char *text, struct error *err)
+int pooler_put_file(const struct setup *setup, const char *path, const char *text, struct error *err)
 {
     struct account controller;
     if (!account_find(CONTROLLER_USER, &controller)) {
@@ -175,7 +174,7 @@ static int write_routes(const struct setup *setup, const char *text, struct erro
     mode_t mode = setup->host.pooler == POOLER_NEW ? 0660 : 0640;
     gid_t group = pooler_group(setup);
     int rv = directory_make(path_parent(POOLER_ROUTES), controller.uid, group, 02750, err);
-    return rv == ERR_OK ? file_put(POOLER_ROUTES, text, controller.uid, group, mode, err) : rv;
+    return rv == ERR_OK ? file_put(path, text, controller.uid, group, mode, err) : rv;
 }
 
 /* The agent adds the other databases, with these routes. */
@@ -197,17 +196,13 @@ static int run_pooler(struct setup *setup, struct error *err)
     }
     ini = ini_restore(ini);
     json_t *moved = takeover_entries(setup, ini), *settings = choose_settings(setup, ini);
-    rv = is_new ? pooler_add_limits(setup, ini, settings, err) : ERR_OK;
-    if (rv != ERR_OK) {
-        return rv;
-    }
     const char *edited = ini_edit(ini, settings, moved, POOLER_ROUTES);
     if (edited == NULL) {
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "pooler_config_invalid", .message = POOLER_INI " has no [pgbouncer] section"));
     }
-    rv = write_routes(setup, is_new ? first_entries(setup) : pools_format(moved), err);
+    rv = pooler_put_file(setup, POOLER_ROUTES, is_new ? first_entries(setup) : pools_format(moved), err);
     rv = rv == ERR_OK ? file_edit(POOLER_INI, edited, err) : rv;
     rv = rv == ERR_OK && pooler_user_changes(setup) ? pooler_user_change(setup, err) : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "enable", "pgbouncer") : rv;
@@ -237,7 +232,7 @@ int pooler_edit_routes(const struct setup *setup, const char *(*edit)(const char
         return rv;
     }
     rv = file_get(POOLER_ROUTES, &routes, err);
-    rv = rv == ERR_OK ? write_routes(setup, edit(routes), err) : rv;
+    rv = rv == ERR_OK ? pooler_put_file(setup, POOLER_ROUTES, edit(routes), err) : rv;
     (void)close(lock);
     return rv;
 }
@@ -286,9 +281,9 @@ static int run_pools(struct setup *setup, struct error *err)
         return rv;
     }
     rv = find_missing_pools(setup, &routes, &missing, err);
-    rv = rv == ERR_OK
-             ? write_routes(setup, text_printf("%s\n%s", text_trim(routes), pools_format(missing)), err)
-             : rv;
+    rv = rv == ERR_OK ? pooler_put_file(setup, POOLER_ROUTES,
+                                        text_printf("%s\n%s", text_trim(routes), pools_format(missing)), err)
+                      : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "reload", "pgbouncer") : rv;
     (void)close(lock);
     return rv;

@@ -1,4 +1,5 @@
 /* The steps that run SQL on the primary: pgregent's roles and their privileges. */
+#include "cluster/policy.h"
 #include "setup/server.h"
 #include "setup/verifier.h"
 
@@ -26,9 +27,6 @@ static const char common_grants[] =
     "ALTER ROLE " CONTROLLER_ROLE " SET session_preload_libraries = 'plpgsql';"
     "GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),"
     " pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO " REPLICATION_ROLE;
-
-/* An agent whose server is down or behind reads the primary's roles for PgBouncer. This role can read the files anyway. */
-static const char catalog_grant[] = "GRANT SELECT ON pg_authid TO " REPLICATION_ROLE;
 
 static bool plan_roles(struct setup *setup)
 {
@@ -77,7 +75,7 @@ static int run_roles(struct setup *setup, struct error *err)
     create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
     (void)session_run(&session, "%s", common_grants);
     if (*bundle->client_method != '\0') {
-        (void)session_run(&session, "%s", catalog_grant);
+        (void)session_run(&session, POLICY_GRANTS_SQL);
     }
     grant_for_version(setup, &session);
     (void)session_run(&session, "COMMIT");
@@ -124,7 +122,7 @@ int roles_update_privileges(const struct setup *setup, struct error *err)
     return session_close(&session);
 }
 
-/* --- For a cluster of release 0.2.0, on the primary's host */
+/* --- For a cluster of an earlier release, on the primary's host */
 
 static bool plan_grant(struct setup *setup)
 {
@@ -133,11 +131,11 @@ static bool plan_grant(struct setup *setup)
     }
     struct session session = session_open(setup, "postgres", NULL);
     bool is_needed =
-        session_holds(&session, "NOT pg_is_in_recovery() AND NOT has_table_privilege('" REPLICATION_ROLE
-                                "', 'pg_authid', 'SELECT')");
+        session_holds(&session, "NOT pg_is_in_recovery() AND NOT has_function_privilege('" REPLICATION_ROLE
+                                "', 'pg_hba_file_rules()', 'EXECUTE')");
     (void)session_close(&session);
     if (is_needed) {
-        plan_add(setup, "Let " REPLICATION_ROLE " read pg_authid, for the PgBouncer of a standby that lags.");
+        plan_add(setup, "Let " REPLICATION_ROLE " read the roles, rules and sessions, for PgBouncer.");
     }
     return is_needed;
 }
@@ -145,7 +143,7 @@ static bool plan_grant(struct setup *setup)
 static int run_grant(struct setup *setup, struct error *err)
 {
     struct session session = session_open(setup, "postgres", err);
-    (void)session_run(&session, "%s", catalog_grant);
+    (void)session_run(&session, POLICY_GRANTS_SQL);
     return session_close(&session);
 }
 

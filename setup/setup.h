@@ -78,7 +78,7 @@ struct host {
 struct wishes {
     const char *data_dir, *service, *server_cert, *server_key, *site;
     const char *application, *application_password; /* A role and its database, for a new cluster. */
-    bool replaces_data, skips_pooler, pooler_follows;
+    bool replaces_data, skips_pooler, pooler_follows, is_forced;
 };
 
 /* The other controllers of the group. */
@@ -185,6 +185,6 @@ int agent_launch(const struct setup *setup, struct error *err);
 extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, clone_step,
     unpack_step, settings_step, access_step, restart_step, roles_step, application_step, probe_step,
     login_step, grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step,
-    units_step, limits_step, lists_step, witness_units_step, controller_step;
+    units_step, limits_step, policy_step, lists_step, witness_units_step, controller_step;
 
 #endif

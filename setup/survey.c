@@ -7,6 +7,7 @@
 #include "cluster/old_lookup.h"
 #include "cluster/reasons.h"
 #include "cluster/declaration.h"
+#include "setup/client_access.h"
 #include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/network.h"
@@ -242,7 +243,10 @@ static void survey_standbys(struct setup *setup, struct session *session)
     }
     takeover_choose(setup, standbys,
                     session_holds(session, "(pg_stat_file('patroni.dynamic.json', true)).size IS NOT NULL"));
-    bundle->client_method = setup->wishes.skips_pooler ? "" : choose_client_method(setup, session);
+    const char *method =
+        setup->wishes.skips_pooler && bundle->clients == NULL ? "" : choose_client_method(setup, session);
+    bundle->client_method = setup->wishes.skips_pooler ? "" : method;
+    bundle->direct_method = bundle->clients != NULL ? method : NULL;
 }
 
 static const char *suggest_start(const struct setup *setup)
@@ -284,7 +288,8 @@ int survey_founder(struct setup *setup, struct error *err)
     rv = session_close(&session);
     rv = rv == ERR_OK ? server_check_files(setup, err) : rv;
     rv = rv == ERR_OK ? server_tls_survey(setup, NULL, err) : rv;
-    return rv == ERR_OK ? pooler_survey(setup, err) : rv;
+    rv = rv == ERR_OK ? pooler_survey(setup, err) : rv;
+    return rv == ERR_OK ? client_access_survey(setup, NULL, err) : rv;
 }
 
 /* --- The other hosts */
@@ -460,7 +465,10 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
         compare_rules(setup);
     }
     takeover_choose(setup, NULL, false);
-    return pooler_survey(setup, err);
+    const char *login = text_printf("%s replication=false dbname=postgres options=-csearch_path=pg_catalog",
+                                    primary_login(setup, ca_file));
+    rv = pooler_survey(setup, err);
+    return rv == ERR_OK ? client_access_survey(setup, login, err) : rv;
 }
 
 /* --- What the next host gets from this one */

@@ -237,12 +237,25 @@ static void tune_keepalives(struct setup *setup, struct session *session)
     }
 }
 
+/* Otherwise VACUUM on the primary cancels a query on a standby after 30 s. A delayed standby would hold VACUUM back by
+ * its whole delay. */
+static void tune_feedback(struct setup *setup, struct session *session)
+{
+    const json_t *clusters = json_object_get(setup->bundle.settings, "hot_standby_feedback");
+    const bool is_wanted = setup->host.is_founder || json_equal(clusters, keep_json(json_string("on")));
+    if (is_wanted && !setup->host.is_delayed &&
+        session_holds(session, "source = 'default' FROM pg_settings WHERE name = 'hot_standby_feedback'")) {
+        set(setup, "hot_standby_feedback", "on");
+    }
+}
+
 void tune_running_server(struct setup *setup, struct session *session)
 {
     set(setup, "pgregent.stamp", "none");
     tune_for_restart(setup, session);
     tune_wal_retention(setup, session);
     tune_keepalives(setup, session);
+    tune_feedback(setup, session);
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);

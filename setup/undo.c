@@ -5,6 +5,7 @@
 #include "cluster/admission.h"
 #include "cluster/declared_files.h"
 #include "cluster/pool_lists.h"
+#include "cluster/pool_settings.h"
 #include "setup/pooler_ini.h"
 #include "setup/setup.h"
 
@@ -90,7 +91,7 @@ static bool is_own_setting(const char *line, const void *data)
     /* A copy cannot tell the primary's own values from pgregent's, except for the timeout of release 0.2.0. */
     bool is_tuned = origin->is_copy ? strcmp(name, "wal_sender_timeout") == 0 && strcmp(value, "5s") == 0
                                     : text_lists(TUNED_SETTINGS, name);
-    return strcmp(name, "pgregent.stamp") == 0 ||
+    return text_lists("pgregent.stamp," POOL_ACCESS, name) ||
            (is_unchanged &&
             (is_tuned || (origin->uses_our_certificate && text_lists(CERTIFICATE_SETTINGS, name))));
 }

@@ -7,14 +7,17 @@ static enum omission change_with_only_node(const struct cli *cli)
     return cli->n_arguments == 1 ? OMISSION_IN_CHANGE : OMISSION_NONE;
 }
 
+#define USE_FORCE_RULES USE_AS(FORCE, "go on even if a rule of pg_hba.conf locks PgBouncer or clients out")
+
 const struct command setup_commands[] = {
     {.name = "init",
      .arguments = "[CLUSTER]",
      .most = 1,
-     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(SITE), USE(DURABILITY_SITE), USE(VIP),
-                        USE(DATA_DIR), USE(SERVICE),
+     .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(CLIENTS), USE(SITE), USE(DURABILITY_SITE),
+                        USE(VIP), USE(DATA_DIR), USE(SERVICE),
                         USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(PGBOUNCER_FOLLOWS),
-                        USE(NO_IMPORT), USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE(NO_IMPORT), USE_FORCE_RULES, USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"),
+                        USE(YES)),
      .run = run_init,
      .summary = "set up the first host of a cluster, and print a token for the others",
      .more =
@@ -27,9 +30,9 @@ const struct command setup_commands[] = {
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(SITE),
                         USE_AS(VIP, "on a host that is set up: the cluster's new virtual address"),
-                        USE(WITNESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA), USE(WITH_CONTROLLER),
-                        USE(NO_CONTROLLER), USE(NO_PGBOUNCER), USE(PGBOUNCER_FOLLOWS), USE(SERVER_CERT),
-                        USE(SERVER_KEY), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE(WITNESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA), USE_FORCE_RULES,
+                        USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER), USE(PGBOUNCER_FOLLOWS),
+                        USE(SERVER_CERT), USE(SERVER_KEY), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_join,
      .summary = "set up this host as a standby of a cluster, or as its witness",
      .more =

@@ -175,6 +175,9 @@ static int enter_service(struct cli *cli, const struct container *container, str
     if (rv != ERR_OK) {
         return rv;
     }
+    if (plan_step(setup, &policy_step)) { /* The volume of an earlier release works without it too. */
+        (void)setup_run_step(setup, &policy_step, NULL);
+    }
     (void)list_controllers(container, NULL); /* The disk may be full. */
     (void)unlink(CONTAINER_WAITING);
     return file_put(CONTAINER_READY, "", 0, 0, 0644, err);

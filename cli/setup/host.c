@@ -18,12 +18,13 @@
 enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 
 static const struct step *const steps[] = {
-    &site_step,   &major_upgrade_step, &start_step,    &credentials_step,   &admit_step,      &aside_step,
-    &copy_step,   &unpack_step,        &settings_step, &access_step,        &restart_step,    &hosts_step,
-    &roles_step,  &application_step,   &probe_step,    &login_step,         &refit_step,      &grant_step,
-    &pooler_step, &pools_step,         &binding_step,  &console_step,       &agent_step,      &units_step,
-    &limits_step, &lists_step,         &vip_step,      &witness_units_step, &controller_step, &member_step,
-    &node_step,   &endpoints_step,     &routes_step,   &import_step};
+    &site_step,    &major_upgrade_step, &start_step,     &credentials_step,   &admit_step,
+    &aside_step,   &copy_step,          &unpack_step,    &settings_step,      &access_step,
+    &restart_step, &hosts_step,         &roles_step,     &application_step,   &probe_step,
+    &login_step,   &refit_step,         &grant_step,     &pooler_step,        &pools_step,
+    &binding_step, &console_step,       &agent_step,     &units_step,         &limits_step,
+    &policy_step,  &lists_step,         &vip_step,       &witness_units_step, &controller_step,
+    &member_step,  &node_step,          &endpoints_step, &routes_step,        &import_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 static bool is_step_of(const struct host *host, const struct step *step)
@@ -98,6 +99,7 @@ int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *
     *ret_wishes = (struct wishes){.replaces_data = cli->options[OPTION_REPLACE_DATA] != NULL,
                                   .skips_pooler = cli->options[OPTION_NO_PGBOUNCER] != NULL,
                                   .pooler_follows = cli->options[OPTION_PGBOUNCER_FOLLOWS] != NULL,
+                                  .is_forced = cli->options[OPTION_FORCE] != NULL,
                                   .server_cert = cert,
                                   .server_key = key,
                                   .site = cli->options[OPTION_SITE]};
@@ -147,6 +149,7 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
         {address != NULL && network_normalize(address) != NULL ? network_normalize(address) : address,
          bundle->address},
         {options[OPTION_NETWORK], bundle->networks},
+        {options[OPTION_CLIENTS], bundle->clients != NULL ? bundle->clients : ""},
         {setup->wishes.data_dir, host->data_dir},
         {setup->wishes.service, host->service},
         {setup->wishes.server_cert, json_text_at(host->settings, "ssl_cert_file")},
@@ -175,6 +178,8 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
                 .hint =
                     changes_policy
                         ? "Leave --durability-site out, and set durability.site in the specification."
+                    : options[OPTION_CLIENTS] != NULL
+                        ? "Run it without arguments to continue. Admit other clients with \"pgregent config set --hba\"."
                         : "Run it without arguments to continue. To start over, run \"pgregent leave\"."));
 }
 
@@ -199,6 +204,10 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
     if (!network_is_list(bundle->networks) || !network_covers(bundle->networks, bundle->address)) {
         return error_set(err, ERR_INVALID, "--network: expected subnets such as 10.0.0.0/24 that include %s",
                          bundle->address);
+    }
+    bundle->clients = cli->options[OPTION_CLIENTS];
+    if (bundle->clients != NULL && !network_is_list(bundle->clients)) {
+        return error_set(err, ERR_INVALID, "--clients: expected subnets such as 10.0.3.0/24,10.0.4.7/32");
     }
     setup->host.commits_elsewhere = wants_other_site(cli);
     setup->host.is_founder = setup->host.is_controller = true;

@@ -128,6 +128,7 @@ def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
     assert verdict.sound, verdict
 
     check_left(db1, is_standby=False)
+    rules += "hostssl all all 10.0.3.0/24 scram-sha-256\n"  # The applications of --clients stay admitted.
     assert db1.path(f"{db1.etc}/pg_hba.conf").read_text() == rules and db1.value("SHOW work_mem") == "9MB"
     assert db1.sql("SELECT rolname FROM pg_roles WHERE rolname ~ 'pgregent'") == []
     ask(client, POOLED_DSN, "INSERT INTO ledger VALUES (-1)")

@@ -33,9 +33,9 @@ def list_controllers(machine: Machine) -> dict[str, dict]:
 
 
 def list_admitted(machine: Machine) -> set[str]:
-    """The addresses in pg_hba.conf outside the first site."""
+    """The addresses in pg_hba.conf outside the first site, without the application's."""
     return set(machine.value("SELECT coalesce(string_agg(address || '/' || netmask, ' '), '') FROM pg_hba_file_rules"
-                             " WHERE address LIKE '10.%' AND address NOT LIKE '10.1.%'").split())
+                             " WHERE address LIKE '10.%' AND address !~ '^10[.](1|0[.]3)[.]'").split())
 
 
 def alone(*machines: Machine) -> set[str]:

@@ -71,7 +71,7 @@ def commands_for(hosts, page=PAGE):
     def adapt(name, command):
         if command.startswith("apt ") and "--witness" in hosts[name]:
             return command.replace(" postgresql pgbouncer", "")
-        return f"{command} {hosts[name]}".strip() if command in ("pgregent init", "pgregent join") else command
+        return f"{command} {hosts[name]}".strip() if command.startswith(("pgregent init", "pgregent join")) else command
 
     return [(name, adapt(name, command)) for name, command in steps]
 
@@ -128,6 +128,7 @@ class Installation:
             options["copy_of"] = stock.provide(f"installation-{self.version}", self._save_original)
         package = package or (packages.released(release) if release else packages.built())
         hosts = dict(hosts or QUICK_START)
+        page = re.sub(r" --clients \S+", "", page) if release else page
         self.machines, self.witnesses = [], []
         for number, name in enumerate(hosts, 1):
             is_witness = "--witness" in hosts[name]

@@ -138,20 +138,22 @@ static void test_rerouting_keeps_other_options(void **state)
     assert_null(entry_option("password='host=x'", "host"));
 }
 
-static long limit_of(json_t *limits, const char *name)
-{
-    return strtol(json_string_value(json_object_get(limits, name)), NULL, 10);
-}
+#define SETTINGS(lines) "[pgbouncer]\n# BEGIN pgregent settings\n" lines "# END pgregent settings\n"
+#define SIZES(pool, share)                                                                                   \
+    "default_pool_size = " #pool "\nmax_db_connections = " #share "\nmax_user_connections = " #share "\n"
+#define LIMITS "%include " POOLER_LIMITS "\n"
 
-static void test_three_poolers_fit_the_server(void **state)
+static void test_only_unedited_limits_pass_to_the_agent(void **state)
 {
     (void)state;
-    for (long connections = 17; connections < 2000; connections++) {
-        json_t *limits = pooler_limits(connections);
-        assert_in_range(limit_of(limits, "default_pool_size") * 2 * 3, 1, connections - 10);
-        assert_in_range(limit_of(limits, "max_db_connections") * 3, 1, connections - 10);
-        assert_in_range(limit_of(limits, "max_user_connections") * 3, 1, connections - 10);
-    }
+    assert_string_equal(
+        pooler_include_limits(SETTINGS("max_client_conn = 800\n" SIZES(14, 29) "server_idle_timeout = 3\n"),
+                              497),
+        SETTINGS(LIMITS));
+    assert_string_equal(pooler_include_limits(SETTINGS(SIZES(20, 162)), 497), SETTINGS(LIMITS));
+    const char *edited = pooler_include_limits(SETTINGS("max_client_conn = 8000\n" SIZES(25, 29)), 97);
+    assert_string_equal(edited, SETTINGS(LIMITS "max_client_conn = 8000\n" SIZES(25, 29)));
+    assert_string_equal(pooler_include_limits(edited, 97), edited);
 }
 
 static void test_pools_take_no_name_that_is_in_use(void **state)
@@ -241,7 +243,7 @@ int main(void)
         cmocka_unit_test(test_one_more_setting_is_undone_with_the_others),
         cmocka_unit_test(test_user_is_set_outside_the_block_of_the_agent),
         cmocka_unit_test(test_rerouting_keeps_other_options),
-        cmocka_unit_test(test_three_poolers_fit_the_server),
+        cmocka_unit_test(test_only_unedited_limits_pass_to_the_agent),
         cmocka_unit_test(test_pools_take_no_name_that_is_in_use),
         cmocka_unit_test(test_spec_edits_fit_what_the_controllers_print),
     };

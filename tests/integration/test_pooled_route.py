@@ -1,0 +1,133 @@
+"""Rules, settings and pool sizes, as the clients of an installation meet them."""
+import concurrent.futures
+import contextlib
+import re
+
+import psycopg2
+import pytest
+
+import pools
+from lab.hosts import Lab
+from lab.installation import DSN, PASSWORD, POOLED_DSN, Installation, ask
+from lab.machines import Machine
+from lab.waits import wait_for
+
+pytestmark = pytest.mark.independent
+
+
+@pytest.fixture(name="site", scope="module")
+def fixture_site():
+    with Lab() as lab:
+        yield Installation(lab)
+
+
+def connect(host, dsn):
+    with host.network():
+        connection = psycopg2.connect(f"{dsn} connect_timeout=20")
+    connection.autocommit = True
+    return connection
+
+
+def answers(site, options="", query="SELECT 'admitted'", host=None):
+    """Those of a new client on the direct route and at each PgBouncer."""
+    found = set()
+    for dsn in (DSN, *(f"{POOLED_DSN} host={machine.address}" for machine in site.machines)):
+        try:
+            found.add(ask(host or site.application, f"{dsn} connect_timeout=20 {options}", query))
+        except psycopg2.OperationalError as error:
+            found.add("refused" if re.search("reject|no pg_hba|permission denied", str(error)) else str(error))
+    return found
+
+
+def wait_answer(site, wanted, *arguments):
+    wait_for(lambda: answers(site, *arguments) == {wanted}, f"{arguments} gives {wanted} on both routes", every=0.3)
+
+
+def create_role(site, name):
+    pools.run_each(site.machines[0], f"CREATE ROLE {name} LOGIN PASSWORD '{PASSWORD}'")
+    wait_answer(site, "admitted", f"user={name}")
+
+
+def test_a_declared_change_is_in_effect_on_both_routes(site):
+    db1, barred = site.machines[0], site.lab.host("barred", "10.0.9.9")
+    assert answers(site, host=barred) == {"admitted"}
+    db1.run(f"pgregent config set timezone=Asia/Tokyo pgbouncer.max_client_conn=10000"
+            f" --hba 'host app all {barred.address}/32 reject'")
+    assert answers(site, host=barred) == {"refused"}
+    assert answers(site, query="SHOW timezone") == {"Asia/Tokyo"}
+    with pytest.raises(psycopg2.OperationalError, match="rejected"):
+        connect(barred, f"{POOLED_DSN} dbname=app_ro")
+    for machine in site.machines:
+        assert "max_client_conn|10000|" in machine.run(
+            "cd /; runuser -u postgres -- psql -XAt -p 6432 -U pgbouncer pgbouncer -c 'SHOW CONFIG'")
+        limits = machine.run("cat /proc/$(systemctl show -P MainPID pgbouncer)/limits")
+        assert int(re.search(r"open files +(\d+)", limits)[1]) > 10000
+
+
+def test_a_change_that_cannot_work_is_refused(site):
+    db1 = site.machines[0]
+    before = db1.run("pgregent config get")
+    for dsn in (DSN, POOLED_DSN):
+        with contextlib.closing(connect(site.application, dsn)):
+            assert "app from 10.0.3.1" in db1.run("pgregent config set --hba 'host all all 10.0.3.0/24 reject'",
+                                                  expect=3)
+    for change, cause in (("--hba 'host app all 10.0.0.0/24 reject'", "keeps the PgBouncer at 10.0.0.11"),
+                          ("pgbouncer.max_client_conn=10k", "whole number"),
+                          ("pgbouncer.max_pool_size=200", "would have 78"),
+                          ("pgbouncer.access=open --node db2", "one node")):
+        assert cause in db1.run(f"pgregent config set {change}", expect=3)
+    assert "cannot apply the rule" in db1.run("pgregent config set --dry-run --hba 'host all all a.test md5'")
+    assert db1.run("pgregent config get") == before
+
+
+def test_changes_on_the_primary_reach_the_poolers(site):
+    db1 = site.machines[0]
+    create_role(site, "clerk")
+    db1.sql("CREATE ROLE former; ALTER ROLE clerk SET work_mem = '7MB'")
+    db1.run(f"sed -i '1i host all +former 10.0.3.0/24 reject' {db1.etc}/pg_hba.conf; systemctl reload {db1.unit}")
+    wait_answer(site, "7MB", "user=clerk", "SHOW work_mem")
+    assert answers(site, "user=clerk dbname=postgres") == {"admitted"}
+    db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
+    wait_answer(site, "refused", "user=clerk dbname=postgres")
+    db1.sql("GRANT former TO clerk")
+    wait_answer(site, "refused", "user=clerk")
+
+
+def test_one_application_uses_most_of_the_server_and_yields_to_another(site):
+    db1, stopped = site.machines[0], []
+    create_role(site, "second")
+
+    def work(connection):
+        with contextlib.closing(connection):
+            while not stopped:
+                connection.cursor().execute("SELECT pg_sleep(0.5)")
+
+    def sessions(role):
+        return db1.value(f"SELECT count(*) FROM pg_stat_activity WHERE usename = '{role}'")
+
+    with concurrent.futures.ThreadPoolExecutor(110) as threads:
+        try:
+            clients = [threads.submit(work, connect(site.application, POOLED_DSN)) for _ in range(65)]
+            wait_for(lambda: sessions("app") >= 60, "one pool has most connections", every=0.5)
+            dsn = f"{POOLED_DSN} host={site.machines[1].address} user=second"
+            clients += [threads.submit(work, connect(site.application, dsn)) for _ in range(45)]
+            wait_for(lambda: sessions("second") >= 30, "the pool of another host has its share", every=0.5)
+        finally:
+            stopped.append(True)
+    assert [client.exception() for client in clients if client.exception()] == []
+    assert not re.search("too many clients|slots are reserved", db1.run("cat /var/log/postgresql/*"))
+
+
+@pytest.mark.on_request
+def test_init_refuses_a_rule_that_hides_its_lines_and_keeps_an_allow_list(lab):
+    db1, client, stranger = Machine(lab, "db1", "10.0.0.11"), lab.host("app", "10.0.3.1"), lab.host("other", "10.0.9.9")
+    db1.run("apt install ./pgregent_*.deb pgbouncer", "y\n")
+    assert "ANY ADDRESS" in " ".join(db1.run("pgregent init --dry-run").split())
+    db1.run(f"cat >>{db1.etc}/pg_hba.conf", "hostssl app app 10.0.3.0/24 md5\nhost all all all reject\n")
+    db1.sql(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
+    assert "host all all all reject" in db1.run("pgregent init --yes", expect=3)
+    db1.run(f"sed -i '$d' {db1.etc}/pg_hba.conf; pgregent init --yes --network 10.0.0.0/24")
+    for dsn in (DSN, POOLED_DSN):
+        assert ask(client, f"{dsn} host={db1.address}", "SELECT 1") == 1
+        with pytest.raises(psycopg2.OperationalError, match="rejected|no pg_hba"):
+            connect(stranger, f"{dsn} host={db1.address}")
