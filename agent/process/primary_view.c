@@ -7,10 +7,14 @@
 #include "agent/process/agent.h"
 #include "agent/process/routes.h"
 #include "base/clock.h"
+#include "base/json_stream.h"
 #include "base/pg_blocking.h"
 #include "cluster/policy.h"
 
 enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_SIZE = 128 };
+
+/* In run_dir. PostgreSQL cannot show the rules that it has loaded, so they have to outlast the agent. */
+#define RULES_FILE "loaded-rules"
 
 #define SETTING(name)       ", current_setting('" name "', true) AS \"" name "\""
 #define DIGEST(row, source) "(SELECT sum(hashtext((" row ")::text)) FROM " source ")"
@@ -23,7 +27,8 @@ static const char greeting[] =
     "  FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')"
     " SELECT NOT pg_is_in_recovery() AS is_primary, has_table_privilege('pg_authid', 'SELECT')"
     "  AND has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AS is_permitted,"
-    " pg_conf_load_time() AS loaded, host(inet_client_addr()) AS address, concat_ws(' ',"
+    " to_char(pg_conf_load_time() AT TIME ZONE 'UTC', 'YYYYMMDDHH24MISSUS') AS loaded, pg_backend_pid() AS pid,"
+    " extract(epoch FROM pg_postmaster_start_time()) AS started, host(inet_client_addr()) AS address, concat_ws(' ',"
     DIGEST("oid, rolname, rolcanlogin, rolinherit, rolconnlimit, rolsuper", "pg_roles") ","
     DIGEST("datname, datallowconn, datistemplate, datdba, datconnlimit, datacl", "pg_database") ","
     DIGEST("m", "pg_auth_members AS m") "," DIGEST("s", "pg_db_role_setting AS s") ") AS digest,"
@@ -39,7 +44,7 @@ static const char greeting[] =
 // clang-format on
 
 struct marks {
-    char loaded[MARK_SIZE], digest[MARK_SIZE], reported[MARK_SIZE];
+    char started[MARK_SIZE], pid[MARK_SIZE], loaded[MARK_SIZE], digest[MARK_SIZE], reported[MARK_SIZE];
 };
 
 static struct {
@@ -85,6 +90,33 @@ static void finish(const struct error *err, bool is_outdated)
     look.cb(&look.view, is_outdated);
 }
 
+static void save_rules(void)
+{
+    json_t *saved = json_pack("{s:s, s:s, s:O*}", "started", look.seen.started, "loaded", look.seen.loaded,
+                              "rules", json_object_get(look.view.policy, "rules"));
+    char *text = json_dumps(saved, JSON_COMPACT); /* Fails for a name that is not UTF-8. */
+    (void)file_replace(TEXT("%s/" RULES_FILE, look.config->run_dir), text != NULL ? text : "", false);
+    free(text);
+    json_decref(saved);
+}
+
+/* A policy with only its rules, or NULL. */
+static json_t *restore_rules(void)
+{
+    json_t *saved = json_load_file(TEXT("%s/" RULES_FILE, look.config->run_dir), 0, NULL);
+    (void)text_format(look.known.started, MARK_SIZE, "%s", json_text_at(saved, "started"));
+    (void)text_format(look.known.loaded, MARK_SIZE, "%s", json_text_at(saved, "loaded"));
+    return saved;
+}
+
+/* A new session has the postmaster's time of the last reload, which is a little before that of an older session. */
+static bool has_reloaded(void)
+{
+    const int order = strcmp(look.seen.loaded, look.known.loaded);
+    return strcmp(look.seen.started, look.known.started) != 0 || order > 0 ||
+           (order < 0 && strcmp(look.seen.pid, look.known.pid) == 0);
+}
+
 /* pg_hba_file_rules shows the file, whose rules count only from a reload on, and only if it has no error. */
 static void on_policy(const PGresult *result, const struct error *err)
 {
@@ -92,10 +124,12 @@ static void on_policy(const PGresult *result, const struct error *err)
         finish(err, false);
         return;
     }
-    json_t *old = look.view.policy, *policy = look.view.policy = policy_read(result);
-    if (strcmp(look.seen.loaded, look.known.loaded) == 0 || json_object_get(policy, "rules") == NULL) {
+    json_t *old = look.view.policy != NULL ? look.view.policy : restore_rules();
+    json_t *policy = look.view.policy = policy_read(result);
+    if (!has_reloaded() || json_object_get(policy, "rules") == NULL) {
         (void)json_object_set(policy, "rules", json_object_get(old, "rules"));
     }
+    save_rules();
     const bool is_outdated =
         policy_outdates_sessions(old, policy) || strcmp(look.seen.reported, look.known.reported) != 0;
     json_decref(old);
@@ -159,6 +193,8 @@ static void on_pulse(const PGresult *result, const struct error *err)
     look.view.wants_idle_closed = *pg_cell(result, 0, "wants_idle_closed") == 't';
     (void)text_format(look.view.address, sizeof look.view.address, "%s", pg_cell(result, 0, "address"));
     look.seen = (struct marks){0};
+    (void)text_format(look.seen.started, MARK_SIZE, "%s", pg_cell(result, 0, "started"));
+    (void)text_format(look.seen.pid, MARK_SIZE, "%s", pg_cell(result, 0, "pid"));
     (void)text_format(look.seen.loaded, MARK_SIZE, "%s", pg_cell(result, 0, "loaded"));
     (void)text_format(look.seen.digest, MARK_SIZE, "%s", pg_cell(result, 0, "digest"));
     (void)text_format(look.seen.reported, MARK_SIZE, "%s", pg_cell(result, 0, "reported"));

@@ -89,6 +89,7 @@ def test_changes_on_the_primary_reach_the_poolers(site):
     assert answers(site, "user=clerk dbname=postgres") == {"admitted"}
     db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
     wait_answer(site, "refused", "user=clerk dbname=postgres")
+    db1.run(f"sed -i 1d {db1.etc}/pg_hba.conf; systemctl restart pgregent-agent")  # The server keeps the rule.
     db1.sql("GRANT former TO clerk")
     wait_answer(site, "refused", "user=clerk")
 
