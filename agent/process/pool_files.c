@@ -233,6 +233,7 @@ static int compose(struct pool_update *update, struct file files[LISTS_NR], cons
     update->keeps_rules = files[RULES].text != NULL;
     update->keeps_limits = files[LIMITS].text != NULL && update->primary->policy != NULL;
     update->has_own_size = *pooler_setting(ini, "default_pool_size", text) != '\0';
+    update->has_own_minimum = *pooler_setting(ini, "min_pool_size", text) != '\0';
     update->has_own_idle_timeout = *pooler_setting(ini, "server_idle_timeout", text) != '\0';
     if (update->keeps_rules && lines != NULL) {
         files[RULES].wanted = rule_list_merge(files[RULES].text, lines);

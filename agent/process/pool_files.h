@@ -34,7 +34,7 @@ struct pool_update {
     bool is_reload_due; /* Then RELOAD_DUE_FILE exists too. */
     bool needs_primary; /* PgBouncer takes its rules or its limits from the agent. */
     bool keeps_rules, keeps_limits;
-    bool has_own_size, has_own_idle_timeout; /* pgbouncer.ini sets that. */
+    bool has_own_size, has_own_idle_timeout, has_own_minimum; /* pgbouncer.ini sets that. */
     json_t *entries;                         /* database_list_read(); NULL after an early error. */
     json_t *findings;                        /* pool_rules_review(); may be NULL. */
 };

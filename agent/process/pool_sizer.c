@@ -23,6 +23,8 @@ enum {
     COMMANDS_MAX = 8,
 };
 
+#define OVERFULL_IDLE_S 0.05
+
 static struct {
     const struct agent *agent;
     struct asker console;
@@ -30,12 +32,14 @@ static struct {
     /* From the last round. */
     json_t *entries;
     struct pool_settings settings;
-    bool sets_size, sets_idle_timeout, wants_idle_closed;
+    bool sets_size, sets_idle_timeout, sets_minimum, needs_database;
+    long reached_limit;
     long n_others[SAMPLES];
     unsigned n_samples;
 
     json_t *hosts; /* By node: {"heard": MS, "pools": [[clients, waiting, held, is_on_primary]]} */
-    long told, n_files, size, idle_s;
+    long told, n_files;
+    double size, idle_s, minimum;
     uint64_t pause_ms, drained_ms;
     char commands[COMMANDS_MAX][96];
     unsigned n_commands, n_sent;
@@ -167,10 +171,10 @@ static void add_command(const char *command)
     }
 }
 
-static void set(const char *name, long *last, long value, long in_file)
+static void set(const char *name, double *last, double value, double in_file)
 {
     if (value != *last || value != in_file) {
-        add_command(PHRASE("SET %s = %ld", name, value));
+        add_command(PHRASE("SET %s = '%.9g'", name, value));
     }
     *last = value;
 }
@@ -201,9 +205,30 @@ static void drain(const PGresult *pools, long share)
             name = pg_cell(pools, row, "database");
         }
     }
-    if (name != NULL && !may_log_in(pools, name, sizer.size) && !pool_files_are_hooks(&sizer.agent->config)) {
+    if (name != NULL && !may_log_in(pools, name, (long)sizer.size) &&
+        !pool_files_are_hooks(&sizer.agent->config)) {
         add_command(PHRASE("RECONNECT \"%s\"", name));
         sizer.drained_ms = clock_now_ms();
+    }
+}
+
+/* A pool that a CONNECTION LIMIT has stopped remembers its failed login, and disconnects its clients once it has no
+ * connection left. So it keeps one, if the limit has room for one from each host. */
+static void set_idle_limits(const struct pool_plan *plan)
+{
+    const bool is_wanted = plan->is_crowded || sizer.needs_database || sizer.reached_limit != 0;
+    const bool keeps_one = !plan->has_too_many_pools && !sizer.needs_database &&
+                           sizer.reached_limit > (long)json_object_size(sizer.hosts);
+    if (sizer.sets_minimum && keeps_one) {
+        set("min_pool_size", &sizer.minimum, 1, 0);
+    }
+    set("server_idle_timeout", &sizer.idle_s,
+        plan->is_overfull ? OVERFULL_IDLE_S
+        : is_wanted       ? CROWDED_IDLE_S
+                          : POOL_IDLE_S,
+        POOL_IDLE_S);
+    if (sizer.sets_minimum && !keeps_one) {
+        set("min_pool_size", &sizer.minimum, 0, 0);
     }
 }
 
@@ -227,14 +252,13 @@ static void on_pools(const PGresult *pools, const struct error *err)
     sizer.pause_ms = (is_busy ? BUSY_MS : QUIET_MS) + (uint64_t)PQntuples(pools) / 4;
     sizer.n_commands = sizer.n_sent = 0;
     if (sizer.sets_size) {
-        set("default_pool_size", &sizer.size, plan.size, pool_first_size(&sizer.settings));
+        set("default_pool_size", &sizer.size, (double)plan.size, (double)pool_first_size(&sizer.settings));
     }
     if (plan.drains_above != 0 && clock_now_ms() - sizer.drained_ms >= DRAIN_EVERY_MS) {
         drain(pools, plan.drains_above);
     }
     if (sizer.sets_idle_timeout) {
-        set("server_idle_timeout", &sizer.idle_s,
-            plan.is_crowded || sizer.wants_idle_closed ? CROWDED_IDLE_S : POOL_IDLE_S, POOL_IDLE_S);
+        set_idle_limits(&plan);
     }
     send_next(NULL, err);
 }
@@ -254,7 +278,8 @@ static void look(uv_timer_t *timer)
         sizer.sets_size = sizer.sets_idle_timeout = false;
     }
     if (sizer.console.session == NULL) { /* It may be another process. */
-        sizer.n_files = sizer.size = sizer.idle_s = 0;
+        sizer.n_files = 0;
+        sizer.size = sizer.idle_s = sizer.minimum = -1;
     } else {
         raise_file_limit();
     }
@@ -277,7 +302,9 @@ void pool_sizer_follow(const struct agent *agent, const struct pool_update *upda
     sizer.settings = update->primary->settings;
     sizer.sets_size = update->keeps_limits && !update->has_own_size;
     sizer.sets_idle_timeout = update->keeps_limits && !update->has_own_idle_timeout;
-    sizer.wants_idle_closed = update->primary->wants_idle_closed;
+    sizer.sets_minimum = !update->has_own_minimum;
+    sizer.needs_database = update->primary->needs_database;
+    sizer.reached_limit = update->primary->reached_limit;
     if (update->primary->is_fresh) {
         count_others(update->primary->n_sessions);
     }

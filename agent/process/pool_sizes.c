@@ -20,6 +20,11 @@ static long if_all_are_busy(const struct pool_use *use, long size)
     return larger(use->held, smaller(use->clients, size));
 }
 
+static long if_all_have_one(const struct pool_use *use, long size)
+{
+    return smaller(use->clients + use->held, size);
+}
+
 static long once_drained(const struct pool_use *use, long size)
 {
     return smaller(use->held + use->waiting, size);
@@ -83,6 +88,8 @@ struct pool_plan pool_sizes_plan(const struct pool_use *uses, size_t n, const st
         }
         most = smaller(most, smaller(fair, largest_within(&server, until_drained, ceiling)));
         safe = smaller(safe, largest_within(&server, if_all_are_busy, budget));
+        plan.has_too_many_pools |= sum(&server, if_all_have_one, 1) > budget;
+        plan.is_overfull |= plan.has_too_many_pools && 4 * sum(&server, once_drained, 1) > budget;
         plan.is_crowded |= 2 * sum(&server, once_drained, LONG_MAX) > budget;
     }
     plan.size = smaller(most, larger(safe, demanded));

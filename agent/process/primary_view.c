@@ -36,10 +36,10 @@ static const char greeting[] =
     "  current_setting('standard_conforming_strings'))) AS reported,"
     POOL_CONNECTIONS_SQL " AS connections, (SELECT count(*) FROM sessions) AS n_sessions,"
     " EXISTS (SELECT FROM sessions WHERE state = 'active' AND query ~* '(drop|create|alter)[[:space:]]+database')"
-    " OR EXISTS (SELECT FROM sessions JOIN pg_roles ON oid = usesysid WHERE rolconnlimit >= 0"
-    "  GROUP BY oid HAVING count(*) >= min(rolconnlimit))"
-    " OR EXISTS (SELECT FROM sessions JOIN pg_database ON oid = datid WHERE datconnlimit >= 0"
-    "  GROUP BY oid HAVING count(*) >= min(datconnlimit)) AS wants_idle_closed"
+    "  AS needs_database, (SELECT min(most) FROM ("
+    "  SELECT rolconnlimit FROM sessions JOIN pg_roles ON oid = usesysid GROUP BY oid, 1 HAVING count(*) >= rolconnlimit"
+    "  UNION ALL SELECT datconnlimit FROM sessions JOIN pg_database ON oid = datid GROUP BY oid, 1"
+    "   HAVING count(*) >= datconnlimit) AS limits (most) WHERE most > 0) AS reached_limit"
     SETTING(POOL_ACCESS) SETTING(POOL_CLIENTS) SETTING(POOL_SIZE_MOST) SETTING(POOL_RESERVED);
 // clang-format on
 
@@ -190,7 +190,8 @@ static void on_pulse(const PGresult *result, const struct error *err)
         return;
     }
     look.view.n_sessions = strtol(pg_cell(result, 0, "n_sessions"), NULL, 10);
-    look.view.wants_idle_closed = *pg_cell(result, 0, "wants_idle_closed") == 't';
+    look.view.needs_database = *pg_cell(result, 0, "needs_database") == 't';
+    look.view.reached_limit = strtol(pg_cell(result, 0, "reached_limit"), NULL, 10);
     (void)text_format(look.view.address, sizeof look.view.address, "%s", pg_cell(result, 0, "address"));
     look.seen = (struct marks){0};
     (void)text_format(look.seen.started, MARK_SIZE, "%s", pg_cell(result, 0, "started"));

@@ -16,7 +16,8 @@ struct primary_view {
     json_t *policy; /* cluster/policy.h; NULL until it has been read. It is replaced, and never changed. */
     struct pool_settings settings;
     long n_sessions;
-    bool wants_idle_closed; /* For DROP DATABASE and the like, or because a CONNECTION LIMIT is reached. */
+    bool needs_database;            /* DROP DATABASE or the like is running. */
+    long reached_limit;             /* The lowest CONNECTION LIMIT that is used up; 0: none is. */
     char address[INET6_ADDRSTRLEN]; /* Of this host, as the primary sees it. */
 };
 

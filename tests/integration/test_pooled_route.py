@@ -94,6 +94,24 @@ def test_changes_on_the_primary_reach_the_poolers(site):
     wait_answer(site, "refused", "user=clerk")
 
 
+def test_a_role_that_has_reached_its_limit_frees_connections_and_keeps_its_clients(site):
+    db1 = site.machines[0]
+    create_role(site, "limited")
+    db1.sql("ALTER ROLE limited CONNECTION LIMIT 5")
+
+    def sessions():
+        return db1.value("SELECT count(*) FROM pg_stat_activity WHERE usename = 'limited'")
+
+    wait_for(lambda: sessions() == 0, "the connections from before the limit are closed", every=0.3)
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(10) as threads:
+        clients = [stack.enter_context(contextlib.closing(connect(site.application, f"{POOLED_DSN} user=limited")))
+                   for _ in range(10)]
+        list(threads.map(lambda client: client.cursor().execute("SELECT pg_sleep(0.5)"), clients))
+        wait_for(lambda: sessions() < 5, "a direct client has room", every=0.3)
+        for client in clients:
+            client.cursor().execute("SELECT 1")
+
+
 def test_one_application_uses_most_of_the_server_and_yields_to_another(site):
     db1, stopped = site.machines[0], []
     create_role(site, "second")
