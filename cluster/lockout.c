@@ -41,15 +41,26 @@ static struct sides find_sides(const json_t *rules, const char *address)
     return sides;
 }
 
-static bool is_admitted_somewhere(const json_t *rules, const char *database, const char *role,
-                                  const json_t *groups)
+static bool has_md5(const json_t *policy, const char *role)
 {
+    return json_is_true(json_object_get(json_object_get(json_object_get(policy, "roles"), role), "has_md5"));
+}
+
+static bool needs_other_password(const json_t *policy, const json_t *rule, const char *role)
+{
+    return has_md5(policy, role) && strcmp(hba_method(rule), "scram-sha-256") == 0;
+}
+
+static bool is_admitted_somewhere(const json_t *policy, const json_t *rules, const char *database,
+                                  const char *role)
+{
+    const json_t *groups = policy_groups(policy, role);
     json_t *earlier = json_array();
     bool is = false;
     for (size_t i = 0; !is && i < json_array_size(rules); i++) {
         json_t *rule = json_array_get(rules, i);
         if (hba_has_database(rule, database, role, groups) && hba_has_role(rule, role, groups)) {
-            is = !hba_rejects(rule);
+            is = !hba_rejects(rule) && !needs_other_password(policy, rule, role);
             for (size_t n = 0; n < json_array_size(earlier); n++) {
                 is &= !hba_covers(json_array_get(earlier, n), rule);
             }
@@ -61,13 +72,14 @@ static bool is_admitted_somewhere(const json_t *rules, const char *database, con
 }
 
 /* PgBouncer has no password in plain text for the method `password`. */
-static bool is_cut(const struct sides *sides, const char *database, const char *role, const json_t *groups)
+static bool is_cut(const json_t *policy, const struct sides *sides, const char *database, const char *role)
 {
-    const json_t *rule = hba_find(sides->back, database, role, groups);
+    const json_t *rule = hba_find(sides->back, database, role, policy_groups(policy, role));
     const bool is_probe = strcmp(role, PROBE_ROLE) == 0;
-    return (!hba_takes_password(rule) || strcmp(hba_method(rule), "password") == 0) &&
+    return (!hba_takes_password(rule) || strcmp(hba_method(rule), "password") == 0 ||
+            needs_other_password(policy, rule, role)) &&
            (is_probe ? strcmp(database, PROBE_DATABASE) == 0
-                     : is_admitted_somewhere(sides->front, database, role, groups));
+                     : is_admitted_somewhere(policy, sides->front, database, role));
 }
 
 struct search {
@@ -80,7 +92,8 @@ struct search {
 /* Names that the same rules match fare alike, so one of each kind is enough. There can be a million pairs. */
 static bool is_first_of_kind(const struct search *search, json_t *kinds, const char *name, bool is_role)
 {
-    char *kind = allocate(json_array_size(search->all) + 1);
+    char *kind = allocate(json_array_size(search->all) + 2);
+    kind[json_array_size(search->all)] = "-+"[is_role && has_md5(search->policy, name)];
     for (size_t i = 0; i < json_array_size(search->all); i++) {
         const json_t *rule = json_array_get(search->all, i);
         kind[i] = "-+"[is_role ? hba_has_role(rule, name, policy_groups(search->policy, name))
@@ -99,8 +112,8 @@ static bool finds_pair(const struct search *search, const char *database, const 
 {
     char text[PHRASE_SIZE];
     const json_t *groups = policy_groups(search->policy, role);
-    if (!is_cut(&search->after, database, role, groups) ||
-        (search->before.back != NULL && is_cut(&search->before, database, role, groups))) {
+    if (!is_cut(search->policy, &search->after, database, role) ||
+        (search->before.back != NULL && is_cut(search->policy, &search->before, database, role))) {
         return false;
     }
     const json_t *rule = hba_find(search->after.back, database, role, groups);
@@ -112,11 +125,14 @@ static bool finds_pair(const struct search *search, const char *database, const 
                            rule == NULL ? "pg_hba.conf" : PHRASE("the rule \"%s\"", hba_format(rule, text)),
                            search->address, role, database)),
                 .detail =
-                    "PostgreSQL sees the address of PgBouncer, which applies the rules to its own clients.",
-                .hint = PHRASE("Admit each database host%s, as with \"hostssl all all %s/%d scram-sha-256\". "
+                    needs_other_password(search->policy, rule, role)
+                        ? "The role has an MD5 password, and PostgreSQL sees its pooled clients at the address of PgBouncer."
+                        : "PostgreSQL sees the address of PgBouncer, which applies the rules to its own clients.",
+                .hint = PHRASE("Admit each database host%s, as with \"hostssl all all %s/%d %s\". "
                                "The pooled roles and " PROBE_ROLE " are enough.",
                                rule == NULL ? "" : " above that rule", search->address,
-                               strchr(search->address, ':') == NULL ? 32 : 128)));
+                               strchr(search->address, ':') == NULL ? 32 : 128,
+                               has_md5(search->policy, role) ? "md5" : "scram-sha-256")));
     return true;
 }
 

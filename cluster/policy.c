@@ -14,7 +14,8 @@ const char policy_sql[] =
     " UNION ALL SELECT 'roles', oid::int8, rolname::text, names, md5(concat_ws(' ', rolconnlimit, rolinherit,"
     "   ARRAY(SELECT m::text FROM pg_auth_members AS m WHERE member = ANY (ids) ORDER BY 1),"
     "   ARRAY(SELECT s::text FROM pg_db_role_setting AS s WHERE setrole = pg_authid.oid ORDER BY 1))),"
-    "  rolpassword IS NOT NULL AND oid NOT IN (" PRIVILEGED_ROLES_SQL "), NULL, NULL, NULL"
+    "  rolpassword IS NOT NULL AND oid NOT IN (" PRIVILEGED_ROLES_SQL
+    "), starts_with(rolpassword, 'md5')::text, NULL, NULL"
     "  FROM pg_authid JOIN (SELECT login, array_agg(id) AS ids, string_agg(pg_get_userbyid(id), chr(10) ORDER BY id)"
     "   FILTER (WHERE strpos(pg_get_userbyid(id), chr(10)) = 0) AS names FROM membership GROUP BY 1) AS g"
     "  ON login = oid"
@@ -24,7 +25,7 @@ const char policy_sql[] =
     "  FROM pg_database WHERE datallowconn AND NOT datistemplate"
     " ORDER BY 1, 2";
 
-enum { SECTION, NAME = 2, GROUPS, TERMS, IS_POOLED };
+enum { SECTION, NAME = 2, GROUPS, TERMS, IS_POOLED, HAS_MD5 };
 enum { TYPE = 2, USERS, DATABASES, NEEDS_CERTIFICATE, ADDRESS, NETMASK, METHOD, COLUMNS_NR };
 
 static json_t *split(const char *lines)
@@ -53,11 +54,11 @@ json_t *policy_read(const PGresult *result)
     for (int row = 0; PQnfields(result) == COLUMNS_NR && row < PQntuples(result); row++) {
         json_t *section = json_object_get(policy, PQgetvalue(result, row, SECTION));
         if (json_is_object(section)) {
-            (void)json_object_set_new_nocheck(section, PQgetvalue(result, row, NAME),
-                                              json_pack("{s:o, s:b, s:s}", "groups",
-                                                        split(PQgetvalue(result, row, GROUPS)), "is_pooled",
-                                                        *PQgetvalue(result, row, IS_POOLED) == 't', "terms",
-                                                        PQgetvalue(result, row, TERMS)));
+            (void)json_object_set_new_nocheck(
+                section, PQgetvalue(result, row, NAME),
+                json_pack("{s:o, s:b, s:b, s:s}", "groups", split(PQgetvalue(result, row, GROUPS)),
+                          "is_pooled", *PQgetvalue(result, row, IS_POOLED) == 't', "has_md5",
+                          *PQgetvalue(result, row, HAS_MD5) == 't', "terms", PQgetvalue(result, row, TERMS)));
         } else if (PQgetisnull(result, row, TYPE)) {
             (void)json_object_del(policy, "rules");
         } else {

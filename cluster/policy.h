@@ -1,7 +1,7 @@
 /* A server's access policy: its rules (cluster/hba.h), and the roles and databases that those can name.
  *
  *     {"rules": [RULE],
- *      "roles": {"app": {"groups": ["app", "staff"], "is_pooled": true, "terms": "…"}},
+ *      "roles": {"app": {"groups": ["app", "staff"], "is_pooled": true, "has_md5": false, "terms": "…"}},
  *      "databases": {"app": {"terms": "…"}}}
  *
  * "rules" is missing while pg_hba.conf has an error. "terms" is a digest of what PostgreSQL applies only at a login,

@@ -219,9 +219,13 @@ static bool finds_lockout(const struct review *review, struct kept_problem *ret_
     }
     lockout_find_clients(review->policy, before, after, list_sessions(review->job), &others, &named);
     if (review->keeps_rules) {
+        json_t *clients = list_pooled_clients(review->job->config);
+        if (*review->address !=
+            '\0') { /* The controllers' test stands for the clients that are not connected now. */
+            lockout_add_login(clients, PROBE_ROLE, PROBE_DATABASE, review->address, true);
+        }
         lockout_find_clients(review->policy, pooled_rules(before, review->before.pools.access),
-                             pooled_rules(after, review->after.pools.access),
-                             list_pooled_clients(review->job->config), &others, &named);
+                             pooled_rules(after, review->after.pools.access), clients, &others, &named);
     }
     if (named.n > 0) {
         warn(review, PROBLEM(.code = "clients_locked_out",

@@ -67,16 +67,19 @@ def test_a_declared_change_is_in_effect_on_both_routes(site):
 def test_a_change_that_cannot_work_is_refused(site):
     db1 = site.machines[0]
     before = db1.run("pgregent config get")
+    db1.sql(f"SET password_encryption = md5; CREATE ROLE legacy LOGIN PASSWORD '{PASSWORD}'")
     for dsn in (DSN, POOLED_DSN):
         with contextlib.closing(connect(site.application, dsn)):
             assert "app from 10.0.3.1" in db1.run("pgregent config set --hba 'host all all 10.0.3.0/24 reject'",
                                                   expect=3)
     for change, cause in (("--hba 'host app all 10.0.0.0/24 reject'", "keeps the PgBouncer at 10.0.0.11"),
+                          ("--hba 'host all all a.test reject'", "pgregent_probe from"),
+                          ("--hba 'host all legacy 10.0.3.0/24 md5'", "MD5 password"),
                           ("pgbouncer.max_client_conn=10k", "whole number"),
                           ("pgbouncer.max_pool_size=200", "would have 78"),
                           ("pgbouncer.access=open --node db2", "one node")):
         assert cause in db1.run(f"pgregent config set {change}", expect=3)
-    assert "cannot apply the rule" in db1.run("pgregent config set --dry-run --hba 'host all all a.test md5'")
+    assert "cannot apply the rule" in db1.run("pgregent config set --dry-run --hba 'host all all a.test scram-sha-256'")
     assert db1.run("pgregent config get") == before
 
 
