@@ -16,10 +16,11 @@ enum {
     QUIET_MS = 500, /* Between looks, while the server has room and this host has few clients. */
     BUSY_MS = 100,
     DRAIN_EVERY_MS = 2000,
-    CROWDED_IDLE_S = 2, /* DROP DATABASE, a rename and a copy wait 5 s for other sessions to end. */
-    SAMPLES = 3,        /* The server and the pools are counted at different moments, so the lowest counts. */
-    NEWS_MIN = 3,       /* A change of so many connections is told at once. */
-    USES_MAX = 4000,    /* Within a report's size. Further pools count as other sessions. */
+    RECONNECT_MS = 15000, /* For the direct clients to find a new primary. */
+    CROWDED_IDLE_S = 2,   /* DROP DATABASE, a rename and a copy wait 5 s for other sessions to end. */
+    SAMPLES = 3,     /* The server and the pools are counted at different moments, so the lowest counts. */
+    NEWS_MIN = 3,    /* A change of so many connections is told at once. */
+    USES_MAX = 4000, /* Within a report's size. Further pools count as other sessions. */
     COMMANDS_MAX = 8,
 };
 
@@ -35,7 +36,9 @@ static struct {
     bool sets_size, sets_idle_timeout, sets_minimum, needs_database;
     long reached_limit;
     long n_others[SAMPLES];
-    unsigned n_samples;
+    unsigned n_samples, n_servers;
+    long n_expected;      /* The other sessions of the last primary, */
+    uint64_t expected_ms; /* for which room is kept until then. */
 
     json_t *hosts; /* By node: {"heard": MS, "pools": [[clients, waiting, held, is_on_primary]]} */
     long told, n_files;
@@ -92,8 +95,23 @@ static struct pool_use *gather(size_t *ret_n)
     return uses;
 }
 
-static void count_others(long n_sessions)
+static long estimate_others(void)
 {
+    long n_others = LONG_MAX;
+    for (size_t i = 0; i < SAMPLES; i++) {
+        n_others = sizer.n_others[i] < n_others ? sizer.n_others[i] : n_others;
+    }
+    return clock_now_ms() < sizer.expected_ms && n_others < sizer.n_expected ? sizer.n_expected : n_others;
+}
+
+static void count_others(const struct primary_view *primary)
+{
+    long n_sessions = primary->n_sessions;
+    if (primary->n_servers != sizer.n_servers) {
+        sizer.n_servers = primary->n_servers;
+        sizer.n_expected = estimate_others();
+        sizer.expected_ms = clock_now_ms() + RECONNECT_MS;
+    }
     size_t n;
     struct pool_use *uses = gather(&n);
     for (size_t i = 0; i < n; i++) {
@@ -107,11 +125,7 @@ static struct pool_plan make_plan(void)
 {
     size_t n;
     struct pool_use *uses = gather(&n);
-    long n_others = LONG_MAX;
-    for (size_t i = 0; i < SAMPLES; i++) {
-        n_others = sizer.n_others[i] < n_others ? sizer.n_others[i] : n_others;
-    }
-    const struct pool_plan plan = pool_sizes_plan(uses, n, &sizer.settings, n_others);
+    const struct pool_plan plan = pool_sizes_plan(uses, n, &sizer.settings, estimate_others());
     free(uses);
     return plan;
 }
@@ -252,7 +266,10 @@ static void on_pools(const PGresult *pools, const struct error *err)
     sizer.pause_ms = (is_busy ? BUSY_MS : QUIET_MS) + (uint64_t)PQntuples(pools) / 4;
     sizer.n_commands = sizer.n_sent = 0;
     if (sizer.sets_size) {
-        set("default_pool_size", &sizer.size, (double)plan.size, (double)pool_first_size(&sizer.settings));
+        /* The hook needs a moment without a login, and has no time to wait for a large pool to fill. */
+        const long first = pool_first_size(&sizer.settings);
+        const long size = plan.size > first && pool_files_are_hooks(&sizer.agent->config) ? first : plan.size;
+        set("default_pool_size", &sizer.size, (double)size, (double)first);
     }
     if (plan.drains_above != 0 && clock_now_ms() - sizer.drained_ms >= DRAIN_EVERY_MS) {
         drain(pools, plan.drains_above);
@@ -306,7 +323,7 @@ void pool_sizer_follow(const struct agent *agent, const struct pool_update *upda
     sizer.needs_database = update->primary->needs_database;
     sizer.reached_limit = update->primary->reached_limit;
     if (update->primary->is_fresh) {
-        count_others(update->primary->n_sessions);
+        count_others(update->primary);
     }
     raise_file_limit();
 }

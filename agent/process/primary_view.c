@@ -84,6 +84,7 @@ static void finish(const struct error *err, bool is_outdated)
     look.view.is_fresh = err == NULL;
     look.view.failure = err != NULL ? *err : (struct error){0};
     if (err == NULL) {
+        look.view.n_servers += strcmp(look.seen.started, look.known.started) != 0;
         look.known = look.seen;
         look.view.settings = look.settings;
     }

@@ -15,6 +15,7 @@ struct primary_view {
     struct error failure;
     json_t *policy; /* cluster/policy.h; NULL until it has been read. It is replaced, and never changed. */
     struct pool_settings settings;
+    unsigned n_servers; /* Counts the postmasters that have been looked at. */
     long n_sessions;
     bool needs_database;            /* DROP DATABASE or the like is running. */
     long reached_limit;             /* The lowest CONNECTION LIMIT that is used up; 0: none is. */

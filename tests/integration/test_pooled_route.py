@@ -141,6 +141,35 @@ def test_one_application_uses_most_of_the_server_and_yields_to_another(site):
 
 
 @pytest.mark.on_request
+def test_a_switchover_of_a_full_server_keeps_pooled_clients_and_room_for_direct_ones(lab):
+    site, stopped = Installation(lab), []
+    db1, db2, _ = site.machines
+
+    def work(connection):
+        with contextlib.closing(connection):
+            while not stopped:
+                connection.cursor().execute("SELECT pg_sleep(0.3)")
+
+    def wait_for_pool(primary):
+        wait_for(lambda: primary.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") > 25,
+                 "the pool has grown", every=0.3)
+
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(80) as threads:
+        try:
+            for _ in range(35):
+                stack.callback(connect(site.application, DSN).close)
+            clients = [threads.submit(work, connect(site.application, POOLED_DSN)) for _ in range(80)]
+            wait_for_pool(db1)
+            db1.run("pgregent switchover --to db2 --yes")
+            wait_for_pool(db2)
+            for _ in range(35):
+                stack.callback(connect(site.application, f"{DSN} host={db2.address}").close)
+        finally:
+            stopped.append(True)
+    assert [client.exception() for client in clients if client.exception()] == []
+
+
+@pytest.mark.on_request
 def test_init_refuses_a_rule_that_hides_its_lines_and_keeps_an_allow_list(lab):
     db1, client, stranger = Machine(lab, "db1", "10.0.0.11"), lab.host("app", "10.0.3.1"), lab.host("other", "10.0.9.9")
     db1.run("apt install ./pgregent_*.deb pgbouncer", "y\n")
