@@ -56,7 +56,8 @@ static void write_rule_for(FILE *out, const json_t *rule, json_t *pools, const s
     json_t *database;
     json_object_foreach(pools, name, database)
     {
-        if (hba_has_database(rule, json_string_value(database), role, groups)) {
+        if (hba_has_database(rule, json_string_value(database), role, groups) ||
+            (hba_rejects(rule) && hba_lists(rule, "database", name))) {
             names_add(&found, name);
         }
     }

@@ -87,11 +87,14 @@ def test_changes_on_the_primary_reach_the_poolers(site):
     db1 = site.machines[0]
     create_role(site, "clerk")
     db1.sql("CREATE ROLE former; ALTER ROLE clerk SET work_mem = '7MB'")
+    db1.run(f"sed -i '1i host app_ro clerk all reject' {db1.etc}/pg_hba.conf")
     db1.run(f"sed -i '1i host all +former 10.0.3.0/24 reject' {db1.etc}/pg_hba.conf; systemctl reload {db1.unit}")
     wait_answer(site, "7MB", "user=clerk", "SHOW work_mem")
     assert answers(site, "user=clerk dbname=postgres") == {"admitted"}
     db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
     wait_answer(site, "refused", "user=clerk dbname=postgres")
+    with pytest.raises(psycopg2.OperationalError, match="rejected"):
+        connect(site.application, f"{POOLED_DSN} user=clerk dbname=app_ro")
     db1.run(f"sed -i 1d {db1.etc}/pg_hba.conf; systemctl restart pgregent-agent")  # The server keeps the rule.
     db1.sql("GRANT former TO clerk")
     wait_answer(site, "refused", "user=clerk")
