@@ -106,6 +106,20 @@ bool network_is_list(const char *text)
     return *text != '\0' && *item == NULL;
 }
 
+const char *network_find_inexact(const char *list)
+{
+    struct ip ip;
+    size_t bits;
+    for (char **item = text_split(list, ','); *item != NULL && subnet_parse(*item, &ip, &bits); item++) {
+        struct ip masked = ip;
+        ip_mask(&masked, bits);
+        if (memcmp(masked.bytes, ip.bytes, ip.length) != 0 && !network_is_private(*item)) {
+            return *item;
+        }
+    }
+    return NULL;
+}
+
 bool network_is_private(const char *subnet)
 {
     static const char ranges[] = "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,100.64.0.0/10,127.0.0.0/8,"

@@ -14,6 +14,8 @@ bool network_is_name(const char *text);
 const char *network_resolve(const char *name);
 /* "10.0.0.0/24,fd00::/64", as pg_hba.conf accepts each item. */
 bool network_is_list(const char *text);
+/* A public subnet in @list with bits set beyond its length, as the typo 10.0.3.0/2 has; NULL: there is none. */
+const char *network_find_inexact(const char *list);
 /* A name is covered only by a subnet that has all addresses. */
 bool network_covers(const char *list, const char *address);
 /* Whether no address of @subnet is routed on the Internet. */

@@ -209,6 +209,10 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
     if (bundle->clients != NULL && !network_is_list(bundle->clients)) {
         return error_set(err, ERR_INVALID, "--clients: expected subnets such as 10.0.3.0/24,10.0.4.7/32");
     }
+    if (bundle->clients != NULL && network_find_inexact(bundle->clients) != NULL) {
+        return error_set(err, ERR_INVALID, "--clients: %s has bits set to the right of its mask",
+                         network_find_inexact(bundle->clients));
+    }
     setup->host.commits_elsewhere = wants_other_site(cli);
     setup->host.is_founder = setup->host.is_controller = true;
     rv = survey_founder(setup, err);

@@ -177,6 +177,7 @@ def test_init_refuses_a_rule_that_hides_its_lines_and_keeps_an_allow_list(lab):
     db1, client, stranger = Machine(lab, "db1", "10.0.0.11"), lab.host("app", "10.0.3.1"), lab.host("other", "10.0.9.9")
     db1.run("apt install ./pgregent_*.deb pgbouncer", "y\n")
     assert "ANY ADDRESS" in " ".join(db1.run("pgregent init --dry-run").split())
+    assert "right of its mask" in db1.run("pgregent init --dry-run --clients 10.0.3.0/2", expect=2)
     db1.run(f"cat >>{db1.etc}/pg_hba.conf", "hostssl app app 10.0.3.0/24 md5\nhost all all all reject\n")
     db1.sql(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
     assert "host all all all reject" in db1.run("pgregent init --yes", expect=3)
