@@ -89,7 +89,7 @@ struct pool_plan pool_sizes_plan(const struct pool_use *uses, size_t n, const st
         most = smaller(most, smaller(fair, largest_within(&server, until_drained, ceiling)));
         safe = smaller(safe, largest_within(&server, if_all_are_busy, budget));
         plan.has_too_many_pools |= sum(&server, if_all_have_one, 1) > budget;
-        plan.is_overfull |= plan.has_too_many_pools && 4 * sum(&server, once_drained, 1) > budget;
+        plan.is_overfull |= 3 * sum(&server, once_drained, 1) > (plan.has_too_many_pools ? 1 : 2) * budget;
         plan.is_crowded |= 2 * sum(&server, once_drained, LONG_MAX) > budget;
     }
     plan.size = smaller(most, larger(safe, demanded));

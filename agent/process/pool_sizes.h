@@ -23,8 +23,8 @@ struct pool_plan {
      * that the others get their share. 0: none. */
     long drains_above;
     bool is_crowded; /* Idle connections should close soon. */
-    bool has_too_many_pools; /* Not even one connection for each would fit, */
-    bool is_overfull;        /* and so many have one that idle connections should close at once. */
+    bool has_too_many_pools; /* Not even one connection for each would fit. */
+    bool is_overfull;        /* So many have one that idle connections should close at once. */
 };
 
 /* The primary has @n_others sessions besides these pools. */

@@ -173,6 +173,21 @@ def test_a_switchover_of_a_full_server_keeps_pooled_clients_and_room_for_direct_
 
 
 @pytest.mark.on_request
+def test_more_pools_than_connections_do_not_fill_the_server(lab):
+    site = Installation(lab)
+    db1, roles = site.machines[0], [f"tenant{number}" for number in range(110)]
+    db1.sql(";".join(f"CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}'" for role in roles))
+    wait_answer(site, "admitted", f"user={roles[-1]}")
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(connect(site.application, f"{POOLED_DSN} user={role}")))
+                   for role in roles]
+        for client in clients * 4:
+            client.cursor().execute("SELECT 1")
+        assert ask(site.application, DSN, "SELECT 1")
+    assert not re.search("too many clients|slots are reserved", db1.run("cat /var/log/postgresql/*"))
+
+
+@pytest.mark.on_request
 def test_init_refuses_a_rule_that_hides_its_lines_and_keeps_an_allow_list(lab):
     db1, client, stranger = Machine(lab, "db1", "10.0.0.11"), lab.host("app", "10.0.3.1"), lab.host("other", "10.0.9.9")
     db1.run("apt install ./pgregent_*.deb pgbouncer", "y\n")
