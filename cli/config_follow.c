@@ -101,19 +101,23 @@ static int conclude(const struct watch *watch, const json_t *entry)
                     .message = PHRASE("%s was replaced by a later one before it was applied", what),
                     .hint = PHRASE("Run \"pgregent config history %s\".", cluster)));
     }
-    if (is_in(entry, "restart_pending") && *text_of(entry, "reason") != '\0') {
-        return complain_of(EXIT_FAILED,
-                           PROBLEM(.code = "settings_not_restarted",
-                                   .message = PHRASE("the servers have %s, but were not all restarted", what),
-                                   .detail = text_of(entry, "reason"), .hint = restart_hint));
-    }
-    if (is_in(entry, "applied") && *text_of(entry, "reason") != '\0') {
+    if (*node != '\0' && *text_of(entry, "reason") != '\0') {
+        const char *rest = is_in(entry, "applied") ? ""
+                           : is_in(entry, "scheduled")
+                               ? PHRASE(" The servers restart at %s.", text_of(entry, "restart_at"))
+                               : PHRASE(" The version also waits for a restart. %s", restart_hint);
         return complain_of(
             EXIT_FAILED,
             PROBLEM(.code = "pool_lists_stale", .subject = node,
                     .message = PHRASE("the servers have %s, but PgBouncer on %s does not", what, node),
                     .detail = text_of(entry, "reason"),
-                    .hint = "Remove the cause. Its agent then updates it within seconds."));
+                    .hint = PHRASE("Remove the cause. Its agent then updates it within seconds.%s", rest)));
+    }
+    if (is_in(entry, "restart_pending") && *text_of(entry, "reason") != '\0') {
+        return complain_of(EXIT_FAILED,
+                           PROBLEM(.code = "settings_not_restarted",
+                                   .message = PHRASE("the servers have %s, but were not all restarted", what),
+                                   .detail = text_of(entry, "reason"), .hint = restart_hint));
     }
     if (watch->cli->output != OUTPUT_TEXT) {
         return EXIT_DONE;

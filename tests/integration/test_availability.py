@@ -173,6 +173,20 @@ def test_poolers_follow_despite_a_misspelt_setting(site):
     client.stop()
 
 
+@pytest.mark.on_request
+def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
+    primary = site.wait_healthy(can_fail_over=True)
+    stale = site.others(primary)[0]
+    stale.run("sed -i '/^# END pgregent settings/a max_client_con = 500' /etc/pgbouncer/pgbouncer.ini")
+    for number, option in (900, ""), (901, "--restart"):
+        output = primary.run(f"pgregent config set {option} pgbouncer.max_client_conn={number}"
+                             f" max_files_per_process={number}", expect=1)
+        assert f"PgBouncer on {stale.name} does not" in output
+        assert ("also waits for a restart" in output) == (not option)
+    stale.run("sed -i '/^max_client_con =/d' /etc/pgbouncer/pgbouncer.ini")
+    site.wait_healthy()
+
+
 def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     old = site.wait_healthy(can_fail_over=True)
     new, deaf = site.others(old)

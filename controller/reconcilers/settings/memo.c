@@ -229,6 +229,7 @@ json_t *memo_ask_restart(const json_t *memo, const struct settings_proposal *pro
     json_t *next = json_deep_copy(memo), *trial = json_object_get(next, "trial");
     set_wish(trial, proposal, restart_id);
     set_state(next, trial, proposal->at_ms != 0 ? VERSION_SCHEDULED : VERSION_RESTARTING);
+    set_text(find_entry(next, memo_version(trial)), "node", NULL);
     set_text(find_entry(next, memo_version(trial)), "reason", NULL);
     return next;
 }
@@ -307,8 +308,11 @@ json_t *memo_enter(const json_t *memo, const struct transition *to)
         return next;
     }
     set_state(next, trial, state);
-    set_text(entry, "node", to->node);
-    set_text(entry, "reason", to->reason);
+    if (before != VERSION_RESTARTING ||
+        state != VERSION_APPLIED) { /* `config` has yet to read a failed refresh. */
+        set_text(entry, "node", to->node);
+        set_text(entry, "reason", to->reason);
+    }
     set_number(trial, "restart_id", (int64_t)to->restart_id);
     if (state == VERSION_ROLLING_BACK) {
         set_number(entry, "failed_ms", to->time_ms);

@@ -42,7 +42,7 @@ int64_t settings_version(const json_t *memo);
  *     {"version": 4, "operator": "ann", "time": "…", "changes": […], "state": "rolled_back", "node": "db2", "reason": "…"}
  *
  * "changes" are the differences from the version before. "node" and "reason" say where and why it failed, or are null.
- * The states are:
+ * Unless it is rolled back, a "node" is one whose PgBouncer did not take it. The states are:
  *
  *     trying           it goes from node to node
  *     restart_pending  every node has it, and it stays on trial until the operator restarts them

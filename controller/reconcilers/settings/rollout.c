@@ -169,16 +169,17 @@ static void refresh(const struct turn *turn, const struct settings_move *move)
 }
 
 /* A PgBouncer that lags is no reason to take a version from the servers, least of all a rule that keeps somebody out. */
-static void enter_applied(const struct turn *turn)
+static void advance(const struct turn *turn, const struct settings_world *world, enum version_state next)
 {
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
+    const char *missed = next == VERSION_RESTART_PENDING ? explain_missed_restart(turn, world) : NULL;
+    for (uint32_t i = 0; world->state == VERSION_TRYING && missed == NULL && i < NODES_MAX; i++) {
         const struct node_notes *notes = &turn->state->nodes[i];
         if (notes->refreshed_version == memo_version(turn->trial) && *notes->refresh_failure != '\0') {
-            enter(turn, VERSION_APPLIED, i, notes->refresh_failure);
+            enter(turn, next, i, notes->refresh_failure);
             return;
         }
     }
-    enter(turn, VERSION_APPLIED, NO_NODE, NULL);
+    enter(turn, next, NO_NODE, missed);
 }
 
 /* Only for a standby that cannot replay otherwise. */
@@ -240,14 +241,7 @@ static void begin(const struct turn *turn, const struct settings_world *world,
         return;
     case MOVE_RESTART:
     case MOVE_CANCEL_RESTART: request_restart(turn, move); return;
-    case MOVE_ENTER:
-        if (move->state == VERSION_APPLIED) {
-            enter_applied(turn);
-            return;
-        }
-        enter(turn, move->state, NO_NODE,
-              move->state == VERSION_RESTART_PENDING ? explain_missed_restart(turn, world) : NULL);
-        return;
+    case MOVE_ENTER: advance(turn, world, move->state); return;
     case MOVE_FAIL: fail(turn, move->node); return;
     }
 }

@@ -37,7 +37,8 @@ static void report_trial(const struct settings_state *state, const struct core *
     char at[CLOCK_TEXT_SIZE];
     (void)clock_format((int64_t)json_count_at(trial, "at_ms"), at, sizeof at);
     if (memo_state(trial) == VERSION_RESTART_PENDING) {
-        const char *reason = json_text_at(entry, "reason");
+        /* With a node it is about a PgBouncer, which may have caught up since. */
+        const char *reason = *json_text_at(entry, "node") == '\0' ? json_text_at(entry, "reason") : "";
         problem_list_add(report->problems, *reason == '\0' ? REPORT_NOTICE : REPORT_WARNING, NULL,
                          PROBLEM(.code = "settings_await_restart",
                                  .message = PHRASE("%s stays on trial until a restart", title),

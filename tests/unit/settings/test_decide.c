@@ -36,6 +36,7 @@ static struct model {
     bool has_asked;
     uint32_t only; /* Of the rolling restart. */
     unsigned idle_steps;
+    nodeset refreshed; /* Only the leader knows this. */
 } model;
 
 #define REQUIRE(condition)                                                                                   \
@@ -100,6 +101,7 @@ static void disturb(void)
             server->has_expired = true;
         }
         break;
+    case 5: model.refreshed = 0; break; /* A new leader. */
     default: break;
     }
 }
@@ -134,6 +136,7 @@ static void observe(void)
                                                       .has_gone_back = server->has_gone_back,
                                                       .is_blaming = server->is_blaming,
                                                       .has_expired = server->has_expired,
+                                                      .needs_refresh = (model.refreshed & NODE_BIT(i)) == 0,
                                                       .needs_restart = change != 0,
                                                       .lowers = (change < 0),
                                                       .raises = (change > 0)};
@@ -229,6 +232,10 @@ static void carry_out(struct settings_move move)
         REQUIRE(may_leave_trial && world->fallback != KEPT);
         go_back(server);
         break;
+    case MOVE_REFRESH:
+        REQUIRE(move.version == TRIAL && primary->version == TRIAL && !primary->is_unconfirmed);
+        model.refreshed |= move.node < NODES ? NODE_BIT(move.node) : 0;
+        break;
     case MOVE_RESTART:
         REQUIRE(model.has_asked);
         world->is_restarting = true;
@@ -311,12 +318,50 @@ static void test_a_node_that_refuses_the_good_version_holds_up_no_other(void **s
     assert_true(move.kind == MOVE_TRY && move.node == 2 && move.version == GOOD);
 }
 
+static void expect_move(enum move_kind kind, uint32_t node)
+{
+    observe();
+    model.world.nodes[NODES - 1].is_heard = false; /* Its agent is down, and holds up nothing. */
+    const struct settings_move move = settings_decide(&model.world);
+    assert_int_equal(move.kind, kind);
+    assert_int_equal(move.node, node);
+    carry_out(move);
+}
+
+static void test_poolers_are_refreshed_before_the_trial_ends_also_by_a_new_leader(void **state)
+{
+    (void)state;
+    for (int needs_restart = 0; needs_restart <= 1; needs_restart++) {
+        model = (struct model){.limit_change = needs_restart,
+                               .world = {.trial = TRIAL, .state = VERSION_TRYING, .fallback = GOOD}};
+        for (uint32_t i = 0; i < NODES; i++) {
+            model.servers[i] =
+                (struct server){.is_up = true, .version = i == 0 ? GOOD : TRIAL, .running = GOOD};
+        }
+        expect_move(MOVE_TRY, 0);
+        expect_move(MOVE_PROVE, 0);
+        expect_move(MOVE_REFRESH, 0);
+        expect_move(MOVE_REFRESH, 1);
+        model.refreshed = 0; /* A new leader cannot know how those ended. */
+        for (uint32_t i = 0; i < NODES - 1; i++) {
+            expect_move(MOVE_REFRESH, i);
+        }
+        expect_move(MOVE_SURVEY, NO_NODE);
+        expect_move(MOVE_ENTER, NO_NODE);
+        assert_int_equal(model.world.state, needs_restart ? VERSION_RESTART_PENDING : VERSION_APPLIED);
+        model.refreshed = 0; /* The next one renews no connections. */
+        expect_move(MOVE_SURVEY, NO_NODE);
+        expect_move(MOVE_NONE, NO_NODE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_change_ends_well),
         cmocka_unit_test(test_a_trial_without_a_working_standby_fails_in_the_end),
         cmocka_unit_test(test_a_node_that_refuses_the_good_version_holds_up_no_other),
+        cmocka_unit_test(test_poolers_are_refreshed_before_the_trial_ends_also_by_a_new_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
