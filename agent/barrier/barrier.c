@@ -11,6 +11,7 @@
 
 #include "agent/barrier/sockets.h"
 #include "agent/barrier/table.h"
+#include "agent/files.h"
 #include "agent/postmaster.h"
 #include "base/log.h"
 
@@ -30,6 +31,7 @@ static void complain(const char *what, int error)
 {
     log_warning("barrier.failed", "reason_code=server_unguarded message=\"%s\" msg=\"cannot %s\"",
                 strerror(error), what);
+    (void)file_replace(BARRIER_FAILURE, PHRASE("It cannot %s: %s.", what, strerror(error)), false);
 }
 
 static void lift(struct post *post)
@@ -54,6 +56,9 @@ static bool take_order(struct post *post)
     int error = sockets_find_listeners(order->postmaster, &listeners);
     error = error != 0 ? error : table_create(order, &listeners, &post->table);
     table_remove(former);
+    if (error != 0) {
+        complain("refuse connections", error);
+    }
     return send(post->fd, &error, sizeof error, MSG_NOSIGNAL) == sizeof error;
 }
 

@@ -16,6 +16,8 @@
 #include <sys/types.h>
 
 #define BARRIER_SOCKET "/run/pgregent-barrier/socket"
+/* Its last failure, as a sentence. systemd removes the directory when the barrier ends. */
+#define BARRIER_FAILURE "/run/pgregent-barrier/failure"
 
 enum { BARRIER_HOSTS_MAX = 128 };
 

@@ -89,6 +89,7 @@ static void answer_status(struct client *client)
                               trial_describe(&client->agent->config));
     (void)json_object_set_new(json_object_get(answer, "result"), "certificates", expiry_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "vip", vip_describe());
+    (void)json_object_set_new(json_object_get(answer, "result"), "barrier", direct_describe());
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

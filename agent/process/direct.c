@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -68,6 +69,18 @@ void direct_hear_controller(const json_t *view)
 bool direct_is_guarded(void)
 {
     return path_exists(BARRIER_SOCKET);
+}
+
+json_t *direct_describe(void)
+{
+    const char *wish = getenv("PGREGENT_BARRIER");
+    char text[PHRASE_SIZE];
+    if (wish == NULL || strcmp(wish, "expected") != 0) {
+        return NULL;
+    }
+    return json_pack("{s:s}", "failure",
+                     direct_is_guarded() ? file_head(BARRIER_FAILURE, text, sizeof text)
+                                         : "pgregent-barrier.service is not running.");
 }
 
 static void complain(int error)

@@ -9,6 +9,9 @@ void direct_start(const struct agent *agent);
 /* Does this host have a barrier? The guard then needs samples, and the reports of the other agents. */
 bool direct_is_guarded(void);
 
+/* For `status`: {"failure": "…"}, which is empty if the barrier works. NULL unless the agent's unit expects one. */
+json_t *direct_describe(void);
+
 /* The arguments of a `status` request. */
 void direct_hear_controller(const json_t *view);
 

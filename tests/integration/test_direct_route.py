@@ -125,3 +125,32 @@ def test_status_tests_the_direct_route(lab):
     db1.sql("ALTER ROLE pgregent_probe RESET session_preload_libraries")
     db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC, pgregent_probe")
     assert check() == ("untestable", False)
+
+
+def test_status_and_check_warn_of_a_barrier_that_does_not_work(lab):
+    db1, db2, db3 = Installation(lab).machines
+
+    def warnings():
+        return {problem["subject"]: problem["detail"] for problem in db1.status()["problems"]
+                if problem["reason_code"] == "server_unguarded"}
+
+    def override(unit, setting):
+        db3.run(f"install -D -m 644 /dev/stdin /etc/systemd/system/{unit}.service.d/test.conf;"
+                f"systemctl daemon-reload; systemctl restart {unit}", f"[Service]\n{setting}\n")
+
+    db2.run("systemctl stop pgregent-barrier")
+    override("pgregent-barrier", "AmbientCapabilities=")
+    wait_for(lambda: warnings().keys() == {"db2", "db3"}, "status names both hosts", every=0.5)
+    assert "is not running" in warnings()["db2"] and "Operation not permitted" in warnings()["db3"]
+    output = db1.run("pgregent check", expect=None)
+    for words in "barrier on db2", "barrier on db3", "nf_tables", "systemctl restart pgregent-barrier":
+        assert words in output
+
+    db2.run("systemctl start pgregent-barrier")
+    override("pgregent-barrier", "")
+    wait_for(lambda: not warnings(), "both barriers work", every=0.5)
+
+    override("pgregent-agent", "Environment=PGREGENT_BARRIER=")
+    for machine in db3, db2:
+        machine.run("systemctl stop pgregent-barrier")
+    assert wait_for(warnings, "status names the host that expects a barrier", every=0.5).keys() == {"db2"}

@@ -135,6 +135,9 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     json_decref(contact->findings);
     contact->findings = read_findings(json_object_get(pooler, "findings"));
     read_vip(json_object_get(result, "vip"), &news->vip, now_ms);
+    news->barrier_since_ms = *news->barrier_failure != '\0' ? news->barrier_since_ms : now_ms;
+    read_text(json_object_get(result, "barrier"), "failure", news->barrier_failure,
+              sizeof news->barrier_failure);
 
     news->is_locked_out = json_is_true(json_object_get(result, "locked_out"));
     expiry_read(news, json_object_get(result, "certificates"));

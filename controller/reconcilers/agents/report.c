@@ -9,7 +9,7 @@
 #include "cluster/stamp.h"
 #include "controller/reconcilers/agents/watch.h"
 
-enum { POOLER_RESTART_MS = 3000 }; /* systemd starts a PgBouncer that has crashed sooner than this. */
+enum { UNIT_RESTART_MS = 3000 }; /* systemd starts a program that has crashed sooner than this. */
 
 static void report_progress(const struct contact *contact, struct reconciler_report *report)
 {
@@ -78,7 +78,7 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
                      "1 if the PgBouncer that the node's agent guards is running.",
                      json_pack("{s:s}", "node", name), news->pooler == POOLER_OPEN);
     }
-    if (uv_now(contact->watch->host->loop) - news->pooler_since_ms < POOLER_RESTART_MS) {
+    if (uv_now(contact->watch->host->loop) - news->pooler_since_ms < UNIT_RESTART_MS) {
         return;
     }
     if (news->pooler == POOLER_CLOSED) {
@@ -102,6 +102,25 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
                             ? "See the log of its container."
                             : "See \"journalctl -u pgbouncer\" on its host, then run \"systemctl restart pgbouncer\"."));
     }
+}
+
+static void report_barrier(const struct contact *contact, struct reconciler_report *report)
+{
+    const struct news *news = &contact->news;
+    if (*news->barrier_failure == '\0' ||
+        uv_now(contact->watch->host->loop) - news->barrier_since_ms < UNIT_RESTART_MS) {
+        return;
+    }
+    const struct problem problem =
+        PROBLEM(.code = "server_unguarded", .subject = contact->name,
+                .message = PHRASE(
+                    "the barrier on %s does not work, so direct clients can hang there after a failover",
+                    contact->name),
+                .detail = news->barrier_failure,
+                .hint = "See \"systemctl status pgregent-barrier\" on its host, remove the cause, and run "
+                        "\"systemctl restart pgregent-barrier\".");
+    problem_list_add(report->problems, REPORT_WARNING, contact->name, problem);
+    report_finding(report, REPORT_WARNING, problem);
 }
 
 /* The hosts mostly find the same. */
@@ -213,6 +232,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         if (contact->has_answered) {
             report_server(contact, core, i, report);
             report_pooler(contact, report);
+            report_barrier(contact, report);
         }
         report_suspects(contact, report);
         expiry_report(contact, report);

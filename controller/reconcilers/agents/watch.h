@@ -46,6 +46,8 @@ struct news {
     enum pooler_state pooler;
     uint64_t pooler_since_ms;
     char pooler_reason[REASON_SIZE];
+    char barrier_failure[REASON_SIZE / 2]; /* Empty: it works, or none is expected. */
+    uint64_t barrier_since_ms;
     struct vip_news vip;
     uint64_t free_bytes, total_bytes; /* Of the data directory's disk; both 0 if unknown. */
     uint64_t full_since_ms;           /* 0: it has room. */
