@@ -209,13 +209,10 @@ class Compose:
 
     def __init__(self, lab, makes_secrets=True):
         self.lab, self.image = lab, images.image()
-        self.directory, self.programs = lab.directory / "compose", lab.directory / "programs"
+        self.directory = lab.directory / "compose"
         self.directory.mkdir()
         self._file = yaml.safe_load((images.DIRECTORY / "compose.yaml").read_text())
-        subprocess.run(["dpkg-deb", "--extract", packages.built(), self.programs], check=True)
-        for path in self.programs.iterdir():
-            if path.name != "usr":  # /lib would hide the image's link.
-                shutil.rmtree(path)
+        self.use_release(None)
         if makes_secrets:
             self.secret("cluster").parent.mkdir()
             self.secret("cluster").write_text(f"{secrets.token_hex(32)}\n")
@@ -228,6 +225,17 @@ class Compose:
 
     def __getitem__(self, name):
         return next(container for container in self.containers if container.name == name)
+
+    def use_release(self, release):
+        """For the containers that start from now on: one of packages.RELEASES, or None for the code under test."""
+        self.programs = self.lab.directory / f"programs-{release or 'built'}"
+        if self.programs.exists():
+            return
+        package = packages.released(release) if release else packages.built()
+        subprocess.run(["dpkg-deb", "--extract", package, self.programs], check=True)
+        for path in self.programs.iterdir():
+            if path.name != "usr":  # /lib would hide the image's link.
+                shutil.rmtree(path)
 
     def add(self, name):
         """A name that the file lacks gets the entry of db1."""

@@ -9,7 +9,7 @@ import subprocess
 from lab import postgres
 from lab.controllers import ROOT
 
-RELEASES = {"0.2.0": "6412ec5"}  # Those that have a package, with their commits.
+RELEASES = {"0.2.0": "6412ec5", "0.3.0": "ab9251a1"}  # Those that have a package, with their commits.
 SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 
 

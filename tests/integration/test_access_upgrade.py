@@ -1,0 +1,97 @@
+"""Hosts and container volumes of release 0.3.0 keep their clients and get the access policy (docs/upgrading.md)."""
+import psycopg2
+import pytest
+
+from lab.containers import Compose
+from lab.hosts import Lab
+from lab.installation import PASSWORD, Installation, ask
+from lab.waits import wait_for
+
+pytestmark = [pytest.mark.on_request, pytest.mark.needs("release-0.3.0")]
+
+CREATE_FORMER = f"CREATE ROLE former LOGIN PASSWORD '{PASSWORD}'"
+REJECT_FORMER = "pgregent config set --hba 'host all former 10.0.3.0/24 reject'"
+
+
+def count_admitting(poolers, host, dsn):
+    """How many of the @poolers admit a client on @host. The others must refuse it by a rule."""
+    def admits(pooler):
+        try:
+            return ask(host, f"{dsn} host={pooler.address}", "SELECT 1")
+        except psycopg2.OperationalError as error:
+            if "login rejected" not in str(error):
+                raise
+            return 0
+
+    return sum(map(admits, poolers))
+
+
+def test_hosts_are_upgraded_under_writes_on_both_routes(lab):
+    lab.add_site("east", "db1", "db2", "db3")  # Or the hosts' subnet, which `init` admits, would include every client.
+    site = Installation(lab, release="0.3.0")
+    db1, db2, db3 = machines = site.machines
+    former = machines, site.application, f"{site.pooled_dsn} user=former"
+    unlisted = machines, lab.host("unlisted", "10.0.4.1"), site.pooled_dsn
+    db1.sql(CREATE_FORMER)
+    db1.run("pgregent config set --hba 'hostssl app app 10.0.3.0/24 scram-sha-256'")
+    db1.run(REJECT_FORMER)
+    wait_for(lambda: count_admitting(*former) == 3, "the old poolers ignore the rule", every=0.2)
+    clients = [site.client(direct=True), *(site.client(first=machine) for machine in machines)]
+
+    def check_clients():
+        assert site.wait_healthy(can_fail_over=True) is db1
+        assert count_admitting(*unlisted) == 3 and ask(site.application, site.dsn, "SELECT 1")
+        for client in clients:
+            client.wait_write()
+            assert client.failures() == []
+
+    leader = db1.status()["leader"]
+    for machine in sorted(machines, key=lambda each: each.name == leader):
+        machine.upgrade_pgregent()
+        machine.run("systemctl restart pgregentd pgregent-agent")
+        check_clients()
+        machine.run("systemctl is-active pgregent-barrier")
+    for machine, command in (db1, "init"), (db2, "join"), (db3, "join"):
+        machine.run(f"pgregent {command} --yes")
+        assert "nothing to do" in machine.run(f"pgregent {command}")
+        check_clients()
+    wait_for(lambda: count_admitting(*former) == 0, "the poolers apply the rule", every=0.2)
+    check_clients()
+    db1.run("pgregent config set pgbouncer.access=rules")
+    assert count_admitting(*unlisted) == 0
+    db1.run("pgregent check")
+
+    with site.cut_off(db1):  # Only the barrier makes the direct client leave.
+        for client in clients:
+            client.wait_write(other_than=db1.address)
+    assert site.wait_healthy() is not db1
+    assert count_admitting(*former) == count_admitting(*unlisted) == 0
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+
+
+@pytest.mark.needs("image")
+def test_volumes_are_converted_when_their_containers_start():
+    with Lab(names=True) as lab:
+        compose = Compose(lab)
+        compose.use_release("0.3.0")
+        compose.up()
+        primary, client = compose.wait_healthy(), compose.client()
+        former = compose.containers, compose.application, f"{compose.dsn} user=former"
+        primary.sql(CREATE_FORMER)
+        primary.run(REJECT_FORMER)
+        wait_for(lambda: count_admitting(*former) == 3, "the old poolers ignore the rule", every=0.2)
+
+        compose.use_release(None)
+        for container in sorted(compose.containers, key=lambda each: each is primary):
+            container.stop()
+            container.start()
+            compose.wait_healthy()
+            client.wait_write()
+        wait_for(lambda: count_admitting(*former) == 0, "the poolers apply the rule", every=0.2)
+        assert count_admitting(compose.containers, compose.application, compose.dsn) == 3
+        for container in compose.containers:
+            assert ask(compose.application, f"{compose.dsn} host={container.address} port=5432", "SELECT 1")
+        assert "server_unguarded" not in str(primary.status()["problems"])  # Containers have no barrier.
+        verdict = compose.verdict()
+        assert verdict.sound, verdict
