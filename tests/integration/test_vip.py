@@ -200,6 +200,7 @@ def test_ipv6_address_is_added_moved_and_removed(lab):
         for name, command in commands(page):
             next(machine for machine in site.machines if machine.name == name).run(command, "y\n")
 
+    db1.run("pgregent config set --hba 'hostssl app app fd00::/64 scram-sha-256'")
     change(address)
     authority = shutil.copy(db1.path("/etc/pgregent/tls/server-ca.crt"), site.application.directory)
     dsn = f"{DSN} host={address} sslmode=verify-full sslrootcert={authority}"
