@@ -327,8 +327,16 @@ static void advance_login(struct pg_session *session, int events)
         return;
     }
     if (session->reached && (events & UV_READABLE)) {
-        char byte;
-        ssize_t n = recv(session->poll->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+        char bytes[2];
+        ssize_t n = recv(session->poll->fd, bytes, sizeof bytes, MSG_PEEK | MSG_DONTWAIT);
+        /* A postmaster that cannot fork says so in protocol 2, without a length. libpq drops that text before TLS. */
+        if (!session->heard && n == sizeof bytes && bytes[0] == 'E' && bytes[1] != '\0') {
+            struct error err;
+            pg_error_set(&err, ERR_REJECTED, "53000",
+                         "the server could not fork a process for the connection");
+            end(session, &err);
+            return;
+        }
         session->heard |= n > 0;
         session->hung_up = n == 0;
     }
