@@ -7,6 +7,7 @@
 
 #define X(name, text) text,
 const char *const verdict_names[] = {VERDICT_MAP(X) NULL};
+const char *const obstacle_names[] = {OBSTACLE_MAP(X) NULL};
 const char *const hook_event_names[] = {HOOK_EVENT_MAP(X) NULL};
 #undef X
 const char *const promote_names[] = {"neutral", "prefer", "prefer-not", "never", NULL};

@@ -30,6 +30,19 @@ enum verdict { VERDICT_MAP(X) VERDICT_NR };
 #undef X
 extern const char *const verdict_names[];
 
+/* What keeps a new session from logging in and committing. Credentials, limits and locks are none of these. */
+#define OBSTACLE_MAP(X)                                                                                      \
+    X(NONE, "none")                                                                                          \
+    X(NETWORK, "network") /* Packets are lost or late. */                                                    \
+    X(ERRORS, "errors")   /* The server or its host turns sessions away. */                                  \
+    X(SERVER, "server")   /* It does not answer, although the network works. */                              \
+    X(WAL, "wal")         /* No WAL is flushed. */                                                           \
+    X(DATA, "data")       /* A tablespace hangs or fails. Commits that do not need it go on. */
+#define X(name, text) OBSTACLE_##name,
+enum obstacle_kind { OBSTACLE_MAP(X) OBSTACLE_NR };
+#undef X
+extern const char *const obstacle_names[];
+
 /* A row of the node's pg_stat_replication. */
 struct sender {
     char name[64]; /* application_name */
@@ -49,6 +62,9 @@ struct observation {
     char reason_code[24];    /* Why it is suspect, down or hung. Releases before format 3 send none. */
     char message[TEXT_SIZE]; /* Why it is not up: "connection refused". */
     uint64_t starting_ms;    /* For so long it has let nobody in because it is starting up; 0: it is not. */
+    enum obstacle_kind obstacle; /* With any verdict. @message describes it. */
+    uint64_t obstacle_ms;        /* For how long. */
+    bool is_failing;             /* It has outlasted its limit, and no overload explains it. */
     /* The rest is of the last answer; valid when @answered. */
     bool answered;
     uint64_t answer_age_ms;

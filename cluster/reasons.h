@@ -55,6 +55,8 @@
 #define REASON_SHUTDOWN_HUNG      "shutdown_hung"
 #define REASON_STORAGE_FAILED     "storage_failed"
 #define REASON_POSTMASTER_HUNG    "postmaster_hung"
+#define REASON_LOGINS_FAIL        "logins_fail"
+#define REASON_NETWORK_FAILS      "network_fails"
 #define REASON_WRONG_SERVER       "wrong_server"
 
 /* --- What controller/diagnosis finds, and its causes.c groups. */
@@ -64,6 +66,8 @@
 #define REASON_PRIMARY_DOWN          "primary_down"
 #define REASON_STANDBY_DOWN          "standby_down"
 #define REASON_NODE_NOT_ANSWERING    "node_not_answering"
+#define REASON_NODE_STALLED          "node_stalled"
+#define REASON_LINK_BROKEN           "link_broken"
 #define REASON_STANDBY_STARTING      "standby_starting"
 #define REASON_STANDBY_NOT_STREAMING "standby_not_streaming"
 #define REASON_REPLAY_PAUSED         "replay_paused"

@@ -1,28 +1,24 @@
 /* One controller's verdict about one node, from what its connections come to (R12). Pure: time comes in.
  *
- * Three questions are put to every node: a read on a connection that is kept, a fresh login, and a test of its
- * data. A primary also has to write WAL.
- * What is clear counts at once, silence by time, and each kind of silence by its own:
+ * The question is whether a new session can log in and commit. It is put in four parts: a fresh login, a read on a
+ * connection that is kept, a write to the WAL of a primary, and a test of the data (health/storage.h). Whether standbys
+ * acknowledge the commit is for the core (controller/core/outcome.c).
  *
- *   fault                      read       login         write     verdict
- *   postmaster or host gone    ended      refused                 down, at once
- *   one backend crashed        ended      starting up             suspect; down after crash_restart_grace
- *   all stopped, or cut off    silent     silent                  down after down_after
- *   postmaster stopped         answered   silent                  hung after postmaster_hung_after
- *   primary shuts down         ended      shutting down           down; hung 2 s after crash_restart_grace
- *   storage hangs              answered   answered      silent    hung after storage_hung_after
- *   storage is slow            answered   answered      silent    up while it progresses: detector_storage()
- *   no slot left, bad password,
- *   locked catalog, disk full  answered   an error, or half a login          up, with a message
+ * A node that is absent is down: at once if its port is closed, after down_after of silence, and after
+ * crash_restart_grace while it starts. For a node that is present, each answer is one of three kinds:
  *
- * A node lacks data if the test of its data (health/storage.h) finds a fault or hangs, or if reads or logins fail
- * because the server is broken. It stays up, for its WAL may be needed. Only a primary is hung then, and only while
- * another node could do better. */
+ *   a failure   any error, or a login that lost packets have delayed. Failures add up (cluster/downtime.h).
+ *   a wait      An overload causes those too. So any progress begins a wait anew, and a known load extends its limit.
+ *   excused     Credentials, a connection limit, a lock or a full disk. The node is up, with a message.
+ *
+ * A node is hung once failures or a wait reach their limit. For failures that applies only to a primary, and only while
+ * another node could do better. A standby stays up, for its WAL may be needed. */
 #ifndef HEALTH_DETECTOR_H
 #define HEALTH_DETECTOR_H
 
 #include "base/error.h"
 #include "cluster/observation.h"
+#include "cluster/downtime.h"
 #include "health/storage.h"
 
 enum question { QUESTION_READ, QUESTION_LOGIN, QUESTION_WRITE, QUESTION_DATA, QUESTION_NR };
@@ -42,6 +38,13 @@ struct load {
     uint64_t seen_ms; /* The last answer that showed it, or showed its end. */
 };
 
+/* The logins that have met one kind of obstacle. */
+struct lost_logins {
+    struct downtime outage;
+    bool is_lasting; /* It has reached its limit, and has not ended since. */
+    char text[TEXT_SIZE];
+};
+
 struct detector {
     uint64_t since_ms;                /* Watching without a gap of our own. */
     uint64_t alive_ms;                /* Last sign of life; 0: none yet. */
@@ -57,6 +60,14 @@ struct detector {
     uint64_t flushed_ms;             /* When that position last advanced. */
     struct load bulk_io;             /* A forced checkpoint, a base backup or a rewind. */
     struct load wal_busy, data_busy; /* That disk gets much done. */
+
+    struct lost_logins lost[OBSTACLE_SERVER + 1];
+    uint64_t login_asked_ms, login_ended_ms;
+    uint64_t usual_login_ms; /* How long the last one took that lost no packet. */
+    uint64_t loss_ms;        /* When the network was last seen to fail; 0: never. */
+    uint64_t present_ms;     /* The end of its last silence of down_after. */
+    uint64_t
+        unread_ms; /* As waiting_ms[QUESTION_READ], but across kept connections that replace each other. */
 
     struct fault faults[QUESTION_NR];
     uint64_t logged_in_ms;          /* When a login last succeeded. */
@@ -78,8 +89,20 @@ void detector_forgive(struct detector *detector, uint64_t now_ms);
 void detector_asked(struct detector *detector, enum question question, uint64_t now_ms);
 
 /* @err: what base/pg_session.h gave, NULL for success. @heard: pg_session_heard(). */
-void detector_answered(struct detector *detector, enum question question, const struct error *err, bool heard,
-                       uint64_t now_ms);
+void detector_answered(struct detector *detector, const struct settings *settings, enum question question,
+                       const struct error *err, bool heard, uint64_t now_ms);
+
+/* Packets to or from the node are being lost (health/transport.h). */
+void detector_lost_packets(struct detector *detector, uint64_t now_ms);
+bool detector_loses_packets(const struct detector *detector, const struct settings *settings,
+                            uint64_t now_ms);
+
+/* When the present run of lost logins began; 0: there is none. */
+uint64_t detector_logins_lost_ms(const struct detector *detector);
+
+/* How long logins may be lost to @obstacle. */
+uint64_t detector_login_limit_ms(const struct detector *detector, const struct settings *settings,
+                                 enum obstacle_kind obstacle);
 
 /* Nobody asks it any more, and what came last says nothing now. */
 void detector_withdraw(struct detector *detector, enum question question);
@@ -100,6 +123,11 @@ void detector_tested(struct detector *detector, const struct storage_round *roun
 /* The last test found a fault for the first time. It may have met a DROP halfway, so another has to confirm it. */
 bool detector_wants_retest(const struct detector *detector);
 
+/* The kept connection is there, or gone. */
+void detector_connected(struct detector *detector, bool connected);
+
+/* --- verdict.c */
+
 /* @ret_why: for observation.missing_data. */
 bool detector_lacks_data(const struct detector *detector, const struct settings *settings, char *ret_why,
                          size_t size);
@@ -111,12 +139,9 @@ bool detector_is_stalled(const struct detector *detector, const struct settings 
 bool detector_does_better(const struct detector *other, const struct detector *detector,
                           const struct settings *settings);
 
-/* The kept connection is there, or gone. */
-void detector_connected(struct detector *detector, bool connected);
-
-/* @ret_why: what a person should know, empty when there is nothing. @ret_code: its reason code, a constant;
- * empty unless the node is suspect, down or hung. */
+/* Sets the message, the reason code and the members about the obstacle in @ret_seen. The code is empty unless the node is
+ * suspect, down or hung. */
 enum verdict detector_judge(const struct detector *detector, const struct settings *settings, uint64_t now_ms,
-                            const char **ret_code, char *ret_why, size_t size);
+                            struct observation *ret_seen);
 
 #endif

@@ -75,14 +75,20 @@ static void compare_with_candidates(struct watched *node)
 {
     const struct settings *settings = &node->cluster->settings;
     unsigned n_alive = 0, n_stalled = 0, n_better = 0;
+    bool is_loss_common = false;
+    for (const struct watched *other = node->cluster->nodes; other != NULL; other = other->next) {
+        is_loss_common |= other != node && node->observation.obstacle == OBSTACLE_NETWORK &&
+                          other->detector.lost[OBSTACLE_NETWORK].outage.lost_ms > settings->probe_timeout_ms;
+    }
     for (const struct watched *other = node->cluster->nodes; other != NULL; other = other->next) {
         enum verdict verdict = other->observation.verdict;
         if (other != node && !other->dropped && other->may_lead &&
             (verdict == VERDICT_UP || verdict == VERDICT_SUSPECT)) {
             n_alive++;
             n_stalled += detector_is_stalled(&other->detector, settings);
-            n_better +=
-                other->kept != NULL && detector_does_better(&other->detector, &node->detector, settings);
+            /* The way to a node on this host says nothing about its network. */
+            n_better += other->kept != NULL && !(is_loss_common && other->is_local) &&
+                        detector_does_better(&other->detector, &node->detector, settings);
         }
     }
     if (n_better == 0) {
@@ -119,22 +125,22 @@ static void judge(struct watched *node, bool answered)
     const struct settings *settings = &node->cluster->settings;
     uint64_t now = loop_ms(node);
     answered |= judge_data(node);
-    const char *code;
-    enum verdict verdict = detector_judge(&node->detector, settings, now, &code, observation->message,
-                                          sizeof observation->message);
+    const char *code = observation->reason_code;
+    enum verdict verdict = detector_judge(&node->detector, settings, now, observation);
     if (verdict == VERDICT_UP && node->stopped_ms != 0) {
         verdict = VERDICT_SUSPECT;
-        code = REASON_SERVER_STARTING;
+        (void)snprintf(observation->reason_code, sizeof observation->reason_code, REASON_SERVER_STARTING);
         (void)snprintf(observation->message, sizeof observation->message, "it is being stopped");
     }
-    (void)snprintf(observation->reason_code, sizeof observation->reason_code, "%s", code);
     if (verdict == VERDICT_DOWN && node->detector.waiting_ms[QUESTION_DATA] != 0) {
         detector_testing(&node->detector, &node->round, now); /* That wait says nothing about its disks. */
     }
     observation->starting_ms = node->detector.starting_ms == 0 ? 0 : now - node->detector.starting_ms;
     if (verdict != observation->verdict) {
         /* Most suspicions end within seconds, in one verdict or the other. */
-        bool is_passing = verdict == VERDICT_SUSPECT && observation->verdict != VERDICT_UNKNOWN;
+        bool is_passing = (verdict == VERDICT_SUSPECT && observation->verdict != VERDICT_UNKNOWN) ||
+                          (verdict == VERDICT_UP && observation->verdict == VERDICT_SUSPECT &&
+                           observation->obstacle != OBSTACLE_NONE);
         log_line(
             is_passing              ? LOG_LEVEL_DEBUG
             : verdict == VERDICT_UP ? LOG_LEVEL_INFO
@@ -223,6 +229,20 @@ static void ask(struct link *link, const char *sql, pg_query_cb cb)
     link->waiting = pg_session_query(link->session, &link->query, sql, 0, cb) == 0;
 }
 
+/* Lost packets before a login's first answer may come from a full backlog, so they count only without other evidence. */
+static void watch_transport(struct watched *node, struct link *link)
+{
+    const uint64_t timeout_ms = node->cluster->settings.probe_timeout_ms;
+    const bool is_failing =
+        pg_session_heard(link->session)
+            ? transport_is_failing(&link->transport, pg_session_socket(link->session), timeout_ms / 2)
+            : node->kept == NULL && !pg_session_reached(link->session) &&
+                  loop_ms(node) - node->login_ms >= timeout_ms / 3;
+    if (is_failing) {
+        detector_lost_packets(&node->detector, loop_ms(node));
+    }
+}
+
 /* --- QUESTION_READ, on the kept connection */
 
 static void measure_lag(struct watched *node, const struct link *link)
@@ -259,7 +279,8 @@ static void on_read(struct pg_query *query, const struct error *err)
         err = &unknown;
     }
     log_if_slow(node, QUESTION_READ, 0);
-    detector_answered(&node->detector, QUESTION_READ, err, true, loop_ms(node));
+    watch_transport(node, link);
+    detector_answered(&node->detector, &node->cluster->settings, QUESTION_READ, err, true, loop_ms(node));
     if (err == NULL) {
         if (was_standby && !node->observation.in_recovery) { /* Standbys and clients log in first. */
             node->login_ms = node->write_ms = loop_ms(node);
@@ -339,10 +360,12 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         return;
     }
     node->stopped_ms = 0;
+    watch_transport(node, link);
     if (pg_session_heard(session)) {
         log_if_slow(node, QUESTION_LOGIN, 0);
     }
-    detector_answered(&node->detector, QUESTION_LOGIN, err, pg_session_heard(session), loop_ms(node));
+    detector_answered(&node->detector, &node->cluster->settings, QUESTION_LOGIN, err,
+                      pg_session_heard(session), loop_ms(node));
     if (err != NULL && strcmp(err->sqlstate, "57P03") == 0 && node->kept != NULL) {
         /* Told to stop when its clients have gone, it would wait for us. */
         drop_link(&node->kept);
@@ -358,6 +381,7 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         drop_link(&node->kept);
         node->kept = link;
         node->fresh = NULL;
+        node->is_local = transport_is_local(pg_session_socket(session));
         pg_session_on_end(session, on_kept_end, link);
         detector_connected(&node->detector, true);
         ask_read(node);
@@ -433,7 +457,8 @@ static void on_written(struct pg_query *query, const struct error *err)
     struct watched *node = take_callback(link);
     if (node != NULL) {
         log_if_slow(node, QUESTION_WRITE, 0);
-        detector_answered(&node->detector, QUESTION_WRITE, err, true, loop_ms(node));
+        detector_answered(&node->detector, &node->cluster->settings, QUESTION_WRITE, err, true,
+                          loop_ms(node));
         if (err == NULL || err->code == ERR_REJECTED) {
             test_data(node);
         }
@@ -527,6 +552,12 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         raise_alert(cluster);
     }
     node->worried = worried;
+    if (node->kept != NULL && node->kept->waiting) {
+        watch_transport(node, node->kept);
+    }
+    if (node->fresh != NULL) {
+        watch_transport(node, node->fresh);
+    }
     if (node->kept != NULL && !node->kept->waiting && now - node->kept->asked_ms >= pace_read_ms(node)) {
         ask_read(node);
     }
@@ -684,7 +715,9 @@ void health_watch(struct health *health, const struct settings *settings, const 
 
 void health_heed(struct health *health, const struct observation *report)
 {
-    struct cluster *cluster = report->verdict == VERDICT_DOWN ? find_cluster(health, report->cluster) : NULL;
+    struct cluster *cluster = report->verdict == VERDICT_DOWN || report->obstacle != OBSTACLE_NONE
+                                  ? find_cluster(health, report->cluster)
+                                  : NULL;
     for (struct watched *node = cluster != NULL ? cluster->nodes : NULL; node != NULL; node = node->next) {
         if (node->dropped || strcmp(node->observation.node, report->node) != 0) {
             continue;
@@ -693,6 +726,7 @@ void health_heed(struct health *health, const struct observation *report)
         bool is_news = node->reported_ms == 0 || loop_ms(node) - node->reported_ms >= ALERT_MS;
         node->reported_ms = loop_ms(node);
         if (is_news && node->observation.verdict == VERDICT_UP) {
+            node->login_ms = node->fresh == NULL && report->verdict != VERDICT_DOWN ? 0 : node->login_ms;
             raise_alert(cluster);
         }
     }

@@ -79,14 +79,32 @@ static bool is_misled(const struct watched *node)
            strcmp(stamp.node, node->observation.node) != 0;
 }
 
-static bool has_broken_logins(const struct cluster *cluster)
+static bool loses_logins_to_primary(const struct cluster *cluster)
 {
     for (const struct watched *node = cluster->nodes; node != NULL; node = node->next) {
-        if (!node->dropped && node->detector.faults[QUESTION_LOGIN].first_ms != 0) {
+        if (!node->dropped && !node->observation.in_recovery && node->observation.verdict != VERDICT_DOWN &&
+            detector_logins_lost_ms(&node->detector) != 0) {
             return true;
         }
     }
     return false;
+}
+
+/* While the kept connection gives no cause for worry. */
+static uint64_t calm_login_ms(const struct watched *node, uint64_t now)
+{
+    const struct cluster *cluster = node->cluster;
+    const struct settings *settings = &cluster->settings;
+    uint64_t pace = node->observation.in_recovery ? UINT64_MAX : PRIMARY_LOGIN_EVERY_MS;
+    if (detector_logins_lost_ms(&node->detector) != 0) {
+        pace = settings->probe_interval_ms / 2;
+    } else if (detector_loses_packets(&node->detector, settings, now) || loses_logins_to_primary(cluster)) {
+        pace =
+            2 *
+            settings
+                ->probe_interval_ms; /* Whether the standbys' logins fail as well decides about a failover. */
+    }
+    return pace < cluster->health->login_every_ms ? pace : cluster->health->login_every_ms;
 }
 
 uint64_t pace_login_ms(const struct watched *node, uint64_t now)
@@ -95,16 +113,10 @@ uint64_t pace_login_ms(const struct watched *node, uint64_t now)
     /* A login that hangs is not repeated soon: each would hold a slot of the server
      * for as long as its lock lasts. */
     bool rejected = node->detector.complaints[QUESTION_LOGIN].code == ERR_REJECTED;
-    uint64_t calm_pace = cluster->health->login_every_ms;
-    /* Whether the standbys' logins fail as well decides about a failover. */
-    if ((!node->observation.in_recovery || has_broken_logins(cluster)) &&
-        calm_pace > PRIMARY_LOGIN_EVERY_MS) {
-        calm_pace = PRIMARY_LOGIN_EVERY_MS;
-    }
     uint64_t pace = slower_pace_ms(cluster, node->observation.verdict == VERDICT_DOWN ? ALERT_TICK_MS : 0);
     uint64_t login_pace = node->worried && !is_only_slow(node, now) ? pace
                           : rejected || is_misled(node)             ? cluster->settings.probe_interval_ms
-                                                                    : calm_pace;
+                                                                    : calm_login_ms(node, now);
     if (strcmp(node->detector.complaints[QUESTION_LOGIN].sqlstate, "57P03") == 0 &&
         login_pace < REFUSED_LOGIN_EVERY_MS) {
         login_pace = REFUSED_LOGIN_EVERY_MS;

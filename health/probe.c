@@ -126,7 +126,10 @@ void probe_format(const struct probe_memory *memory, uint64_t timeout_ms, char *
                           timeout_ms, question);
     }
     assert(length >= 0 && (size_t)length < size);
-    length = snprintf(ret_sql + length, size - (size_t)length, "EXECUTE probe ('%s')", memory->loaded);
+    /* Now and then the query fills a packet, as the answer does. A wrong MTU lets smaller ones through. */
+    enum { ETHERNET_MTU = 1500 };
+    length = snprintf(ret_sql + length, size - (size_t)length, "EXECUTE probe ('%s')%*s", memory->loaded,
+                      memory->prepared && *memory->loaded == '\0' ? ETHERNET_MTU : 0, "");
     assert(length >= 0 && (size_t)length < size);
 }
 

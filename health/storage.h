@@ -44,4 +44,7 @@ enum storage_outcome storage_read(struct storage_round *round, const PGresult *r
  * limit or a lock. It holds for every language. */
 bool error_means_broken(const struct error *err);
 
+/* Whether a login failed for a reason that a failover is not to cure. Any other error counts against the server. */
+bool error_is_excused(const struct error *err);
+
 #endif

@@ -7,12 +7,14 @@
 #include "health/health.h"
 #include "health/lag.h"
 #include "health/probe.h"
+#include "health/transport.h"
 
 struct link {
     struct watched *node; /* NULL: dropped; frees itself when what is owed has been called back. */
     struct pg_session *session;
     struct pg_query query;
     struct probe_memory memory;
+    struct transport transport;
     uint64_t asked_ms;
     uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
     bool waiting;            /* For a callback. */
@@ -25,6 +27,7 @@ struct watched {
     char host[HOST_SIZE];
     uint32_t port;
     bool may_lead;
+    bool is_local; /* On this controller's host. */
     struct link *kept, *fresh, *writer;
     struct detector detector;
     uint64_t login_ms, write_ms; /* When it was last tried. */
@@ -34,7 +37,7 @@ struct watched {
     bool worried;
     bool is_stop_expected;
     uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
-    uint64_t reported_ms; /* When another controller last called it down; 0: none has. */
+    uint64_t reported_ms; /* When another controller last found fault with it; 0: none has. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
     struct observation observation;

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "controller/core/internal.h"
+#include "controller/core/status.h"
 
 /* Patience with a primary whose replacement may not help (R12). It derives from failover.cooldown and from the recorded
  * history, so every leader has the same, and `cooldown: 0` turns it off. A primary that may still be booting gets it too.
@@ -10,8 +11,6 @@
 enum {
     /* Two failures can be independent. A third suggests a cause that moves with the primary, such as a query. */
     AUTOMATIC_FAILOVERS_MAX = 2,
-    /* Each reason to doubt that a failover would help spares the primary for this fraction of the cooldown. */
-    PATIENCE_DIVISOR = 10,
     /* Enough for an agent to notice a crash and start the postmaster. If nothing has, nothing will. */
     START_IN_PLACE_MS = 2000,
 };
@@ -103,25 +102,36 @@ static bool successor_would_be_alone(const struct core *core, uint32_t primary)
     return usable < 2;
 }
 
+static bool is_beyond_network(const struct core *core, uint32_t node)
+{
+    const struct opinion *found = core_node_obstacle(core, node);
+    return found != NULL && found->obstacle == OBSTACLE_NETWORK;
+}
+
 uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const char **ret_why)
 {
-    if (view_verdict(core, primary) != VERDICT_HUNG || refuses_connections(core, primary)) {
+    if (view_verdict(core, primary) != VERDICT_HUNG || refuses_connections(core, primary) ||
+        is_beyond_network(core, primary)) {
         return 0;
     }
     const struct record *record = &core->record;
+    /* An overload makes logins wait. What makes them fail may still move with the clients. */
+    const bool may_be_busy = (core->outcome.failing & NODE_BIT(primary)) == 0;
     const struct {
         bool holds;
         const char *why;
     } doubts[] = {
-        {successor_would_be_alone(core, primary), "its successor would have no standby"},
-        {record->recovery.id != 0 && time_left_ms(core, &record->recovery) > 0,
+        {may_be_busy && successor_would_be_alone(core, primary), "its successor would have no standby"},
+        {may_be_busy ? record->recovery.id != 0 && time_left_ms(core, &record->recovery) > 0
+                     : cooldown_extra_ms(core) > 0,
          "a failover or switchover has just taken place"},
-        {is_loaded_by_us(core, primary), "a checkpoint, rewind or clone by pgregent is loading it"},
+        {may_be_busy && is_loaded_by_us(core, primary),
+         "a checkpoint, rewind or clone by pgregent is loading it"},
     };
     uint64_t patience_ms = 0, hung_ms = core->now_ms - core->hung_since_ms[primary];
     for (size_t i = 0; i < sizeof doubts / sizeof doubts[0]; i++) {
         if (doubts[i].holds) {
-            patience_ms += record->settings.cooldown_ms / PATIENCE_DIVISOR;
+            patience_ms += wait_doubt_ms(&record->settings);
             *ret_why = doubts[i].why;
         }
     }
@@ -131,7 +141,7 @@ uint64_t cooldown_patience_s(const struct core *core, uint32_t primary, const ch
 uint64_t cooldown_extra_ms(const struct core *core)
 {
     bool is_doubtful = cooldown_left_s(core, core->record.primary) > 0 || chain_left_s(core) > 0;
-    return is_doubtful ? core->record.settings.cooldown_ms / PATIENCE_DIVISOR : 0;
+    return is_doubtful ? wait_doubt_ms(&core->record.settings) : 0;
 }
 
 /* Since when its host has refused connections; 0: no controller says that it does. */
@@ -165,7 +175,7 @@ static uint64_t find_boot_end_ms(const struct core *core)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         last_ms = core->appeared_ms[i] > last_ms ? core->appeared_ms[i] : last_ms;
     }
-    return last_ms + core->record.settings.cooldown_ms / PATIENCE_DIVISOR;
+    return last_ms + wait_doubt_ms(&core->record.settings);
 }
 
 bool cooldown_awaits_boot(const struct core *core)
@@ -182,7 +192,10 @@ bool cooldown_delays_failover(const struct core *core, struct kept_problem *ret_
         return false;
     }
     /* From its last answer, so that no series of failed starts prolongs the wait. */
-    uint64_t end_ms = core->reached_ms[primary] + cooldown_extra_ms(core);
+    const uint64_t extra_ms = cooldown_extra_ms(core);
+    uint64_t end_ms = core->reached_ms[primary] + (extra_ms > 0 && is_beyond_network(core, primary)
+                                                       ? wait_lost_host_ms(&core->record.settings)
+                                                       : extra_ms);
     const char *doubt = cooldown_left_s(core, primary) > 0
                             ? "it already failed within failover.cooldown"
                             : "two failovers happened within failover.cooldown";

@@ -27,6 +27,7 @@ static void forget_node(struct core *core, uint32_t node)
     for (unsigned c = 0; c < CONTROLLERS_MAX; c++) {
         core->opinions[c][node].at_ms = 0;
     }
+    outcome_note_opinions(core, node);
 }
 
 static void forget_observations(struct core *core)
@@ -133,6 +134,12 @@ static void note_observation(struct core *core, const struct event *event)
     opinion->at_ms = core->now_ms;
     opinion->verdict = observation->verdict;
     opinion->starting_ms = observation->starting_ms;
+    opinion->obstacle = observation->obstacle;
+    opinion->obstacle_ms = observation->obstacle_ms;
+    opinion->is_failing = observation->is_failing;
+    if (opinion->obstacle != OBSTACLE_NONE || (core->outcome.doubted & NODE_BIT(node)) != 0) {
+        outcome_note_opinions(core, node);
+    }
     opinion->has_answered = observation->answered;
     opinion->is_delayed = observation->apply_delay_ms != 0;
     if (observation->verdict == VERDICT_HUNG || core->hung_since_ms[node] != 0) {
@@ -499,6 +506,6 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
     case EVENT_KIND_NR: break;
     }
     note_streaming(core);
-    synchronous_note_commits(core);
+    outcome_note_commits(core);
     decide(core, ret_commands);
 }

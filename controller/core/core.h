@@ -9,6 +9,7 @@
 #define CORE_CORE_H
 
 #include "base/problem.h"
+#include "cluster/downtime.h"
 #include "controller/core/record.h"
 
 enum {
@@ -275,6 +276,9 @@ struct opinion {
     enum verdict verdict;
     uint64_t starting_ms; /* As in an observation. */
     uint64_t closed_since_ms; /* Since then its host has answered that no server listens; 0: it does not. */
+    enum obstacle_kind obstacle; /* These three as in an observation. */
+    uint64_t obstacle_ms;
+    bool is_failing;
     bool has_answered;    /* To that controller, at any time since it started. */
     bool is_delayed;      /* recovery_min_apply_delay is set. */
     char reason_code[sizeof((struct observation *)0)->reason_code];
@@ -296,6 +300,20 @@ struct lag {
     bool is_judged; /* false: the rest says nothing. */
     bool is_late;
     uint64_t turning_since_ms; /* Since then it has been on the other side; 0: it is not. */
+};
+
+/* Whether commits succeed, as of the last event (outcome.c). */
+struct commit_outcome {
+    uint64_t noted_ms;
+    bool could_commit;       /* The primary had the standbys for a commit. */
+    bool is_lonely;          /* It had none, and they could have done without it. */
+    uint64_t stuck_since_ms; /* When it was seen to lose them, less what @stuck had left; 0: it was not. */
+    struct downtime stuck, lonely;
+    uint64_t served_ms;     /* The last answer of a primary that could commit; 0: none was seen. */
+    uint64_t obstructed_ms; /* When a primary that is not down last had an obstacle of its own. */
+    nodeset doubted;        /* A controller reports an obstacle there, */
+    nodeset obstructed;     /* a majority does, */
+    nodeset failing;        /* and a majority reports a lasting failure. */
 };
 
 struct core {
@@ -337,8 +355,7 @@ struct core {
     uint64_t shortage_since_ms;           /* Too few standbys for the policy; 0: enough. */
     bool shortage_is_final;               /* Its wait is over, however recently the leader noticed it. */
     uint64_t site_shortage_since_ms;      /* Too few in other sites, where local ones may stand in; 0: no. */
-    bool could_commit;                    /* At the last event, the primary had the standbys for a commit. */
-    uint64_t stuck_since_ms;              /* When that was seen to end; 0: it has not, or not in sight. */
+    struct commit_outcome outcome;
     uint64_t outdone_since_ms;            /* Another controller reaches more nodes; 0: none does. */
     uint64_t pause_since_ms;
     nodeset attached;           /* Who streamed from the acting primary when it last answered, */

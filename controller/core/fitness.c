@@ -39,7 +39,7 @@ uint64_t fitness_freeze_ms(const struct core *core, uint32_t node)
 
 nodeset fitness_impaired(const struct core *core)
 {
-    nodeset impaired = 0;
+    nodeset impaired = core->outcome.failing;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         impaired |= core->fitness[i].is_impaired || core_lacks_data(core, i) ? NODE_BIT(i) : 0;
     }

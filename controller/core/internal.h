@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/mutant.h"
+#include "cluster/waits.h"
 #include "controller/core/core.h"
 #include "controller/core/reason.h"
 #include "controller/core/sites.h"
@@ -88,8 +89,8 @@ bool view_is_up(const struct core *core, uint32_t node);
 /* Did it answer any controller lately? Who refuses our logins is up, and yet nobody knows what it does. */
 bool view_is_heard(const struct core *core, uint32_t node);
 
-/* A controller that reaches every node which this one does, and one of @needed that is down for this one: a Raft id;
- * 0: there is none. */
+/* A controller that reaches one of @needed to which this one cannot log in, or is not behind a fault that this one is
+ * behind. It also reaches every other node that this one does. A Raft id; 0: there is none. */
 uint32_t view_better_placed(const struct core *core, nodeset needed);
 
 /* Down by R12: a majority says so, and no standby hears from it (unless it hangs). */
@@ -233,8 +234,19 @@ bool suspicion_keeps_primary(const struct core *core);
 /* Is the synchronous set still to lose @node, or is that change not proven yet? */
 bool synchronous_is_dropping(const struct core *core, uint32_t node);
 
-/* Keeps stuck_since_ms, after each event. Followers do so too, so that a new leader goes on counting. */
-void synchronous_note_commits(struct core *core);
+/* --- outcome.c */
+
+/* After an opinion of @node has changed. */
+void outcome_note_opinions(struct core *core, uint32_t node);
+
+/* After each event. Followers do so too, so that a new leader goes on counting. */
+void outcome_note_commits(struct core *core);
+
+/* May the primary's own obstacle be why its standbys have been missing since @since_ms? That is then waited out. */
+bool outcome_blames_primary(const struct core *core, uint64_t since_ms);
+
+/* The standbys whose way to the primary keeps losing packets. */
+nodeset outcome_unreliable(const struct core *core);
 
 /* --- followers.c */
 

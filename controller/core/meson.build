@@ -6,7 +6,7 @@ if get_option('b_sanitize') != 'none'
 endif
 core = static_library('core', 'adoption.c', 'batch.c', 'cascade.c', 'choice.c', 'convert.c', 'cooldown.c', 'core.c', 'fitness.c', 'followers.c', 'format.c',
   'hints.c', 'hold.c', 'maintenance.c', 'names.c', 'news.c', 'readable.c', 'reason.c',
-  'notices.c', 'promotion.c', 'record.c', 'record_history.c', 'record_nodes.c', 'record_recovery.c', 'record_rules.c',
+  'notices.c', 'outcome.c', 'promotion.c', 'record.c', 'record_history.c', 'record_nodes.c', 'record_recovery.c', 'record_rules.c',
   'record_takeover.c', 'recovery.c',
   'request.c', 'revocation.c', 'rule.c', 'selection.c', 'shortfall.c', 'sites.c', 'starting.c', 'status.c', 'suspicion.c', 'switchover.c', 'synchronous.c',
   'task.c', 'timelines.c', 'view.c',

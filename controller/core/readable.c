@@ -61,8 +61,9 @@ static bool takes_readers(const struct core *core, uint32_t node)
     const struct node *it = &record->nodes[node];
     bool is_promoted = node == record_acting_primary(record) && record->recovery.step != STEP_CHOSEN;
     if (it->spec.no_reads || it->drained || it->fenced || it->duty != DUTY_NONE || is_promoted ||
-        node == record_restarting(record) || (core->stopping & NODE_BIT(node)) != 0 ||
-        core->time_lags[node].is_late || core_lacks_data(core, node)) {
+        node == record_restarting(record) ||
+        ((core->stopping | core->outcome.failing) & NODE_BIT(node)) != 0 || core->time_lags[node].is_late ||
+        core_lacks_data(core, node)) {
         return false;
     }
     if (!view_is_streaming(core, node)) {

@@ -41,6 +41,13 @@ bool recovery_is_going_back(const struct core *core)
            core->now_ms - core->epoch_since_ms < limit_ms;
 }
 
+bool recovery_can_leave_primary(const struct core *core)
+{
+    const struct record *record = &core->record;
+    return record->adopted && (core->outcome.obstructed & NODE_BIT(record->primary)) != 0 &&
+           !move_is_barred(core, view_standbys(core) & ~core->outcome.obstructed, NULL);
+}
+
 bool recovery_again(struct core *core, struct commands *out, bool roll_back, const char *why)
 {
     struct entry *entry;
@@ -87,15 +94,27 @@ bool recovery_take_position(struct core *core, struct commands *out, uint32_t no
 /* --- 305: only the leader acts, and the way to a node may be cut for it alone. */
 
 /* The nodes that the leader has to reach now. A planned move goes back instead, for its clients are held. With a settled
- * primary, commits may be waiting for a new synchronous set there. */
+ * primary, commits may be waiting for a new synchronous set there. A leader on the host of a failing primary hands on
+ * before the failover. */
 static nodeset find_needed(const struct core *core)
 {
     const struct record *record = &core->record;
-    if (record_is_unsettled(record)) {
-        return recovery_is_planned(core) ? 0 : ~(nodeset)0;
+    if (record_is_unsettled(record) && recovery_is_planned(core)) {
+        return 0;
     }
-    const bool is_short =
-        core->stuck_since_ms != 0 || core->shortage_since_ms != 0 || core->site_shortage_since_ms != 0;
+    if (record_is_unsettled(record) && record->recovery.step >= STEP_CHOSEN) {
+        return ~core->outcome.failing | NODE_BIT(record->recovery.candidate);
+    }
+    if (recovery_can_leave_primary(core) &&
+        (record_is_unsettled(record) || (view_verdict(core, record->primary) != VERDICT_DOWN &&
+                                         !failover_is_barred(core, view_standbys(core), NULL)))) {
+        return ~NODE_BIT(record->primary);
+    }
+    if (record_is_unsettled(record)) {
+        return ~(nodeset)0;
+    }
+    const bool is_short = core->outcome.stuck_since_ms != 0 || core->shortage_since_ms != 0 ||
+                          core->site_shortage_since_ms != 0;
     return is_short || record->n_rules > 1 ? NODE_BIT(record->primary) : 0;
 }
 

@@ -12,6 +12,9 @@ static inline struct recovery *recovery_of(struct core *core)
 bool recovery_is_planned(const struct core *core);
 bool recovery_is_going_back(const struct core *core);
 
+/* Does a majority report an obstacle at the settled primary, and are enough standbys free of one to replace it? */
+bool recovery_can_leave_primary(const struct core *core);
+
 /* hint_before_loss() for a recovery that is blocked. */
 static inline char *recovery_hint(const struct core *core, uint32_t primary, nodeset standbys, char *ret_text,
                                   size_t size)

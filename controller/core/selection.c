@@ -7,6 +7,8 @@
 enum {
     /* How long a failover tries to do without the old primary, when that one is back and could go on (R6). */
     WAY_BACK_AFTER_MS = 3000,
+    /* The same while its fault persists. A primary that half works is still better than none. */
+    WAY_BACK_TO_FAULT_MS = 15000,
     /* How long clients wait for a fetch that only keeps the primary in its site. */
     LOCAL_FETCH_MS = 5000,
 };
@@ -59,8 +61,11 @@ static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32
 static bool go_back(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
+    const uint64_t after_ms = view_is_up(core, recovery->old_primary) && recovery_can_leave_primary(core)
+                                  ? WAY_BACK_TO_FAULT_MS
+                                  : WAY_BACK_AFTER_MS;
     if (recovery_is_planned(core) ||
-        (!recovery->rolled_back && core->now_ms - core->epoch_since_ms < WAY_BACK_AFTER_MS)) {
+        (!recovery->rolled_back && core->now_ms - core->epoch_since_ms < after_ms)) {
         return false;
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {

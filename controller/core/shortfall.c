@@ -62,7 +62,7 @@ static const char *advise_on_shortage(const struct core *core)
     const struct settings *settings = &core->record.settings;
     if (settings->on_shortage == ON_SHORTAGE_DEGRADE) {
         return core->shortage_since_ms == 0
-                   ? "Restore a standby, or commits go on with local ones after durability.degrade_after."
+                   ? "Restore a standby, or commits go on with local ones within durability.degrade_after."
                    : "Restore a standby, or commits go on with fewer after durability.degrade_after.";
     }
     return settings->commit_site == COMMIT_SITE_OTHER

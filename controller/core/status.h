@@ -10,6 +10,16 @@ nodeset core_candidates(const struct core *core);
 /* Does a majority of the controllers get no answer from the host of @node, not even a refusal? */
 bool core_host_is_silent(const struct core *core, uint32_t node);
 
+/* What keeps new sessions from @node, if a majority of the controllers reports an obstacle: the report of the one that
+ * has seen it for longest. NULL: none does. */
+const struct opinion *core_node_obstacle(const struct core *core, uint32_t node);
+
+/* Do packets get lost between two nodes that both work? One controller then reaches only @a, and another only @b. */
+bool core_are_parted(const struct core *core, uint32_t a, uint32_t b);
+
+/* Does the network of @node keep failing, while the primary is sound? Clients are then better served by another host. */
+bool core_is_to_be_avoided(const struct core *core, uint32_t node);
+
 /* Is the cluster paused, or was a node promoted outside pgregent? Then nothing changes servers or frontends. */
 bool core_is_left_to_operator(const struct core *core);
 

@@ -263,9 +263,9 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
     return begin_failover(core, out, DUTY_NONE, cause);
 }
 
-/* Standbys that have not heard from the primary for so long that commits would go on without them. @ret_able: how many of
- * them commits may wait for. */
-static nodeset find_lonely(const struct core *core, nodeset standbys, unsigned *ret_able)
+/* Standbys that have not streamed for @wait_ms, other than through an obstacle of the primary's, which has its own limit.
+ * @ret_able: how many of them commits may wait for. */
+static nodeset find_lonely(const struct core *core, nodeset standbys, uint64_t wait_ms, unsigned *ret_able)
 {
     nodeset lonely = 0;
     *ret_able = 0;
@@ -275,8 +275,8 @@ static nodeset find_lonely(const struct core *core, nodeset standbys, unsigned *
         const struct observation *seen =
             (standbys & NODE_BIT(i)) != 0 ? view_after(core, i, followed_ms + TICK_MS) : NULL;
         if (seen != NULL && !seen->receiver_streaming && core->gone_since_ms[i] != 0 &&
-            core->now_ms - core->gone_since_ms[i] >=
-                core->record.settings.degrade_after_ms + cooldown_extra_ms(core)) {
+            core->now_ms - core->gone_since_ms[i] >= wait_ms + cooldown_extra_ms(core) &&
+            !outcome_blames_primary(core, core->gone_since_ms[i])) {
             lonely |= NODE_BIT(i);
             *ret_able += view_may_acknowledge(core, i);
         }
@@ -298,13 +298,16 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
     const struct rule *rule = record_newest_rule(record);
-    /* What was seen before this primary was settled, or had booted, says nothing about it. */
-    bool is_settled = core->now_ms - core->step_since_ms >= record->settings.degrade_after_ms &&
-                      core->now_ms - core->appeared_ms[record->primary] >= record->settings.degrade_after_ms;
+    /* Unless commits were seen to stop, the standbys may still be on their way, as after a promotion or a boot. */
+    const bool is_overdue =
+        core->outcome.is_lonely && core->outcome.lonely.lost_ms >= wait_rearrange_ms(&record->settings);
+    const uint64_t wait_ms = is_overdue ? 0 : record->settings.degrade_after_ms;
+    bool is_settled = core->now_ms - core->step_since_ms >= wait_ms &&
+                      core->now_ms - core->appeared_ms[record->primary] >= wait_ms;
     bool is_stuck = rule->acks > 0 && is_settled && rule_is_blocked(rule, ~view_streaming(core));
     unsigned n_able;
     nodeset standbys = is_stuck ? view_standbys(core) & ~view_delayed(core) : 0,
-            lonely = find_lonely(core, standbys, &n_able);
+            lonely = find_lonely(core, standbys, wait_ms, &n_able);
     is_stuck = is_stuck && rule_is_blocked(rule, lonely) && lonely == standbys &&
                n_able > record->settings.acks && view_is_up(core, record->primary);
     if (!is_stuck || !would_commit_among(core, lonely)) {

@@ -155,49 +155,27 @@ static nodeset drop_stopping(const struct core *core, nodeset eligible)
     return eligible;
 }
 
-/* A wait counts only if it began in sight, on a primary that has answered ever since. One that was away may have been restored,
- * which the leader needs time to find out (R4). */
-void synchronous_note_commits(struct core *core)
-{
-    const struct record *record = &core->record;
-    const bool is_in_sight = record->adopted && !record->paused && !record_is_unsettled(record) &&
-                             view_is_up(core, record->primary) && view_is_heard(core, record->primary);
-    bool can_commit = false;
-    for (unsigned i = 0; is_in_sight && i < record->n_rules; i++) {
-        const struct rule *rule = &record->rules[i];
-        can_commit |= nodeset_count(rule_members(rule) & view_acknowledging(core)) >= rule->acks;
-    }
-    if (!is_in_sight || can_commit) {
-        core->stuck_since_ms = 0;
-    } else if (core->could_commit) {
-        core->stuck_since_ms = core->now_ms;
-    }
-    core->could_commit = can_commit;
-}
-
-/* Could row 415 end the wait by a failover? That costs no protection, and degrading would bar it. */
-static bool may_replace_primary(const struct core *core)
-{
-    const nodeset standbys = view_standbys(core) & ~view_delayed(core);
-    return (standbys & view_acknowledging(core)) == 0 &&
-           nodeset_count(standbys & able_standbys(core)) > core->record.settings.acks &&
-           !suspicion_keeps_primary(core);
-}
-
-/* Have commits lacked their standbys for degrade_after, by an answer from after that time? That ends the grace of those
+/* Have commits lacked their standbys for @wait_ms, by an answer from after that time? That ends the grace of those
  * standbys and both clocks of the shortage, which start later. A leader that is about to hand on leaves it to the next one, which
- * would take an empty rule that is not installed for the mark of a drift. */
-static bool are_commits_overdue(const struct core *core)
+ * would take an empty rule that is not installed for the mark of a drift. A failover by row 415 costs no protection, so it
+ * goes first. */
+static bool are_commits_overdue(const struct core *core, uint64_t wait_ms)
 {
     const struct record *record = &core->record;
-    if (core->stuck_since_ms == 0 || record->settings.on_shortage != ON_SHORTAGE_DEGRADE) {
+    if (core->outcome.stuck_since_ms == 0 || record->settings.on_shortage != ON_SHORTAGE_DEGRADE) {
         return false;
     }
     const uint64_t asked_ms = view_asked_ms(&core->seen[record->primary]);
-    return asked_ms >= core->stuck_since_ms + record->settings.degrade_after_ms &&
-           asked_ms >= core->awake_since_ms + record->settings.degrade_after_ms &&
+    return asked_ms >= core->outcome.stuck_since_ms + wait_ms && asked_ms >= core->awake_since_ms + wait_ms &&
            asked_ms >= core->role_since_ms + NEW_LEADER_GRACE_MS &&
-           view_better_placed(core, NODE_BIT(record->primary)) == 0 && !may_replace_primary(core);
+           view_better_placed(core, NODE_BIT(record->primary)) == 0 &&
+           (!core->outcome.is_lonely || suspicion_keeps_primary(core));
+}
+
+/* A primary whose disk or network stalls loses its standbys too. A lesser rule would not help it, and bar its failover. */
+static bool may_need_failover(const struct core *core, uint64_t since_ms)
+{
+    return outcome_blames_primary(core, since_ms) && !failover_is_barred(core, view_standbys(core), NULL);
 }
 
 /* Who of @pool should be waited for now. A standby has to stream to get into the list, and leaves it after a grace. So does one
@@ -205,7 +183,10 @@ static bool are_commits_overdue(const struct core *core)
 static nodeset eligible_standbys(const struct core *core, nodeset pool)
 {
     nodeset here = 0, reached = 0, listed = rule_members(record_newest_rule(&core->record));
-    const uint64_t grace_ms = are_commits_overdue(core) ? 0 : GONE_GRACE_MS;
+    const struct settings *settings = &core->record.settings;
+    const uint64_t first_step_ms =
+        settings->commit_site == COMMIT_SITE_OTHER ? wait_rearrange_ms(settings) : settings->degrade_after_ms;
+    const uint64_t grace_ms = are_commits_overdue(core, first_step_ms) ? 0 : GONE_GRACE_MS;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         uint64_t gone_ms = core->gone_since_ms[i];
         if (gone_ms == 0 || ((listed & NODE_BIT(i)) != 0 && core->now_ms - gone_ms < grace_ms)) {
@@ -214,6 +195,10 @@ static nodeset eligible_standbys(const struct core *core, nodeset pool)
         }
     }
     nodeset able = able_standbys(core) & pool;
+    /* Once commits have given up on such a standby, they would stall again each time that it got in. */
+    if (settings->on_shortage == ON_SHORTAGE_DEGRADE && core->record.short_since_ms != 0) {
+        able &= listed | ~outcome_unreliable(core);
+    }
     bool is_reach_enough = nodeset_count(reached & able) >= core->record.settings.acks;
     return fitness_drop_impaired(core, drop_stopping(core, (is_reach_enough ? reached : here) & able));
 }
@@ -295,9 +280,12 @@ static bool lacks_only_dead_standbys(const struct core *core, nodeset pool)
 static bool shortage_has_lasted(struct core *core, const struct seen *primary)
 {
     uint64_t asked_ms = view_asked_ms(primary);
+    if (may_need_failover(core, core->shortage_since_ms)) {
+        return false;
+    }
     core->shortage_is_final |= asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS &&
                                (is_stop_planned(core) || lacks_only_dead_standbys(core, ~(nodeset)0));
-    core->shortage_is_final |= are_commits_overdue(core);
+    core->shortage_is_final |= are_commits_overdue(core, core->record.settings.degrade_after_ms);
     return core->shortage_is_final ||
            asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
 }
@@ -320,7 +308,8 @@ static bool site_shortage_has_lasted(const struct core *core, const struct seen 
     const struct rule *newest = record_newest_rule(record);
     const uint64_t asked_ms = view_asked_ms(primary), since_ms = core->site_shortage_since_ms;
     return record_is_fallback(record, newest) || asked_ms >= since_ms + record->settings.degrade_after_ms ||
-           are_commits_overdue(core) ||
+           (are_commits_overdue(core, wait_rearrange_ms(&record->settings)) &&
+            !may_need_failover(core, since_ms)) ||
            /* They are a gain then. But after an adoption, the remote standbys are only a moment behind them. */
            (newest->acks < record->settings.acks && asked_ms >= since_ms + GONE_GRACE_MS) ||
            (asked_ms >= since_ms + DEAD_STANDBYS_GRACE_MS &&

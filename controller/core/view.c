@@ -85,12 +85,17 @@ bool view_is_up(const struct core *core, uint32_t node)
     return view_exists(core, node) && view_verdict(core, node) == VERDICT_UP;
 }
 
-static nodeset judged(const struct core *core, unsigned controller, enum verdict verdict)
+/* The nodes to which that controller can log in, or with @is_missed those to which it cannot. */
+static nodeset judged(const struct core *core, unsigned controller, bool is_missed)
 {
     nodeset nodes = 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct opinion *opinion = view_opinion(core, controller, i);
-        nodes |= opinion != NULL && opinion->verdict == verdict ? NODE_BIT(i) : 0;
+        if (opinion != NULL) {
+            const bool misses = opinion->verdict == VERDICT_DOWN || opinion->obstacle == OBSTACLE_NETWORK ||
+                                opinion->obstacle == OBSTACLE_ERRORS;
+            nodes |= (is_missed ? misses : !misses && opinion->verdict == VERDICT_UP) ? NODE_BIT(i) : 0;
+        }
     }
     return nodes;
 }
@@ -101,10 +106,16 @@ uint32_t view_better_placed(const struct core *core, nodeset needed)
     while (self < core->n_controllers && core->controllers[self] != core->self) {
         self++;
     }
-    nodeset missed = self < core->n_controllers ? judged(core, self, VERDICT_DOWN) & needed : 0;
-    for (unsigned c = 0; missed != 0 && c < core->n_controllers; c++) {
-        nodeset reached = judged(core, c, VERDICT_UP);
-        if ((reached & missed) != 0 && (judged(core, self, VERDICT_UP) & ~reached) == 0) {
+    if (self == core->n_controllers) {
+        return 0;
+    }
+    const nodeset missed = judged(core, self, true) & needed, own = judged(core, self, false);
+    /* A controller that alone reaches a node is behind the same fault, whatever its small probes show. */
+    const nodeset beside = own & core->outcome.obstructed & ~needed;
+    for (unsigned c = 0; (missed | beside) != 0 && c < core->n_controllers; c++) {
+        const nodeset reached = judged(core, c, false);
+        if (((reached & missed) != 0 || (judged(core, c, true) & beside) != 0) &&
+            (own & ~beside & ~reached) == 0) {
             return core->controllers[c];
         }
     }

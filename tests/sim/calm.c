@@ -482,6 +482,7 @@ static const char *unrest(const struct world *world)
 void calm_heal(struct world *world)
 {
     (void)memset(world->cut, 0, sizeof world->cut);
+    (void)memset(world->lossy, 0, sizeof world->lossy);
     world->broken = 0;
     world->is_healed = true;
     for (unsigned i = 0; i < world->runs_end; i++) {

@@ -61,7 +61,13 @@ bool fault_unimpair(struct world *world, unsigned at)
 bool fault_stop_postmaster(struct world *world, unsigned at)
 {
     world->servers[at].fenced = 0; /* Likewise. */
+    world->servers[at].cannot_fork &= world->servers[at].deaf;
     return world->servers[at].up && change(&world->servers[at].deaf, true);
+}
+
+bool fault_exhaust_processes(struct world *world, unsigned at)
+{
+    return fault_stop_postmaster(world, at) && change(&world->servers[at].cannot_fork, true);
 }
 
 /* What it was told meanwhile it does now. */
@@ -150,13 +156,33 @@ bool fault_isolate(struct world *world, unsigned host)
     return fault_split(world, host, host);
 }
 
+bool fault_spoil_link(struct world *world, unsigned a, unsigned b)
+{
+    if (a == b || network_is_lossy(world, a, b)) {
+        return false;
+    }
+    world->lossy[a] |= (uint16_t)(1U << b);
+    world->lossy[b] |= (uint16_t)(1U << a);
+    return true;
+}
+
+bool fault_spoil_network(struct world *world, unsigned host)
+{
+    bool changed = false;
+    for (unsigned other = 0; other < CONTROLLERS + world->options.servers; other++) {
+        changed |= fault_spoil_link(world, host, other);
+    }
+    return changed;
+}
+
 bool fault_connect_host(struct world *world, unsigned host)
 {
-    bool changed = world->cut[host] != 0;
-    world->cut[host] = 0;
+    bool changed = world->cut[host] != 0 || world->lossy[host] != 0;
+    world->cut[host] = world->lossy[host] = 0;
     for (unsigned other = 0; other < HOSTS; other++) {
         changed |= network_is_cut(world, other, host);
         world->cut[other] &= (uint16_t) ~(1U << host);
+        world->lossy[other] &= (uint16_t) ~(1U << host);
     }
     return changed;
 }

@@ -1,7 +1,7 @@
 # The core's object code in a simulated world (world.h): `sim --seeds 1-100000` looks for what breaks an invariant.
 world_sources = files('agents.c', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c', 'files.c',
   'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
-  'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c')
+  'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c', '../../health/verdict.c')
 world_deps = [core_dep, base_dep, config_dep, raftlog_dep]
 world_optimization = get_option('b_sanitize') == 'none' ? 'optimization=3' : 'optimization=g'
 world_options = {'dependencies': world_deps, 'override_options': [world_optimization, 'unity=on', 'unity_size=30'], 'pic': false}

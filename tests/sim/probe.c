@@ -58,8 +58,13 @@ static void log_in(const struct world *world, struct probe *probe, const struct 
     static const struct error refused = {.code = ERR_NOT_LISTENING, .message = "connection refused"},
                               crowded = {.code = ERR_REJECTED, .message = "sorry, too many clients already"};
     const struct error *error = !server->up ? &refused : server->crowded ? &crowded : NULL;
-    if (!server->up || !server->deaf) {
-        detector_answered(&probe->detector, QUESTION_LOGIN, error, true, world->now_ms);
+    if (server->up && server->deaf && server->cannot_fork) {
+        static const struct error no_process = {
+            .code = ERR_REJECTED, .sqlstate = "53000", .message = "could not fork"};
+        detector_answered(&probe->detector, probe->settings, QUESTION_LOGIN, &no_process, true,
+                          world->now_ms);
+    } else if (!server->up || !server->deaf) {
+        detector_answered(&probe->detector, probe->settings, QUESTION_LOGIN, error, true, world->now_ms);
     }
     if (error == NULL && !server->deaf && probe->life == 0) {
         probe->life = server->life;
@@ -77,7 +82,7 @@ static void write_something(const struct world *world, struct probe *probe, cons
     detector_asked(&probe->detector, QUESTION_WRITE, world->now_ms);
     if (server->storage == STORAGE_FULL || postgres_can_store(world, server)) {
         const struct error *error = server->storage == STORAGE_FULL ? &full : NULL;
-        detector_answered(&probe->detector, QUESTION_WRITE, error, true, world->now_ms);
+        detector_answered(&probe->detector, probe->settings, QUESTION_WRITE, error, true, world->now_ms);
     }
 }
 
@@ -91,14 +96,19 @@ static void question(const struct world *world, struct probe *probe, const struc
         detector_connected(detector, false);
     }
     detector_asked(detector, QUESTION_LOGIN, world->now_ms);
-    if (reached) {
+    if (probe->is_lossy) { /* A login takes too many round trips to get through. */
+        static const struct error late = {.code = ERR_TIMEOUT, .message = "no answer in time"};
+        detector_lost_packets(detector, world->now_ms);
+        detector_answered(detector, probe->settings, QUESTION_LOGIN, &late, reached && server->up,
+                          world->now_ms);
+    } else if (reached) {
         log_in(world, probe, server);
     }
     if (probe->life != 0) {
         detector_asked(detector, QUESTION_READ, world->now_ms);
     }
     if (probe->life != 0 && reached) {
-        detector_answered(detector, QUESTION_READ, NULL, true, world->now_ms);
+        detector_answered(detector, probe->settings, QUESTION_READ, NULL, true, world->now_ms);
         write_something(world, probe, server);
         fill_answer(world, server, &probe->observation);
         probe->answered_ms = world->now_ms;
@@ -167,11 +177,10 @@ bool probe_node(struct world *world, unsigned at, unsigned node)
     }
     struct probe *probe = &controller->probes[node];
     struct observation *seen = &probe->observation;
+    probe->settings = &controller->core.record.settings;
+    probe->is_lossy = network_is_lossy(world, at, HOST_OF(node));
     question(world, probe, server, network_open(world, at, HOST_OF(node)) && !server->paused);
-    const char *code;
-    seen->verdict = detector_judge(&probe->detector, &controller->core.record.settings, world->now_ms, &code,
-                                   seen->message, sizeof seen->message);
-    (void)memccpy(seen->reason_code, code, '\0', sizeof seen->reason_code);
+    seen->verdict = detector_judge(&probe->detector, probe->settings, world->now_ms, seen);
     seen->answer_age_ms = world->now_ms - probe->answered_ms;
     probe->reported_ms = world->now_ms;
     probe->held = 0;

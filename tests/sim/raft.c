@@ -15,9 +15,15 @@ bool network_is_cut(const struct world *world, unsigned from, unsigned to)
     return (world->cut[from] >> to & 1U) != 0;
 }
 
+bool network_is_lossy(const struct world *world, unsigned a, unsigned b)
+{
+    return (world->lossy[a] >> b & 1U) != 0;
+}
+
 bool network_open(const struct world *world, unsigned a, unsigned b)
 {
-    return !network_is_cut(world, a, b) && !network_is_cut(world, b, a);
+    return !network_is_cut(world, a, b) && !network_is_cut(world, b, a) &&
+           !(network_is_lossy(world, a, b) && (world->now_ms / (LOOK_EVERY * TICK_MS) + a + b) % 2 == 0);
 }
 
 static bool can_talk(const struct world *world, unsigned a, unsigned b)

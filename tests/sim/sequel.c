@@ -50,7 +50,7 @@ static bool is_failover_promised(const struct world *world)
 {
     const struct core *leader = &world->controllers[world->raft.leader % CONTROLLERS].core;
     char why[TEXT_SIZE];
-    bool may_degrade = (leader->stuck_since_ms != 0 || leader->shortage_since_ms != 0 ||
+    bool may_degrade = (leader->outcome.stuck_since_ms != 0 || leader->shortage_since_ms != 0 ||
                         leader->site_shortage_since_ms != 0) &&
                        world->options.block == 0 &&
                        (world->options.fate == FATE_DEAF || world->options.fate == FATE_HUNG);

@@ -190,6 +190,7 @@ struct server {
     bool up;
     bool paused;  /* The whole host. */
     bool deaf;    /* The postmaster is stopped: nobody gets in, and no signal gets anywhere. */
+    bool cannot_fork; /* With @deaf: logins fail at once. */
     bool crowded; /* All connections are taken, except for replication. */
     bool held;    /* A promotion comes to no end. */
     bool stopped; /* By a hook: nobody but a hook starts it. */
@@ -237,6 +238,8 @@ struct server {
 
 struct probe { /* What one controller knows of one server. */
     struct detector detector;
+    const struct settings *settings;
+    bool is_lossy;
     uint32_t life;        /* Of the postmaster behind its kept session; 0: it has none. */
     uint64_t answered_ms; /* 0: it never has. */
     uint32_t epoch;       /* In the standby's name then. */
@@ -374,6 +377,7 @@ struct world {
     struct list lists[LISTS_MAX];
     /* From here to @verbose everything is zero in a fresh world, so that no schedule learns of the one before. */
     uint16_t cut[HOSTS]; /* Bit j of cut[i]: nothing gets from i to j. Controllers come first. */
+    uint16_t lossy[HOSTS]; /* Likewise: that link works only half of the time, in both directions. */
     struct pooler pooler;
     uint32_t broken; /* Hooks that fail: one bit for each event. That of `switch` is the pooler's for all. */
     struct ledger ledger;
@@ -546,6 +550,7 @@ bool fault_impair(struct world *world, unsigned at, unsigned number);
 bool fault_unimpair(struct world *world, unsigned at);
 bool fault_mend_disk(struct world *world, unsigned at);
 bool fault_stop_postmaster(struct world *world, unsigned at);
+bool fault_exhaust_processes(struct world *world, unsigned at);
 bool fault_continue_postmaster(struct world *world, unsigned at);
 bool fault_take_connections(struct world *world, unsigned at);
 bool fault_free_connections(struct world *world, unsigned at);
@@ -559,6 +564,8 @@ bool fault_cut(struct world *world, unsigned from, unsigned to);
 /* The two hosts have nobody but each other. */
 bool fault_split(struct world *world, unsigned a, unsigned b);
 bool fault_isolate(struct world *world, unsigned host);
+bool fault_spoil_link(struct world *world, unsigned a, unsigned b);
+bool fault_spoil_network(struct world *world, unsigned host);
 bool fault_connect_host(struct world *world, unsigned host);
 /* Whatever is wrong with it. A server that a hook has stopped stays so. */
 bool fault_mend_host(struct world *world, unsigned host);
@@ -567,6 +574,7 @@ void fault_lose(struct world *world, unsigned at, enum fate fate);
 
 /* --- raft.c */
 bool network_is_cut(const struct world *world, unsigned from, unsigned to);
+bool network_is_lossy(const struct world *world, unsigned a, unsigned b);
 bool network_open(const struct world *world, unsigned a, unsigned b);
 void raft_propose(struct world *world, unsigned by, uint64_t command_id, const struct entry *entry,
                   bool is_last);

@@ -269,6 +269,8 @@ static void observe(struct world *w)
                 .receiver_has_slot = s->has_slot};
             (void)snprintf(o.node, sizeof o.node, "pg%u", i + 1);
             (void)snprintf(o.message, sizeof o.message, "connection refused");
+            o.obstacle = (s->obstructed_for >> controller & 1) != 0 ? s->obstacle : OBSTACLE_NONE;
+            o.is_failing = is_reached && (o.obstacle == OBSTACLE_NETWORK || o.obstacle == OBSTACLE_ERRORS);
             if (!is_reached) {
                 (void)snprintf(o.reason_code, sizeof o.reason_code, "%s",
                                s->is_off ? REASON_NO_ANSWER : REASON_CONNECTION_REFUSED);

@@ -41,6 +41,8 @@ struct server {
     bool is_catching_up;        /* Connected, and not streaming yet. */
     uint64_t silent_ms;         /* Since it heard from its upstream. */
     unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */
+    unsigned obstructed_for;    /* Likewise: it reports @obstacle, as one that has lasted. */
+    enum obstacle_kind obstacle;
     unsigned unheard_by;        /* Likewise: that controller has had no answer since it started. */
     enum command_kind diverged; /* Commands of this kind find it on another history. */
 };

@@ -76,6 +76,18 @@ static void test_third_automatic_failover_gives_a_silent_primary_more_time(void 
     expect_replaced_after(w, PATIENCE_MS - 1000);
 }
 
+static void test_third_automatic_failover_waits_little_for_a_host_that_is_gone(void **state)
+{
+    (void)state;
+    struct world *w = new_patient_world();
+    lose_primary(w);
+    lose_primary(w);
+    w->servers[PG3].alive = false;
+    w->servers[PG3].obstacle = OBSTACLE_NETWORK;
+    w->servers[PG3].obstructed_for = ~0U;
+    expect_replaced_after(w, 5000);
+}
+
 static void test_crashed_primary_of_a_quiet_cluster_is_replaced_at_once(void **state)
 {
     (void)state;
@@ -360,6 +372,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_third_automatic_failover_gives_a_silent_primary_more_time),
+        cmocka_unit_test(test_third_automatic_failover_waits_little_for_a_host_that_is_gone),
         cmocka_unit_test(test_crashed_primary_of_a_quiet_cluster_is_replaced_at_once),
         cmocka_unit_test(test_crashed_primary_that_nothing_starts_is_replaced_after_two_seconds),
         cmocka_unit_test(test_crashed_primary_is_started_in_place_until_its_agent_gives_up),

@@ -87,15 +87,15 @@ static void test_each_step_of_degrading_has_its_time(void **state)
     (void)state;
     struct world *w = two_sites(ON_SHORTAGE_DEGRADE);
     lose(w, WEST);
-    pass(w, 29000);
+    pass(w, 4500);
     assert_int_equal(listed(w), WEST);
-    expect_reason(w, "waiting for 1 synchronous standby in another site: pg3, pg4 are not streaming");
-    pass(w, 2000);
+    pass(w, 1000);
     assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
     assert_int_not_equal(w->core.record.short_since_ms, 0);
     expect_news(w, "rely on its own site");
     expect_reason(w, "rely on a standby in its own site");
 
+    pass(w, 10000);
     lose(w, NODE_BIT(PG2));
     pass(w, 29000);
     assert_int_equal(listed(w), NODE_BIT(PG2));

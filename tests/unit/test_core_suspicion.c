@@ -134,6 +134,7 @@ static void test_r12_what_a_controller_said_long_ago_does_not_count(void **state
     struct world *w = new_world();
     w->servers[PG2].follows = w->servers[PG3].follows = NO_NODE;
     w->failing = COMMAND_FOLLOW;
+    w->core.record.settings.degrade_after_ms = 600000; /* Or their absence would cause the failover. */
     w->servers[PG1].cut_from = 1U << 3;
     pass(w, 500);
     w->silent = 1U << 3;

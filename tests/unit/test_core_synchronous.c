@@ -437,16 +437,16 @@ static void test_r13_wal_sender_timeout_counts_only_without_a_sign_of_life(void 
     }
 }
 
-static void test_r13_a_standby_that_returns_for_a_moment_restarts_the_wait(void **state)
+static void test_r13_a_standby_that_returns_for_a_moment_does_not_restart_the_wait(void **state)
 {
     (void)state;
     struct world *w = new_pair();
     w->servers[PG2].alive = false;
     pass(w, 20000);
     w->servers[PG2].alive = true;
-    pass(w, TICK_MS);
+    pass(w, 1000);
     w->servers[PG2].alive = false;
-    expect_degrading_in(w, 30000);
+    expect_degrading_in(w, 11000 + w->core.record.settings.probe_interval_ms - TICK_MS);
 }
 
 static void test_r13_a_new_leader_goes_on_counting_but_first_tries_the_standbys(void **state)
@@ -528,7 +528,7 @@ int main(void)
         cmocka_unit_test(test_row_520_degrades_only_after_its_time),
         cmocka_unit_test(test_r13_the_grace_of_a_standby_is_part_of_degrade_after),
         cmocka_unit_test(test_r13_wal_sender_timeout_counts_only_without_a_sign_of_life),
-        cmocka_unit_test(test_r13_a_standby_that_returns_for_a_moment_restarts_the_wait),
+        cmocka_unit_test(test_r13_a_standby_that_returns_for_a_moment_does_not_restart_the_wait),
         cmocka_unit_test(test_r13_a_new_leader_goes_on_counting_but_first_tries_the_standbys),
         cmocka_unit_test(test_r13_time_out_of_sight_does_not_count),
         cmocka_unit_test(test_r13_a_leader_that_hands_on_leaves_degrading_to_the_next),

@@ -1,4 +1,4 @@
-/* R12 and its table of faults, told as stories. A number is the time in milliseconds; `read?` a question,
+/* R12 and its table of faults, told as stories. A number is the time in milliseconds, `>500` a step; `read?` a question,
  * `read+` its answer, `read:refused` or `read:57P03` what came instead, `read!` its withdrawal; `=down` the
  * verdict that is due at this point. */
 #include "health/detector.h"
@@ -21,6 +21,10 @@ static const struct settings settings = {
 };
 
 #define WELL "1000 login? login+ connected 10000 read? read+ =up "
+/* One second, in which a login ends so and the kept connection works. */
+#define SECOND(login) "login? >1000 " login " read? read+ "
+#define FOUR(login)   SECOND(login) SECOND(login) SECOND(login) SECOND(login)
+#define SUCCESS       ">250 login? login+ "
 
 static const struct {
     const char *name, *story;
@@ -128,7 +132,41 @@ static const struct {
     {"disk full", WELL "10500 write? 10501 write:53100 =up", "53100"},
     {"it became a standby, which refuses to write", WELL "10500 write? 10501 write:25006 write! =up", ""},
     {"new connections are refused, the kept one serves: a firewall",
-     WELL "11000 login? 11001 login:refused =suspect 50000 =suspect", "refused"},
+     WELL FOUR("login:refused") "=suspect " SECOND("login:refused") "=hung", "refused"},
+    {"it cannot fork, and old sessions go on", WELL FOUR("login:53000") "=up " SECOND("login:53000") "=hung",
+     "logins fail"},
+    {"it closes new connections", WELL FOUR("login:closed") SECOND("login:closed") "=hung", "logins fail"},
+    {"a rare success does not begin the wait anew",
+     WELL FOUR("login:53200") SUCCESS SECOND("login:53200") "=up " SECOND("login:53200") "=hung", "53200"},
+    {"as long a time of success does", WELL FOUR("login:53200") FOUR("login+") FOUR("login:53200") "=up",
+     "53200"},
+    {"no standby does better", WELL FOUR("login:53000") FOUR("login:53000") "unmatched =up", "logins fail"},
+    {"a standby that cannot fork stays up", WELL "standby " FOUR("login:53000") FOUR("login:53000") "=up",
+     "logins fail"},
+    {"lost packets delay the logins",
+     WELL FOUR("loss login:half") SUCCESS SECOND("loss login+") "=up " SECOND("loss login:silent") "=hung",
+     "network"},
+    {"an overload delays them as much", WELL FOUR("login:half") FOUR("login+") FOUR("login:half") "=up",
+     "half"},
+    {"a base backup may saturate the link",
+     WELL "loaded " FOUR("loss login:half") FOUR("loss login:half") "=up", "network"},
+    {"a distant server always takes that long",
+     WELL SECOND("login+") FOUR("loss login+") FOUR("loss login+") "=up", ""},
+    {"a cut does not count against a server that is back",
+     WELL
+     "read? login? >1000 loss login:silent login? >1000 loss login:silent login? >9000 loss login:silent login? "
+     "=down >900 login+ connected read? read+ =up",
+     ""},
+    {"a firewall lets few new connections through",
+     WELL FOUR("login:silent") FOUR("login:silent") SUCCESS FOUR("login:silent") "=hung",
+     "no login is answered"},
+    {"lost packets do not hide a postmaster that stops afterwards",
+     WELL "loss login? >2000 login:half read? read+ >3000 read? read+ " FOUR("login:silent")
+         FOUR("login:silent") FOUR("login:silent") "=hung",
+     "no login is answered"},
+    {"a flood of clients fills the backlog",
+     WELL FOUR("login:silent") FOUR("login:silent") SECOND("login:53300") FOUR("login:silent") "=suspect",
+     "no login"},
     {"our own stall is not the node's silence",
      WELL "10500 read? 10750 login? 20000 stall =unknown 20001 read+ =up", ""},
     {"after a stall silence counts anew",
@@ -164,7 +202,7 @@ static void answer(struct detector *detector, enum question question, const char
                        strcmp(how, ":stopping") == 0 ? "shutting down" : "starting up");
     }
     assert_true(how[0] == '+' || err.code != ERR_REJECTED || err.sqlstate[0] != '\0');
-    detector_answered(detector, question, how[0] == '+' ? NULL : &err, heard, now_ms);
+    detector_answered(detector, &settings, question, how[0] == '+' ? NULL : &err, heard, now_ms);
 }
 
 static void live(struct detector *detector, const char *word, uint64_t now_ms)
@@ -197,6 +235,10 @@ static void live(struct detector *detector, const char *word, uint64_t now_ms)
         detector_disks(detector, word[0] == 'w', word[0] == 'd', now_ms);
         return;
     }
+    if (strcmp(word, "loss") == 0) {
+        detector_lost_packets(detector, now_ms);
+        return;
+    }
     if (strcmp(word, "stall") == 0) {
         detector_forgive(detector, now_ms);
         return;
@@ -222,20 +264,23 @@ static void test_r12_verdicts(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof stories / sizeof stories[0]; i++) {
         struct detector detector;
-        char story[512], message[TEXT_SIZE] = "";
+        char story[1024];
+        struct observation seen = {0};
+        const char *message = seen.message;
         uint64_t now_ms = 0;
         detector_start(&detector, 1000);
         (void)snprintf(story, sizeof story, "%s", stories[i].story);
         for (char *word = strtok(story, " "); word != NULL; word = strtok(NULL, " ")) {
             if (isdigit((unsigned char)word[0])) {
                 now_ms = strtoull(word, NULL, 10);
+            } else if (word[0] == '>') {
+                now_ms += strtoull(word + 1, NULL, 10);
             } else if (word[0] != '=') {
                 live(&detector, word, now_ms);
             } else {
-                const char *code;
-                enum verdict verdict =
-                    detector_judge(&detector, &settings, now_ms, &code, message, sizeof message);
-                assert_int_equal(*code == '\0', verdict == VERDICT_UP || verdict == VERDICT_UNKNOWN);
+                enum verdict verdict = detector_judge(&detector, &settings, now_ms, &seen);
+                assert_int_equal(*seen.reason_code == '\0',
+                                 verdict == VERDICT_UP || verdict == VERDICT_UNKNOWN);
                 if (strcmp(verdict_names[verdict], word + 1) != 0) {
                     fail_msg("%s: at %u ms it is %s (%s), not %s", stories[i].name, (unsigned)now_ms,
                              verdict_names[verdict], message, word + 1);
@@ -281,7 +326,7 @@ static void test_a_busy_standby_whose_test_waits_is_no_better_than_the_primary(v
     live(&standby, "testing", 2000);
     assert_true(detector_does_better(&standby, &primary, &settings));
     live(&standby, "data-busy", overdue_ms);
-    detector_answered(&standby, QUESTION_READ, NULL, true, overdue_ms);
+    detector_answered(&standby, &settings, QUESTION_READ, NULL, true, overdue_ms);
     assert_false(detector_lacks_data(&standby, &settings, why, sizeof why));
     assert_false(detector_does_better(&standby, &primary, &settings));
 }
@@ -338,10 +383,20 @@ static void test_a_broken_server_is_told_from_a_refusal(void **state)
     }
 }
 
+static void test_a_backend_that_ends_during_the_handshake_is_no_refusal(void **state)
+{
+    (void)state;
+    assert_false(error_is_excused(
+        &(struct error){.code = ERR_REJECTED, .message = "SSL SYSCALL error: EOF detected"}));
+    assert_true(error_is_excused(
+        &(struct error){.code = ERR_REJECTED, .message = "SSL error: certificate verify failed"}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_r12_verdicts),
+        cmocka_unit_test(test_a_backend_that_ends_during_the_handshake_is_no_refusal),
         cmocka_unit_test(test_a_standby_lacks_data_from_the_second_sighting_until_the_cure_has_lasted),
         cmocka_unit_test(test_a_busy_standby_whose_test_waits_is_no_better_than_the_primary),
         cmocka_unit_test(test_a_broken_server_is_told_from_a_refusal)};
