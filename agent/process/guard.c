@@ -11,6 +11,7 @@ enum {
     MINORITY_MS = 1000,      /* After the evidence has expired. */
     UNREACHABLE_MS = 2000,   /* By then the others have noticed if the primary is down for them too. */
     FIRST_CONTACT_MS = 4000, /* An agent that has just started has heard nobody yet. */
+    AVOIDED_MS = 30000,      /* The leader's word seldom gets through a network that fails. */
 };
 
 /* The node that a route leads to. */
@@ -138,6 +139,10 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
         (void)text_format(ret_reason, GUARD_REASON_SIZE, "it leads to %s, but the primary is %s", target.name,
                           find_primary(routing, now_ms));
         return GUARD_MISROUTED;
+    }
+    if (routing->is_avoided && target.peer != NULL && now_ms - routing->leader_ms < AVOIDED_MS) {
+        (void)text_format(ret_reason, GUARD_REASON_SIZE, "the network of this host loses or delays packets");
+        return GUARD_CUT_OFF;
     }
     if (is_in_minority(routing, now_ms) && serves_no_commit(routing, target, is_unreachable, now_ms)) {
         *ret_patience_ms = MINORITY_MS;

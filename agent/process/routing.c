@@ -123,6 +123,7 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
         routing->leader_ms = now_ms;
         routing->is_startable = is_true(view, "startable");
         routing->is_primary_up = is_true(view, "primary_up");
+        routing->is_avoided = is_true(view, "avoided");
         routing->is_taken_over = is_true(view, "taken_over");
         take_notes(&routing->notes, json_object_get(view, "notes"));
     }

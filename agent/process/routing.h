@@ -113,6 +113,7 @@ struct routing {
 
     uint64_t leader_ms; /* When a leader last reported anything. */
     bool is_primary_up; /* By that report. */
+    bool is_avoided;    /* Likewise: this host's network keeps failing, and the primary's does not. */
     bool is_taken_over; /* Likewise: some node has the stamp of a successor of this group (R16). */
     struct leader_notes notes;
 

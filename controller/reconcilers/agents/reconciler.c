@@ -91,13 +91,13 @@ static json_t *compose_view(const struct core *core, uint32_t node, json_t *peer
                         node == record_restarting(record) ||
                         (own.latest != NULL && own.latest->observation.missing_data[0] != '\0');
     bool has_lsn = primary.latest != NULL && primary.latest->observation.answered;
-    return json_pack("{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers",
-                     peers, "primary", record->nodes[record->primary].spec.name, "epoch",
-                     (json_int_t)record->epoch, "primary_lsn",
-                     (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0), "asynchronous",
-                     record->settings.acks == 0, "quorum", record->settings.method == METHOD_ANY,
-                     "synchronous", own.synchronous, "streaming", own.streaming, "no_reads", has_no_reads,
-                     "primary_up", primary.verdict == VERDICT_UP);
+    return json_pack(
+        "{s:b, s:o*, s:s, s:I, s:I, s:b, s:b, s:b, s:b, s:b, s:b, s:b}", "settled", true, "peers", peers,
+        "primary", record->nodes[record->primary].spec.name, "epoch", (json_int_t)record->epoch,
+        "primary_lsn", (json_int_t)(has_lsn ? primary.latest->observation.position.lsn : 0), "asynchronous",
+        record->settings.acks == 0, "quorum", record->settings.method == METHOD_ANY, "synchronous",
+        own.synchronous, "streaming", own.streaming, "no_reads", has_no_reads, "primary_up",
+        primary.verdict == VERDICT_UP, "avoided", core_is_to_be_avoided(core, node));
 }
 
 /* For Patroni's /readiness and JSON. */
