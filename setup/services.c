@@ -30,10 +30,10 @@ const char *frontend_members(const struct setup *setup)
 const char *first_specification(const struct setup *setup)
 {
     const char *name = setup->bundle.name, *frontend = frontend_members(setup);
-    const char *spec = text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE
-                                   ", passfile: " REPLICATION_PASSFILE "}\n%s",
-                                   quote_yaml(setup->bundle.cluster),
-                                   setup->host.commits_elsewhere ? "durability: {site: other}\n" : "");
+    const char *spec =
+        text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE ", passfile: " REPLICATION_PASSFILE
+                    "}\ndurability: {degrade_after: 10s%s}\n",
+                    quote_yaml(setup->bundle.cluster), setup->host.commits_elsewhere ? ", site: other" : "");
     spec = spec_add(spec, "nodes", name, node_members(setup));
     return frontend == NULL ? spec : spec_add(spec, "frontends", name, frontend);
 }

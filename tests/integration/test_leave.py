@@ -16,7 +16,7 @@ from lab.writer import Writer, check
 from test_setup import DATA, PRIMARY, fingerprint
 
 STANDBY_POINTS = ["node", "controller", "revoked", "services", "settings", "pooler.stopped", "access"]
-SHORT_SHORTAGE = "pgregent spec main | sed 's/degrade_after: 30s/degrade_after: 1s/' | pgregent apply --force -f -"
+SHORT_SHORTAGE = "pgregent spec main | sed 's/degrade_after: [0-9]*s/degrade_after: 1s/' | pgregent apply --force -f -"
 REQUESTS = {  # By certificate: the port, its protocol, a request, and what only an admitted peer is told.
     "operator": (7432, "http/1.1", "GET /v1/whoami HTTP/1.1\r\nHost: db\r\n\r\n", b"200 OK"),
     "controller": (7433, "pgregent-agent/1", '{"verb": "none", "cluster": "main", "node": "other"}\n', b"another node"),
