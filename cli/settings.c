@@ -1,11 +1,14 @@
 /* Where the controllers are, and who is asking: options first, then the environment, then
  * ~/.config/pgregent.yaml or, without that, the file that `pgregent init` or `join` has written for root. */
+#include <ifaddrs.h>
 #include <limits.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/address.h"
 #include "base/file.h"
 #include "base/units.h"
 #include "cli/cli.h"
@@ -97,6 +100,29 @@ static int take_path(const char *name, const char *path, char *ret_path, size_t 
     return EXIT_DONE;
 }
 
+/* This host's own controller answers whichever other host or link has failed. */
+static void begin_at_own_controller(struct cli *cli)
+{
+    struct ifaddrs *all = NULL;
+    (void)getifaddrs(&all);
+    for (unsigned i = cli->n_endpoints; i-- > 0;) {
+        char host[NI_MAXHOST] = "", own[NI_MAXHOST];
+        uint16_t port;
+        (void)address_parse(cli->endpoints[i], host, sizeof host, &port);
+        for (const struct ifaddrs *each = all; each != NULL; each = each->ifa_next) {
+            const int family = each->ifa_addr != NULL ? each->ifa_addr->sa_family : AF_UNSPEC;
+            const socklen_t size =
+                family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+            if ((family == AF_INET || family == AF_INET6) &&
+                getnameinfo(each->ifa_addr, size, own, sizeof own, NULL, 0, NI_NUMERICHOST) == 0 &&
+                strcmp(own, host) == 0) {
+                cli->endpoint = i;
+            }
+        }
+    }
+    freeifaddrs(all);
+}
+
 int settings_load(struct cli *cli)
 {
     int exit_code = load_file(cli);
@@ -105,6 +131,8 @@ int settings_load(struct cli *cli)
     const char *timeout = override(cli, OPTION_TIMEOUT, "PGREGENT_TIMEOUT");
     if (exit_code == EXIT_DONE && endpoints != NULL) {
         exit_code = take_endpoints(cli, endpoints);
+    } else if (exit_code == EXIT_DONE) {
+        begin_at_own_controller(cli);
     }
     if (exit_code == EXIT_DONE) {
         exit_code = take_path("ca", override(cli, OPTION_CA, "PGREGENT_CA"), cli->ca, sizeof cli->ca);
