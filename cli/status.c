@@ -66,7 +66,9 @@ static void show_writes(const json_t *cluster)
     } else {
         say_in(stdout, json_is_false(accepted) ? COLOR_RED : COLOR_YELLOW, "%s",
                json_is_false(accepted) ? "NOT accepting writes" : "may not be accepting writes");
-        say(": %s\n", text_of(writes, "reason"));
+        const char *since = text_of(writes, "since"), *time = strchr(since, 'T');
+        say(": %s%s\n", text_of(writes, "reason"),
+            time == NULL ? "" : PHRASE(" (since %.10s %.8s UTC)", since, time + 1));
     }
 }
 
@@ -112,9 +114,23 @@ static void show_standby_names(const json_t *cluster)
     }
 }
 
+static void show_missing(const json_t *controllers, bool is_cut_off, const char *title)
+{
+    const char *separator = title;
+    const json_t *item;
+    size_t i;
+    json_array_foreach(controllers, i, item)
+    {
+        if (!controller_is_up(item) && is_set(item, "cut_off") == is_cut_off) {
+            say("%s%s", separator, text_of(item, "name"));
+            separator = ", ";
+        }
+    }
+}
+
 static void show_controller_health(const json_t *cluster, const json_t *controllers)
 {
-    const char *leader = text_of(cluster, "leader"), *separator = "; down: ";
+    const char *leader = text_of(cluster, "leader");
     const json_t *item;
     size_t i, n_up = 0, n = json_array_size(controllers);
     json_array_foreach(controllers, i, item)
@@ -135,13 +151,8 @@ static void show_controller_health(const json_t *cluster, const json_t *controll
     } else {
         say("leader %s", leader);
     }
-    json_array_foreach(controllers, i, item)
-    {
-        if (!controller_is_up(item)) {
-            say("%s%s", separator, text_of(item, "name"));
-            separator = ", ";
-        }
-    }
+    show_missing(controllers, true, "; cut off from the leader: ");
+    show_missing(controllers, false, "; down: ");
     say("\n");
 }
 
@@ -277,8 +288,9 @@ static void show_nodes(const json_t *nodes, bool has_sites)
         table_add(table, "%s", text_of(node, "replay_lsn"));
         table_add(table, "%s", lag);
         table_add(table, "%s", is_set(node, "sync") ? "yes" : "");
-        table_add(table, "%s", text_of(node, "health"));
-        table_color(table, is_set(node, "reachable") ? COLOR_GREEN : COLOR_RED);
+        const bool is_stalled = is_set(node, "stalled") && is_set(node, "reachable");
+        table_add(table, "%s", is_stalled ? "stalled" : text_of(node, "health"));
+        table_color(table, is_set(node, "reachable") && !is_stalled ? COLOR_GREEN : COLOR_RED);
         table_add(table, "%s%s%s%s%s", is_set(node, "drained") ? "drained" : "",
                   is_set(node, "drained") && *state != '\0' ? ", " : "", state, *why == '\0' ? "" : ": ",
                   why);

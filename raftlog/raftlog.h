@@ -154,6 +154,7 @@ struct raftlog_status {
     struct raftlog_peer_status {
         struct raftlog_member member;
         bool voter, connected;
+        bool is_heard_of;              /* Outside Raft, since its last contact. For the caller to set. */
         uint64_t match_index;          /* What it has on disk; known at the leader only, else 0. */
         uint64_t last_contact_ms;      /* Since its engine said anything; UINT64_MAX: never. */
         int64_t certificate_expiry_ms; /* Wall clock; 0: not connected. */

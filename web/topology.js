@@ -35,16 +35,17 @@ function flags(node) {
   const repair = node.duty === "reclone" ? "re-clone" : isRewinding ? "rewind" : "rejoin";
   const pending = node.pending_restart || [];
   return [
-    node.held === true && badge("warning", "held for inspection"),
-    node.duty !== "none" && !node.held &&
-      badge(node.repair === "failed" ? "error" : "warning", `${repair} ${node.repair || "needed"}`),
-    node.impaired === true && node.health === "up" && badge("warning", "impaired"),
-    node.drained && badge("warning", "drained"),
-    node.delayed && badge("muted", "delayed"),
-    node.health === "up" && node.role === "standby" && node.streaming && node.readable === false &&
-      badge("muted", "no reads"),
-    pending.length > 0 && badge("warning", `restart for ${pending.join(", ")}`),
-    node.agent && !node.agent.reachable && badge("warning", "agent unreachable"),
+      node.held === true && badge("warning", "held for inspection"),
+      node.duty !== "none" && !node.held &&
+          badge(node.repair === "failed" ? "error" : "warning", `${repair} ${node.repair || "needed"}`),
+      node.stalled === true && badge("warning", "stalled"),
+      node.impaired === true && node.health === "up" && badge("warning", "impaired"),
+      node.drained && badge("warning", "drained"),
+      node.delayed && badge("muted", "delayed"),
+      node.health === "up" && node.role === "standby" && node.streaming && node.readable === false &&
+          badge("muted", "no reads"),
+      pending.length > 0 && badge("warning", `restart for ${pending.join(", ")}`),
+      node.agent && !node.agent.reachable && badge("warning", "agent unreachable"),
   ].filter(Boolean);
 }
 

@@ -52,6 +52,7 @@ interface ClusterNode {
   upstream?: string | null;
   readable?: boolean;
   impaired?: boolean;
+  stalled?: boolean;
   pending_restart?: string[];
   agent?: { reachable: boolean };
   progress?: { phase: string; bytes: number; total_bytes: number | null; remaining_seconds: number | null };

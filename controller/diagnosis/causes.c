@@ -16,6 +16,7 @@ enum link {
     LINK_HOST,
     LINK_SITE,
     LINK_CONTROLLERS,       /* The cause is about a site that has some. */
+    LINK_PRIMARY,           /* The cause is about the primary. */
     LINK_SYNCHRONOUS,       /* The cause is about a standby that may be synchronous. */
     LINK_AWAY_FROM_PRIMARY, /* The cause is on another host than the primary. */
 };
@@ -46,6 +47,13 @@ static const struct cause_rule {
     {CODES(REASON_HOST_DOWN), LINK_HOST, CODES(ON_LOST_HOST)},
     {CODES(REASON_JOIN_NEEDED), LINK_HOST,
      CODES(IN_REPAIR, HOOK_FAILS, REASON_FRONTEND_UNREACHABLE, REASON_STANDBY_NOT_STREAMING)},
+    /* A host or link that half works */
+    {CODES(REASON_NODE_STALLED, REASON_LINK_BROKEN), LINK_HOST,
+     CODES(ON_LOST_HOST, REASON_REPAIR_RETRYING, REASON_POOLER_CLOSED, REASON_STANDBY_NOT_STREAMING,
+           REASON_CANNOT_MANAGE, REASON_LOGIN_REFUSED)},
+    {CODES(REASON_NODE_STALLED), LINK_PRIMARY,
+     CODES(POOLER_FAILS, REASON_COMMITS_WAITING, REASON_STANDBY_NOT_STREAMING)},
+    {CODES(REASON_NODE_STALLED, REASON_LINK_BROKEN), LINK_SYNCHRONOUS, CODES(SHORTAGE)},
     /* Lost controllers. An agent closes its pooler when it cannot tell where the primary is. */
     {CODES(REASON_NO_QUORUM, REASON_NO_LEADER), LINK_ANY,
      CODES(REASON_FAILOVER_BLOCKED, REASON_SWITCHOVER_BLOCKED, REASON_POOLER_CLOSED)},
@@ -163,6 +171,7 @@ static bool are_linked(const struct diagnosis_input *input, enum link link, cons
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
     case LINK_SITE: return *cause->site != '\0' && strcmp(cause->site, consequence->site) == 0;
     case LINK_CONTROLLERS: return has_controllers(input, cause->site);
+    case LINK_PRIMARY: return cause->node != NO_NODE && cause->node == primary;
     case LINK_SYNCHRONOUS:
         return cause->node != NO_NODE && cause->node != primary && is_missed(record, cause->node);
     case LINK_AWAY_FROM_PRIMARY:

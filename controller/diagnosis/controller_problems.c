@@ -75,6 +75,16 @@ static void report_down(struct report *report, const struct raftlog_peer_status 
     const struct raftlog_member *member = members_find_id(members, peer->member.id);
     /* That also revokes a witness's certificates, and takes its lines out of pg_hba.conf. */
     const bool is_witness = member != NULL && members->placements[member - members->list].is_witness;
+    if (peer->is_heard_of) {
+        const struct raftlog_member *self = members_find_id(members, report->input->raft->self_id);
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = REASON_CONTROLLER_DOWN, .subject = name,
+                    .message = PHRASE("controller %s is running, but is cut off from the leader %s", name,
+                                      self != NULL ? self->name : ""),
+                    .hint = PHRASE("Check the network between the leader and %s.", peer->member.peer)));
+        return;
+    }
     problem_list_add(
         report->problems, REPORT_WARNING, NULL,
         PROBLEM(.code = REASON_CONTROLLER_DOWN, .subject = name,

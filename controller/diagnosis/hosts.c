@@ -94,7 +94,7 @@ static void count_controllers(const struct diagnosis_input *input, struct census
                           strcmp(host, census->host) == 0;
     for (unsigned i = 0; i < raft->n_peers; i++) {
         if (find_controller_host(&raft->peers[i].member, host) && strcmp(host, census->host) == 0) {
-            census->has_answer |= peer_is_up(raft, &raft->peers[i]);
+            census->has_answer |= peer_is_up(raft, &raft->peers[i]) || raft->peers[i].is_heard_of;
             count_silent(census, "controller", raft->peers[i].member.name);
         }
     }

@@ -37,6 +37,7 @@ void report_controllers(struct report *report);
 void report_failover(struct report *report);
 void report_commits(struct report *report);
 void report_nodes(struct report *report);
+void report_obstacles(struct report *report);
 void report_hooks(struct report *report);
 void report_sites(struct report *report);
 /* Last, because it reads the others. */

@@ -6,6 +6,7 @@
 #include "cluster/stamp.h"
 #include "controller/core/hold.h"
 #include "controller/core/sites.h"
+#include "controller/core/status.h"
 
 enum { RETRY_PROVES_MS = 10000 };
 
@@ -70,6 +71,13 @@ bool node_is_down(const struct core *core, uint32_t slot)
     struct node_status status;
     core_node_status(core, slot, &status);
     return status.verdict == VERDICT_DOWN || status.verdict == VERDICT_HUNG;
+}
+
+bool node_is_stalled(const struct core *core, uint32_t slot)
+{
+    const struct opinion *found = core_node_obstacle(core, slot);
+    return found != NULL && (found->verdict != VERDICT_DOWN || found->is_failing) &&
+           !node_is_silent(core, slot);
 }
 
 const struct opinion *node_complaint(const struct core *core, uint32_t slot)

@@ -19,6 +19,9 @@ uint32_t nodes_find_taken_over(const struct core *core, const char *group);
 /* Down or hung, by the majority. */
 bool node_is_down(const struct core *core, uint32_t slot);
 
+/* Does it answer, while something keeps new sessions from working? core_node_obstacle() says what. */
+bool node_is_stalled(const struct core *core, uint32_t slot);
+
 /* The newest complaint of any controller about it, or NULL. */
 const struct opinion *node_complaint(const struct core *core, uint32_t slot);
 

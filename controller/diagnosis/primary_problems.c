@@ -107,7 +107,8 @@ static void report_shortage(struct report *report, const char *primary, const st
                        record->paused ? "while the cluster is paused" : "without a leader");
     } else {
         (void)snprintf(detail, sizeof detail,
-                       "With on_shortage: degrade, commits stop waiting for missing standbys after %s.",
+                       "With on_shortage: degrade, commits stop waiting for missing standbys %s %s.",
+                       where[0] == '\0' ? "after" : "within",
                        duration_format(record->settings.degrade_after_ms, after, sizeof after));
     }
     problem_list_add(

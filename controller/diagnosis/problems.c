@@ -77,6 +77,7 @@ static void report_cluster(struct report *report)
     if (record->paused) {
         report_pause(report);
     }
+    report_obstacles(report);
     report_nodes(report);
     report_hooks(report);
     report_waiting(report);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/phase.h"
 
@@ -70,7 +71,9 @@ static void judge_commits(const struct core *core, const char *name, const struc
         n_connected += counts;
         n_alive += counts && !serves_dead_standby(core, &seen->senders[i]);
     }
-    if (n_alive >= ret->acks) {
+    const bool is_stuck = ret->acks > 0 && core->outcome.stuck_since_ms != 0 &&
+                          core->now_ms - core->outcome.served_ms >= core->record.settings.probe_timeout_ms;
+    if (n_alive >= ret->acks && !is_stuck) {
         ret->state = WRITES_ACCEPTED;
         return;
     }
@@ -78,10 +81,35 @@ static void judge_commits(const struct core *core, const char *name, const struc
     if (n_connected < ret->acks) {
         conclude(ret, WRITES_BLOCKED, "commits on %s wait for %u synchronous standby%s, with %u connected",
                  name, ret->acks, ret->acks == 1 ? "" : "s", n_connected);
+    } else if (is_stuck) {
+        conclude(ret, WRITES_BLOCKED,
+                 "commits on %s wait for a synchronous standby that has stopped acknowledging", name);
     } else {
         conclude(ret, WRITES_UNKNOWN,
                  "commits on %s wait for a synchronous standby that the controllers cannot reach", name);
     }
+}
+
+/* Some commits may go on where logins only wait, or one tablespace does. */
+static void judge_obstacle(const struct core *core, const char *name, const struct opinion *obstacle,
+                           struct writes *ret)
+{
+    const uint64_t stuck_ms = core->outcome.stuck_since_ms;
+    const bool stops_all =
+        obstacle->obstacle == OBSTACLE_WAL || obstacle->obstacle == OBSTACLE_ERRORS ||
+        node_is_down(core, record_acting_primary(&core->record)) ||
+        (stuck_ms != 0 && core->now_ms - stuck_ms >= core->record.settings.probe_timeout_ms);
+    conclude(ret, stops_all ? WRITES_BLOCKED : WRITES_UNKNOWN, "primary %s is stalled: %s", name,
+             obstacle->message);
+}
+
+static int64_t find_stop_ms(const struct core *core, const struct opinion *obstacle)
+{
+    uint64_t ago_ms = core->outcome.served_ms != 0 ? core->now_ms - core->outcome.served_ms : 0;
+    if (obstacle != NULL && core->now_ms - obstacle->at_ms + obstacle->obstacle_ms > ago_ms) {
+        ago_ms = core->now_ms - obstacle->at_ms + obstacle->obstacle_ms;
+    }
+    return ago_ms != 0 ? core->wall_ms + (int64_t)(core->now_ms - core->last_tick_ms) - (int64_t)ago_ms : 0;
 }
 
 void writes_judge(const struct core *core, struct writes *ret)
@@ -95,6 +123,7 @@ void writes_judge(const struct core *core, struct writes *ret)
     }
     const char *name = record->nodes[primary].spec.name;
     const struct observation *seen = node_recent_answer(core, primary);
+    const struct opinion *obstacle = core_node_obstacle(core, primary);
     if (seen != NULL && !seen->in_recovery && !node_is_down(core, primary)) {
         const char *pending = strstr(seen->sync_names, SYNC_NAMES_SEPARATOR);
         size_t length = pending == NULL ? strlen(seen->sync_names) : (size_t)(pending - seen->sync_names);
@@ -105,6 +134,8 @@ void writes_judge(const struct core *core, struct writes *ret)
     if (record_is_unsettled(record)) {
         conclude(ret, WRITES_BLOCKED, "the %s %s %s has not finished", recovery_title(&record->recovery),
                  record->recovery.restarts ? "of" : "from", record->recovery.old_primary_name);
+    } else if (obstacle != NULL && node_is_stalled(core, primary)) {
+        judge_obstacle(core, name, obstacle, ret);
     } else if (node_is_down(core, primary) && is_heard_by_standby(core)) {
         conclude(ret, WRITES_UNKNOWN,
                  "primary %s does not answer the controllers, but a standby still hears from it", name);
@@ -117,4 +148,6 @@ void writes_judge(const struct core *core, struct writes *ret)
     } else {
         judge_commits(core, name, seen, ret);
     }
+    /* In whole seconds, so that the event stream does not tell each jitter of the clocks. */
+    ret->since_ms = ret->state != WRITES_ACCEPTED ? find_stop_ms(core, obstacle) / 1000 * 1000 : 0;
 }

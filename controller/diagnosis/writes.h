@@ -9,6 +9,7 @@ enum writes_state { WRITES_UNKNOWN, WRITES_ACCEPTED, WRITES_BLOCKED };
 struct writes {
     enum writes_state state;
     char reason[TEXT_SIZE]; /* Unless they are accepted. */
+    int64_t since_ms;       /* Wall clock: when commits stopped; 0: they have not, or it was not seen. */
     bool is_short_of_standbys;
     bool has_setting;              /* The primary has answered, so that the next two are known. */
     char standby_names[LIST_SIZE]; /* The synchronous_standby_names in force on it. */

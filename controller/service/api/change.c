@@ -32,7 +32,7 @@ static json_t *warn_of_shortage(const struct exchange *exchange, const struct co
                     settings->on_shortage == ON_SHORTAGE_BLOCK
                         ? "It stays synchronous until another standby can take its place."
                     : settings->commit_site == COMMIT_SITE_OTHER
-                        ? "After durability.degrade_after, commits wait for local standbys, or for none."
+                        ? "Within durability.degrade_after, commits wait for local standbys, or for none."
                         : "After durability.degrade_after, commits wait for fewer standbys, or for none.",
                 .hint = PHRASE("To undo this, run \"pgregent node drain %s %s --undo\".", core->cluster,
                                exchange->item)));

@@ -36,14 +36,15 @@ static json_t *show_controller(const struct raftlog_status *raft, const struct r
     const struct raftlog_release *release = is_self        ? &raft->release
                                             : peer != NULL ? &peer->release
                                                            : &unknown;
-    return json_pack("{s:I, s:s, s:s, s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:b}", "id",
-                     (json_int_t)member->id, "name", member->name, "peer", member->peer, "api", member->api,
-                     "leader", member->id == raft->leader_id, "voter",
-                     is_self || (peer != NULL && peer->voter), "connected",
-                     is_self || (peer != NULL && peer->connected), "up",
-                     is_self || (peer != NULL && peer_is_up(raft, peer)), "behind", show_behind(raft, peer),
-                     "version", SHOW_TEXT(release->version), "format", show_format(release->format), "site",
-                     SHOW_TEXT(placement->site), "witness", placement->is_witness);
+    return json_pack(
+        "{s:I, s:s, s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:o, s:o, s:o, s:o, s:b}", "id",
+        (json_int_t)member->id, "name", member->name, "peer", member->peer, "api", member->api, "leader",
+        member->id == raft->leader_id, "voter", is_self || (peer != NULL && peer->voter), "connected",
+        is_self || (peer != NULL && peer->connected), "up",
+        is_self || (peer != NULL && peer_is_up(raft, peer)), "cut_off",
+        peer != NULL && peer->is_heard_of && !peer_is_up(raft, peer), "behind", show_behind(raft, peer),
+        "version", SHOW_TEXT(release->version), "format", show_format(release->format), "site",
+        SHOW_TEXT(placement->site), "witness", placement->is_witness);
 }
 
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft)

@@ -946,6 +946,7 @@ components:
         lag_bytes: {type: integer, nullable: true, description: WAL that it has yet to replay.}
         sync: {type: boolean, description: It is in the synchronous set.}
         reachable: {type: boolean}
+        stalled: {type: boolean, description: "It answers, but new sessions fail or wait."}
         streaming: {type: boolean}
         drained: {type: boolean}
         duty: {type: string, enum: [none, rejoin, reclone], description: The repair that it needs.}
@@ -1035,6 +1036,7 @@ components:
       properties:
         accepted: {type: boolean, nullable: true}
         reason: {type: string, nullable: true, description: "Why not, or why that is unknown."}
+        since: {$ref: "#/components/schemas/Time"}
         synchronous_standby_names: {$ref: "#/components/schemas/Text"}
         acks: {type: integer, nullable: true}
 
@@ -1669,6 +1671,7 @@ components:
         voter: {type: boolean}
         connected: {type: boolean}
         up: {type: boolean, description: "False without a connection, or after 3 s of silence."}
+        cut_off: {type: boolean, description: "It is not `up` for the leader, but another controller hears from it."}
         behind: {type: integer, nullable: true, description: Raft entries that it lacks. Only the leader knows.}
         version: {$ref: "#/components/schemas/Text"}
         format: {type: integer, nullable: true, description: The highest format that it reads.}

@@ -33,7 +33,7 @@ static json_t *show_node(const struct core *core, uint32_t slot)
     bool lag_is_known = node_lag(core, &status, &lag_bytes);
     uint64_t received = seen == NULL ? 0 : seen->in_recovery ? seen->receive_lsn : seen->position.lsn;
     return json_pack(
-        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:b, s:o, s:b, s:s?}",
+        "{s:s, s:s, s:i, s:s, s:s, s:o, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:s, s:o, s:o, s:b, s:o, s:b, s:b, s:s?}",
         "name", node->spec.name, "host", node->spec.host, "port", (int)node->spec.port, "role",
         node_role(core, slot, &status), "health", verdict_names[status.verdict], "timeline",
         seen == NULL ? json_null() : json_integer(seen->position.timeline), "receive_lsn", show_lsn(received),
@@ -41,9 +41,9 @@ static json_t *show_node(const struct core *core, uint32_t slot)
         lag_is_known ? json_integer((json_int_t)lag_bytes) : json_null(), "sync", status.synchronous,
         "reachable", status.verdict == VERDICT_UP, "streaming", status.streaming, "drained", node->drained,
         "duty", duty_names[node->duty], "duty_why", SHOW_TEXT(node->duty_why), "repair",
-        show_repair(core, slot), "held", record_find_hold(&core->record, slot) != NULL,
-        "site", SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot),
-        "upstream",
+        show_repair(core, slot), "held", record_find_hold(&core->record, slot) != NULL, "site",
+        SHOW_TEXT(node->spec.site), "delayed", core_keeps_delay(core, slot), "stalled",
+        node_is_stalled(core, slot), "upstream",
         status.streaming && status.upstream < NODES_MAX ? core->record.nodes[status.upstream].spec.name
                                                         : NULL);
 }
@@ -164,10 +164,11 @@ static json_t *show_pause(const struct core *core)
 static json_t *show_writes(const struct writes *writes)
 {
     bool is_known = writes->has_setting;
-    return json_pack("{s:o, s:o, s:o, s:o}", "accepted",
+    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "accepted",
                      writes->state == WRITES_UNKNOWN ? json_null()
                                                      : json_boolean(writes->state == WRITES_ACCEPTED),
-                     "reason", SHOW_TEXT(writes->reason), "synchronous_standby_names",
+                     "reason", SHOW_TEXT(writes->reason), "since", show_time(writes->since_ms),
+                     "synchronous_standby_names",
                      is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
                      is_known ? json_integer(writes->acks) : json_null());
 }

@@ -43,6 +43,7 @@ static void get_raft(void *data, struct raftlog_status *ret_status)
     } else {
         raftlog_status(parts->membership->raftlog, ret_status);
         ret_status->is_leader &= parts->clusters->format >= FORMAT_OF_CORE;
+        peers_add_hearsay(parts->peers, ret_status);
     }
 }
 

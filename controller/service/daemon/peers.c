@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_stream.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "controller/core/schema.h"
@@ -21,6 +22,7 @@ enum {
     CHANGE_DEADLINE_MS = 90000, /* The core may work a minute on a request. */
     FAREWELL_MS = 2000,         /* For a leader that leads no more: it may have been asked for just that. */
     TELL_CLOCK_EVERY_MS = 1000,
+    HEARSAY_MS = 3 * TELL_CLOCK_EVERY_MS,
 };
 
 /* The answer to a call that the leader would not understand in full. */
@@ -36,6 +38,8 @@ struct peers {
     struct call *calls; /* Owned; waiting for the leader. */
     json_t *ahead_ms;   /* By id: how far another one's clock is ahead of ours, as far as it got here. */
     uint64_t clock_told_ms;
+    json_t *heard_ms;   /* By id: when it last told its clock to this controller, */
+    json_t *hearsay_ms; /* and to any. */
 };
 
 struct call {
@@ -97,7 +101,18 @@ void peers_tell_clock(struct peers *peers)
     uint64_t now_ms = clock_now_ms();
     if (now_ms - peers->clock_told_ms >= TELL_CLOCK_EVERY_MS) {
         peers->clock_told_ms = now_ms;
-        tell_all(peers, json_pack("{s:s, s:I}", "kind", "clock", "clock_ms", (json_int_t)now_ms));
+        tell_all(peers, json_pack("{s:s, s:I, s:O}", "kind", "clock", "clock_ms", (json_int_t)now_ms,
+                                  "heard_ms", peers->heard_ms));
+    }
+}
+
+void peers_add_hearsay(const struct peers *peers, struct raftlog_status *status)
+{
+    for (struct raftlog_peer_status *peer = status->peers; peer < status->peers + status->n_peers; peer++) {
+        const uint64_t ago_ms =
+            clock_now_ms() - json_count_at(peers->hearsay_ms, PHRASE("%u", peer->member.id));
+        peer->is_heard_of = status->is_leader && ago_ms < HEARSAY_MS &&
+                            ago_ms + TELL_CLOCK_EVERY_MS / 2 < peer->last_contact_ms;
     }
 }
 
@@ -246,6 +261,22 @@ static void take_clock(const struct peers *peers, uint32_t from_id, const json_t
                               json_integer((json_int_t)(clock_in(json) - clock_now_ms())));
 }
 
+static void take_hearsay(const struct peers *peers, uint32_t from_id, const json_t *json)
+{
+    const uint64_t now_ms = clock_now_ms();
+    const char *id = PHRASE("%u", from_id);
+    json_t *at;
+    (void)json_object_set_new(peers->heard_ms, id, json_integer((json_int_t)now_ms));
+    (void)json_object_set_new(peers->hearsay_ms, id, json_integer((json_int_t)now_ms));
+    json_object_foreach(json_object_get(json, "heard_ms"), id, at)
+    {
+        const uint64_t ago_ms = clock_in(json) - (uint64_t)json_integer_value(at);
+        if (ago_ms < HEARSAY_MS && now_ms - ago_ms > json_count_at(peers->hearsay_ms, id)) {
+            (void)json_object_set_new(peers->hearsay_ms, id, json_integer((json_int_t)(now_ms - ago_ms)));
+        }
+    }
+}
+
 /* For how long @json was under way, at most. */
 static uint64_t lateness(const struct peers *peers, const json_t *json)
 {
@@ -279,6 +310,7 @@ void peers_take(struct peers *peers, uint32_t from_id, const void *bytes, size_t
         take_observation(peers, from_id, json);
     } else if (strcmp(kind, "clock") == 0) {
         take_clock(peers, from_id, json);
+        take_hearsay(peers, from_id, json);
     } else if (strcmp(kind, "call") == 0) {
         take_call(peers, from_id, json);
     } else if (strcmp(kind, "answer") == 0) {
@@ -297,6 +329,8 @@ struct peers *peers_new(const struct peers_options *options)
     if (peers != NULL) {
         peers->options = *options;
         peers->ahead_ms = json_object();
+        peers->heard_ms = json_object();
+        peers->hearsay_ms = json_object();
     }
     return peers;
 }
@@ -307,5 +341,7 @@ void peers_free(struct peers *peers)
         end_call(peers, peers->calls->id, 503, NULL);
     }
     json_decref(peers->ahead_ms);
+    json_decref(peers->heard_ms);
+    json_decref(peers->hearsay_ms);
     free(peers);
 }

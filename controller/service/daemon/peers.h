@@ -40,6 +40,9 @@ void peers_tell_observation(struct peers *peers, const struct observation *obser
 /* With every tick: so that what the others observe does not count as newer than it is. */
 void peers_tell_clock(struct peers *peers);
 
+/* Sets is_heard_of in a leader's @status, so that a broken link is not taken for a controller that is down. */
+void peers_add_hearsay(const struct peers *peers, struct raftlog_status *status);
+
 /* Have the leader answer @call; false where none is known. @done comes once, with
  * status 504 when it stays silent. */
 bool peers_forward(struct peers *peers, const struct api_call *call,
