@@ -62,10 +62,11 @@ def test_planned_work_fails_no_transaction_and_crashes_are_short(lab):
 
 @pytest.mark.on_request
 @pytest.mark.timeout(600)
-def test_writes_resume_after_each_event(lab):
+@pytest.mark.parametrize("third", range(3))
+def test_writes_resume_after_each_event(lab, third):
     """The last failures fall into the cooldown of the first two."""
     site = Installation(lab)
-    check_events(site, zip(EVENTS.values(), itertools.cycle(site.machines)))
+    check_events(site, zip(list(EVENTS.values())[third::3], itertools.cycle(site.machines)))
 
 
 @pytest.mark.on_request

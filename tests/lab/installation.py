@@ -310,6 +310,29 @@ class Installation:
         yield
         self.lab.heal(machine.host, others)
 
+    def losing_packets(self, machine, percent=50, direction="iifname"):
+        """Those that it sends, or with "oifname" those that it should receive."""
+        return self.lab.wires.dropping(f'{direction} "{machine.name}" numgen random mod 100 < {percent}')
+
+    def losing_large_packets(self, machine):
+        """As with a wrong MTU."""
+        return self.lab.wires.dropping(f'iifname "{machine.name}" meta length > 1000')
+
+    def losing_new_connections(self, machine):
+        """As when the table of a firewall is full."""
+        return self.lab.wires.dropping(f'oifname "{machine.name}" tcp flags & (syn | ack) == syn')
+
+    @contextlib.contextmanager
+    def without_processes(self, machine):
+        """The postmaster cannot fork, and the application needs new sessions."""
+        pid = machine.run(f"head -1 {machine.data}/postmaster.pid").strip()
+        sessions = " ".join(str(pid) for pid, in machine.sql("SELECT pid FROM pg_stat_activity WHERE usename = 'app'"))
+        limit = f"runuser -u postgres -- prlimit --pid {pid} --nproc"
+        before = machine.run(f"{limit} --output SOFT --noheadings --raw").strip()
+        machine.run(f"{limit}=1: && {{ kill {sessions} || true; }}")
+        yield
+        machine.run(f"{limit}={before}:", expect=None)  # Unless a repair has replaced that postmaster.
+
     def full_disk(self, machine):
         return machine.full_disk()
 

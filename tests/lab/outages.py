@@ -7,6 +7,7 @@ The integration test, `./dev bench outages` and `./dev jepsen installed` all use
 """
 import contextlib
 import dataclasses
+import functools
 import time
 
 from lab.installation import Installation
@@ -47,6 +48,15 @@ EVENTS = {event.name: event for event in (
     Event("postmaster", "The postmaster is killed", 5, Installation.kill_postmaster, is_failure=True,
           direct_target_s=3),
     Event("both", "The postmaster is killed after its controller", 5, Installation.without_controller_and_postmaster,
+          is_failure=True),
+    Event("fork", "The postmaster cannot fork", 15, Installation.without_processes, moves=True, is_failure=True),
+    Event("lossy", "Half of the packets from the host are lost", 15, Installation.losing_packets, moves=True,
+          is_failure=True),
+    Event("lossy-in", "30 % of the packets to the host are lost", 15,
+          functools.partial(Installation.losing_packets, percent=30, direction="oifname"), moves=True, is_failure=True),
+    Event("mtu", "Large packets from the host are lost", 15, Installation.losing_large_packets, moves=True,
+          is_failure=True),
+    Event("firewall", "New connections to the host are dropped", 15, Installation.losing_new_connections, moves=True,
           is_failure=True),
 )}
 

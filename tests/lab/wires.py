@@ -16,6 +16,7 @@ CUTS = """
 table bridge lab {
     set cuts { type ifname . ifname; counter; }
     chain forward { type filter hook forward priority 0; ether type ip iifname . oifname @cuts drop; }
+    chain faults { type filter hook forward priority 1; }
 }
 """
 # As it is shipped: with sanitizers it would slow down everything else.
@@ -98,6 +99,13 @@ class Bridge(Wires):
         listing = json.loads(self._nft("list set bridge lab cuts"))["nftables"]
         elements = [element["elem"] for item in listing for element in item.get("set", {}).get("elem", [])]
         return {tuple(element["val"]["concat"]): element["counter"]["packets"] for element in elements}
+
+    @contextlib.contextmanager
+    def dropping(self, *matches):
+        """Meanwhile the packets are lost that fit one of these expressions of nftables."""
+        self._nft("\n".join(f"add rule bridge lab faults ether type ip {match} drop" for match in matches))
+        yield
+        self._nft("flush chain bridge lab faults")
 
     def _nft(self, commands):
         with network(self.namespace):
