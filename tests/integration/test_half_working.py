@@ -1,0 +1,69 @@
+"""Hosts and links that half work: what `status` says meanwhile, and that the application gets away from them."""
+import re
+
+import pytest
+
+from lab.installation import Installation
+from lab.waits import wait_for
+
+
+def wait_status(machine, pattern):
+    return wait_for(lambda: re.search(pattern, machine.run("pgregent status", expect=None), re.DOTALL),
+                    f"status on {machine.name} says {pattern!r}", every=0.3).string
+
+
+def wait_pooler_closed(machine):
+    wait_for(lambda: machine.run("systemctl is-active pgbouncer", expect=None).strip() != "active",
+             f"the pooler of {machine.name} is closed", every=0.5)
+
+
+def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    clients = [site.client(), site.client(direct=True)]
+    db2.run("pgregent pause --reason look")
+    with site.without_processes(db1):
+        status = wait_status(db2, r"^main: NOT accepting writes: primary db1 is stalled: [^\n]*not fork[^\n]*\(since ")
+        assert re.search(r"^db1 .* (stalled|hung)\b", status, re.MULTILINE) and "process limits" in status
+        db2.run("pgregent resume")
+        for client in clients:
+            client.wait_write(other_than=db1.address)
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_a_fault_of_all_hosts_is_reported_and_causes_no_failover(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    with site.without_processes(db2), site.without_processes(db3), site.without_processes(db1):
+        wait_status(db2, "fails over as soon as a standby does better|cannot fail over at present")
+        wait_for(lambda: all(node["stalled"] for node in db2.status()["nodes"]), "all nodes are stalled", every=0.5)
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
+
+
+@pytest.mark.on_request
+def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    client = site.client(first=db2)
+    with site.losing_packets(db2, percent=30):
+        wait_status(db3, "db2 is stalled: its network loses")
+        wait_pooler_closed(db2)
+        wait_for(lambda: db3.status()["rule"]["names"] == ["db3"], "commits do not depend on db2", every=0.5)
+        client.wait_write()
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_every_host_names_a_broken_link(lab):
+    site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
+    db1, db2 = site.machines
+    client = site.client()
+    lab.cut(db1.host, db2.host)
+    for machine in *site.witnesses, db1, db2:
+        status = wait_status(machine, "the network between db1 and db2 is cut")
+        assert "; down:" not in status
+    client.wait_write(db1.address)
+    lab.heal()
+    assert site.verdict().sound
