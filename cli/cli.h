@@ -89,6 +89,7 @@ struct cli {
     enum output output;
     uint64_t timeout_ms; /* For one answer; 0: as long as it may take. */
     void *curl;          /* client.c */
+    bool learns_endpoints; /* They are from a file, which lacks the controllers that joined later. */
     unsigned endpoint;   /* The one that answered last. */
     const atomic_bool *is_cancelled; /* Another thread can end the calls with it; NULL: none does. */
 };

@@ -252,6 +252,26 @@ static bool knows_no_leader(const struct reply *reply)
            *text_of(view, "leader") == '\0';
 }
 
+/* A controller that is cut off from the leader may reach one that is not. That one is asked next. */
+static void learn_endpoints(struct cli *cli, const json_t *answer)
+{
+    const json_t *view = json_is_array(answer) ? json_array_get(answer, 0) : answer, *item;
+    size_t i;
+    json_array_foreach(json_object_get(view, "controllers"), i, item)
+    {
+        bool is_new = cli->learns_endpoints && is_set(item, "up") && cli->n_endpoints < ENDPOINTS_MAX;
+        for (unsigned n = 0; n < cli->n_endpoints; n++) {
+            is_new &= strcmp(cli->endpoints[n], text_of(item, "api")) != 0;
+        }
+        if (is_new) {
+            const unsigned next = cli->endpoint + 1;
+            (void)memmove(cli->endpoints + next + 1, cli->endpoints + next,
+                          (cli->n_endpoints++ - next) * sizeof cli->endpoints[0]);
+            (void)snprintf(cli->endpoints[next], sizeof cli->endpoints[0], "%s", text_of(item, "api"));
+        }
+    }
+}
+
 static void call_in_turn(struct cli *cli, const char *target, const char *body, stream_cb pass_on, void *data,
                          struct reply *ret_reply)
 {
@@ -275,6 +295,7 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
                 reply_release(&old);
                 return;
             }
+            learn_endpoints(cli, ret_reply->json);
             reply_release(&old);
             old = *ret_reply;
             *ret_reply = (struct reply){0};

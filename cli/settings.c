@@ -132,6 +132,7 @@ int settings_load(struct cli *cli)
     if (exit_code == EXIT_DONE && endpoints != NULL) {
         exit_code = take_endpoints(cli, endpoints);
     } else if (exit_code == EXIT_DONE) {
+        cli->learns_endpoints = true;
         begin_at_own_controller(cli);
     }
     if (exit_code == EXIT_DONE) {

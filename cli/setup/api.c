@@ -61,6 +61,7 @@ void api_use(struct cli *cli, const char *endpoints, const char *ca, const char 
 {
     client_close(cli);
     cli->n_endpoints = cli->endpoint = 0;
+    cli->learns_endpoints = false;
     for (char **it = text_split(endpoints, ','); *it != NULL && cli->n_endpoints < ENDPOINTS_MAX; it++) {
         (void)snprintf(cli->endpoints[cli->n_endpoints++], sizeof cli->endpoints[0], "%s", *it);
     }
