@@ -176,6 +176,15 @@ static bool answers_early(const struct job *job)
     return json_is_true(json_object_get(job->arguments, "answers_early"));
 }
 
+/* How far into a shutdown the archiver may work on its file. A switchover has to reach its promotion 4 s before its
+ * deadline, or within half of a short one (controller/core/switchover.c). */
+static uint64_t archiver_limit_ms(uint64_t budget_ms)
+{
+    enum { ROLL_BACK_MS = 4000 };
+    const uint64_t most_ms = budget_ms * 3 / 4;
+    return most_ms - least(ROLL_BACK_MS, most_ms - budget_ms / 3);
+}
+
 /* The walsenders and the archiver, which have work left after the shutdown checkpoint. */
 struct senders {
     bool are_listed;
@@ -238,7 +247,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
             limit = least(budget_ms / 4, 10000);
         }
         if (waited >= limit && !has_held && archiver_hold(job->data) != 0) {
-            uint64_t last = budget_ms / 4 * 3;
+            uint64_t last = archiver_limit_ms(budget_ms);
             has_held = true;
             bool has_finished = archiver_await(job->config, job->data, last - least(last, waited));
             /* The shutdown may end by itself now. */

@@ -150,7 +150,8 @@ await_shutdown() { # PROCESS BUDGET_MS
             fi
             if ((now - begin >= limit)) && [[ -z $has_held ]] && hold_archiver && [[ -n $archiver ]]; then
                 has_held=true
-                await_archiver $(($2 * 3 / 4 - (now - begin)))
+                limit=$(($2 * 3 / 4 - 4000)) # As archiver_limit_ms() in agent/worker/shutdown.c.
+                await_archiver $(((limit > $2 / 3 ? limit : $2 / 3) - (now - begin)))
                 read_clock
                 [[ -n $archiver ]] || next=$((now - begin + 250)) # The shutdown may end by itself now.
             elif ((now - begin >= limit)); then

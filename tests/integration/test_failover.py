@@ -11,7 +11,7 @@ import pytest
 
 from lab import postgres
 from lab.cluster import POLL, SETTINGS, Cluster
-from lab.controllers import CLUSTER
+from lab.controllers import CLUSTER, Controllers, node_hooks
 from lab.hosts import Lab, wait_for
 from lab.writer import Writer
 
@@ -296,3 +296,21 @@ def test_r11_switchover_and_back_fails_no_transaction(cluster):
     assert {(operation.kind, operation.session) for operation in operations} == {("ok", 1)}
     cluster.writers[:0] = clients
     cluster.judge()
+
+
+@pytest.mark.on_request
+@pytest.mark.parametrize("ssh_node", [True, False])
+def test_r11_a_hung_archive_command_leaves_a_switchover_its_default_deadline(lab, servers, ssh_node):
+    pg1, begun = servers[0], servers[0].data / "begun"
+    with open(pg1.data / "postgresql.conf", "a", encoding="utf-8") as file:  # So little WAL that no agent waits ahead.
+        file.write(f"archive_mode = on\narchive_command = 'touch {begun}; sleep 600'\nwal_keep_size = 48MB\n")
+    pg1.stop()
+    pg1.start()
+    group = Controllers(lab, hooks=node_hooks(lab) if ssh_node else [], agents=not ssh_node)
+    group.start()
+    group.apply(*servers)
+    pg1.switch_wal()
+    wait_for(begun.exists, "archive_command hangs")
+    group.cli("switchover", CLUSTER, "--to", "pg2")
+    assert group.status()["primary"] == "pg2"
+    group.stop()
