@@ -79,6 +79,14 @@ static bool began_where_frozen(const struct core *core, const struct task *promo
            promotion->position.lsn == node->frozen.lsn;
 }
 
+/* Is that an earlier promotion of the candidate, which is in the history already (R6)? An operator may have accepted it,
+ * although it began elsewhere than the freeze (R14). */
+static bool is_recorded_promotion(const struct record *record, struct position began)
+{
+    return record_is_its_own(record, record->recovery.candidate, began.timeline) &&
+           record_timeline(record, began.timeline)->switch_lsn == began.lsn;
+}
+
 static bool promote(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
@@ -94,8 +102,9 @@ static bool promote(struct core *core, struct commands *out)
             PROBLEM(.code = "recovery_running", .subject = view_name(core, recovery->candidate),
                     .message = PHRASE("promoting %s", view_name(core, recovery->candidate))));
     }
-    bool is_as_frozen = began_where_frozen(core, task);
-    if (!is_as_frozen && !recovery->accept_loss) {
+    bool is_as_chosen =
+        began_where_frozen(core, task) || is_recorded_promotion(&core->record, task->position);
+    if (!is_as_chosen && !recovery->accept_loss) {
         char why[TEXT_SIZE];
         (void)snprintf(why, sizeof why,
                        "%s was changed outside pgregent between its freeze and its promotion",
@@ -108,7 +117,7 @@ static bool promote(struct core *core, struct commands *out)
     (void)task_propose(core, out, ENTRY_PROMOTED, &entry);
     entry->position = task->position;
     entry->parent = task->parent;
-    entry->flag = !is_as_frozen; /* An operator takes it as it is (R14). */
+    entry->flag = !is_as_chosen; /* An operator takes it as it is (R14). */
     return true;
 }
 

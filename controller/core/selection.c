@@ -56,6 +56,13 @@ static bool has_left_its_timeline(const struct core *core, uint32_t node, uint32
     return node == record->primary && record->nodes[node].promoted_epoch == 0 && timeline != record->timeline;
 }
 
+/* Quarantined in the epoch of its own promotion, which showed another server than the chosen one. Probes cannot tell, so
+ * it would be chosen and rejected for ever. */
+static bool was_rejected(const struct node *node)
+{
+    return node->duty == DUTY_RECLONE && node->duty_epoch == node->promoted_epoch;
+}
+
 /* R6: a node that is out of recovery already goes on. Nobody but itself acknowledges under its own rules, and
  * the claim on it replaces those; all others have to be blocked. */
 static bool go_back(struct core *core, struct commands *out)
@@ -73,7 +80,8 @@ static bool go_back(struct core *core, struct commands *out)
         /* One that began in quarantine has lost some of what it held, and a candidate of an earlier recovery has nothing of the settled
          * primary's, whatever numbers say (R10). An operator may go back to those, if that is all there is (R14). */
         bool was_primary = (i == recovery->old_primary && node->duty != DUTY_RECLONE) ||
-                           node->promoted_epoch > core->record.committed_epoch ||
+                           (node->promoted_epoch > core->record.committed_epoch &&
+                            (recovery->accept_loss || !was_rejected(node))) ||
                            (recovery->accept_loss && recovery->wanted == i);
         bool is_unwanted = recovery->accept_loss && recovery->wanted != NO_NODE && recovery->wanted != i;
         const struct observation *seen = was_primary && !is_unwanted && view_is_up(core, i)

@@ -108,10 +108,13 @@ static bool has_its_list(const struct world *world, const struct record *record,
            world->n_lists == LISTS_MAX;
 }
 
-/* Did its promotion begin where it was frozen? */
+/* Did its promotion begin where it was frozen, or where an operator has accepted since? */
 static bool is_what_was_frozen(const struct record *record, const struct node *node, struct position began)
 {
-    return record->recovery.accept_loss || node->frozen_epoch <= record->committed_epoch ||
+    const struct timeline *known = record_timeline(record, began.timeline);
+    const bool was_accepted = known != NULL && known->node == record->recovery.candidate &&
+                              known->epoch >= node->frozen_epoch && known->switch_lsn == began.lsn;
+    return record->recovery.accept_loss || was_accepted || node->frozen_epoch <= record->committed_epoch ||
            began.timeline == node->frozen.timeline || began.lsn == node->frozen.lsn;
 }
 
@@ -154,6 +157,11 @@ void rules_check_proposal(struct world *world, unsigned by, const struct entry *
     }
     if (entry->kind == ENTRY_PROMOTING && !has_its_list(world, record, &world->servers[candidate])) {
         check_failed(world, "R13: pg%u is to be promoted before it has its list", candidate + 1);
+    }
+    if (entry->kind == ENTRY_CHOSEN && !record->recovery.accept_loss &&
+        record->nodes[entry->node].duty == DUTY_RECLONE &&
+        record->nodes[entry->node].duty_epoch == record->nodes[entry->node].promoted_epoch) {
+        check_failed(world, "R10: pg%u was rejected at its promotion, and is chosen again", entry->node + 1);
     }
     if (entry->kind == ENTRY_PROMOTED &&
         !is_what_was_frozen(record, &record->nodes[candidate], entry->position)) {

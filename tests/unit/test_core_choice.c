@@ -717,6 +717,47 @@ static void test_row_350_a_failover_does_not_go_back_when_its_candidate_dies(voi
     assert_false(w->core.record.recovery.rolled_back);
 }
 
+/* pg2 was frozen at 0x100, and forced although its timeline began at 0x200. It was lost, and is back with a timeline of
+ * that number which began at @switch_lsn. */
+static struct world *return_forced_candidate(uint64_t switch_lsn)
+{
+    struct world *w = new_failover(3, 1);
+    force(PG2, 0);
+    freeze(PG2, 1, 0x100);
+    choose(PG2);
+    COMMIT(.kind = ENTRY_PROMOTING);
+    COMMIT(.kind = ENTRY_PROMOTED, .position = {2, 0x200}, .parent = 1, .flag = true);
+    again();
+    is_serving(w, PG2, 2, switch_lsn);
+    take_over(w);
+    for (unsigned i = 0; i < 20; i++) {
+        pass(w, 1000);
+        /* As each choice leaves it. */
+        stamp_format("group", &w->core.record, PG2, w->core.record.nodes[PG2].promoted_epoch, 0,
+                     w->servers[PG2].stamp, STAMP_SIZE);
+    }
+    return w;
+}
+
+static void test_r14_a_promotion_that_was_accepted_is_not_rejected_later(void **state)
+{
+    (void)state;
+    struct world *w = return_forced_candidate(0x200);
+    assert_int_equal(w->ran[COMMAND_PROMOTE], 1);
+    assert_int_equal(w->core.record.primary, PG2);
+}
+
+static void test_r10_a_rejected_candidate_is_chosen_again_only_by_force(void **state)
+{
+    (void)state;
+    struct world *w = return_forced_candidate(0x300);
+    assert_int_equal(w->ran[COMMAND_PROMOTE], 1);
+    expect_reason(w, "--accept-data-loss");
+    ask(w, REQUEST_FAILOVER, "pg2", true);
+    pass(w, 5000);
+    assert_int_equal(w->core.record.primary, PG2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -766,6 +807,8 @@ int main(void)
         cmocka_unit_test(test_r10_a_late_promotion_gives_no_standby_a_stamp_for_the_recorded_timeline),
         cmocka_unit_test(test_r5_a_candidate_is_not_left_behind_by_its_own_timeline),
         cmocka_unit_test(test_r10_who_awaits_a_repair_has_not_stayed_where_it_was),
+        cmocka_unit_test(test_r14_a_promotion_that_was_accepted_is_not_rejected_later),
+        cmocka_unit_test(test_r10_a_rejected_candidate_is_chosen_again_only_by_force),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
