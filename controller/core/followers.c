@@ -26,6 +26,16 @@ enum {
     REJOIN_DEADLINE_MS = 120000,
 };
 
+bool follower_has_stale_stamp(const struct core *core, uint32_t node, struct stamp *ret_stamp)
+{
+    const struct record *record = &core->record;
+    const struct seen *seen = view_latest(core, node);
+    return seen != NULL && view_is_streaming(core, node) && stamp_parse(seen->observation.stamp, ret_stamp) &&
+           !record_trusts_stamp(record, ret_stamp->rule_number, seen->observation.position.timeline) &&
+           standby_name_matches(record, node, record_newest_rule(record)->epoch,
+                                seen->observation.receiver_name);
+}
+
 /* It streams, but not as it should: `acks` was raised, and it needs a slot from now on (R9), or it was fenced
  * once and still keeps its clients out. Or the last command ran out of time, on the way to its primary's timeline or before
  * its checkpointer had read its first list, which begins with a space until then. */
@@ -37,6 +47,11 @@ static bool is_to_be_set_up_again(const struct core *core, uint32_t node)
         !standby_name_matches(&core->record, node, record_newest_rule(&core->record)->epoch,
                               seen->observation.receiver_name)) {
         return true; /* It counts as streaming under any name. */
+    }
+    struct stamp stamp;
+    if (follower_has_stale_stamp(core, node, &stamp) &&
+        stamp.epoch == record_newest_rule(&core->record)->epoch) {
+        return true; /* It was verified in this epoch, and got its name without the rule. */
     }
     return seen != NULL && ((record_needs_slots(&core->record) && !seen->observation.receiver_has_slot) ||
                             strcmp(seen->observation.sync_names, RULE_FENCED) == 0 ||

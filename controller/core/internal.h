@@ -252,6 +252,8 @@ nodeset outcome_unreliable(const struct core *core);
 
 /* Have the `replicas` hooks run for the settled primary without @node, with any result? */
 bool followers_have_announced_without(const struct core *core, uint32_t node);
+/* Does @node stream under its name of this epoch, with a stamp that a freeze would refuse (R10)? */
+bool follower_has_stale_stamp(const struct core *core, uint32_t node, struct stamp *ret_stamp);
 
 /* --- choice.c: who may become the primary. @serving: what @node shows, if it is out of recovery; NULL: it is taken as it
  * was frozen. @ready: the standbys that were frozen in this epoch, and are up. */

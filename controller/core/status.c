@@ -141,15 +141,17 @@ static bool would_fail_over(const struct core *core, nodeset unusable, nodeset *
                             struct kept_problem *ret_why)
 {
     nodeset standbys = view_standbys(core) & ~NODE_BIT(core->record.primary) & ~unusable;
-    nodeset unheard = 0, damaged = 0, put_back = 0, quarantined = 0;
+    nodeset unheard = 0, damaged = 0, put_back = 0, stale = 0, quarantined = 0;
     if (failover_is_barred(core, standbys, ret_why)) {
         return false;
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if ((standbys & NODE_BIT(i)) != 0) {
+            struct stamp stamp;
             unheard |= view_is_heard(core, i) ? 0 : NODE_BIT(i);
             damaged |= view_latest(core, i)->observation.settings_damaged ? NODE_BIT(i) : 0;
             put_back |= is_put_back(core, i) ? NODE_BIT(i) : 0;
+            stale |= follower_has_stale_stamp(core, i, &stamp) ? NODE_BIT(i) : 0;
             quarantined |= core->record.nodes[i].duty == DUTY_RECLONE ? NODE_BIT(i) : 0;
         }
     }
@@ -165,6 +167,9 @@ static bool would_fail_over(const struct core *core, nodeset unusable, nodeset *
         {put_back, .code = "node_restored", "",
          " may not hold what it has acknowledged, as after a restore from a backup",
          "Let it catch up, or run \"pgregent node reclone\"."},
+        {stale, .code = "stamp_stale", "pgregent.stamp on ",
+         " is older than the timeline, so a failover would distrust the WAL there",
+         "If pgregent does not renew it within a minute, run \"pgregent node reclone\"."},
         {quarantined, .code = "repair_needed", "",
          " has to be cloned, and may be the only standby with some acknowledged commits",
          "Wait for the clone, or run \"pgregent explain\"."},

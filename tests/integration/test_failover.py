@@ -314,3 +314,25 @@ def test_r11_a_hung_archive_command_leaves_a_switchover_its_default_deadline(lab
     group.cli("switchover", CLUSTER, "--to", "pg2")
     assert group.status()["primary"] == "pg2"
     group.stop()
+
+
+@pytest.mark.on_request
+def test_r10_stale_stamps_are_renewed_without_a_clone(cluster):
+    cluster.switch_over(cluster.standbys[0])
+    cluster.wait_whole()
+    primary, standbys = cluster.primary, cluster.standbys
+    cluster.group.cli("pause", CLUSTER, "--reason", "stamps")
+    conninfo = standbys[0].value("SHOW primary_conninfo").replace("'", "''")
+    standbys[0].configure(primary_conninfo=f"{conninfo} keepalives=1")
+    wait_for(lambda: "keepalives=1" in standbys[0].value("SELECT conninfo FROM pg_stat_wal_receiver"
+                                                         " WHERE status = 'streaming'"), "it has reconnected")
+    for standby in standbys:
+        standby.configure(**{"pgregent.stamp": standby.value("SHOW pgregent.stamp").rpartition("/")[0] + "/r1"})
+    postmasters = [standby.postmaster for standby in standbys]
+    cluster.group.cli("resume", CLUSTER)
+    wait_for(lambda: not any(each.value("SHOW pgregent.stamp").endswith("/r1") for each in standbys), "new stamps")
+    cluster.wait_whole()
+    assert [standby.postmaster for standby in standbys] == postmasters
+    primary.kill()
+    cluster.wait_successor(primary)
+    cluster.judge()

@@ -772,6 +772,29 @@ static void test_r11_only_a_clone_from_the_time_of_a_quarantine_ends_it(void **s
     }
 }
 
+static void test_r10_a_stale_stamp_bars_readiness_and_is_renewed_only_in_its_epoch(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    ask(w, REQUEST_SWITCHOVER, "pg2", false);
+    pass(w, 10000);
+    const struct record *record = &w->core.record;
+    const unsigned follows = w->ran[COMMAND_FOLLOW];
+    stamp_format("group", record, PG3, record->epoch - 1, 1, w->servers[PG3].stamp, STAMP_SIZE);
+    pass(w, 500);
+    expect_not_ready(w, "pgregent.stamp on pg3 is older than the timeline");
+    assert_int_equal(w->ran[COMMAND_FOLLOW], follows);
+
+    stamp_format("group", record, PG3, record->epoch, 1, w->servers[PG3].stamp, STAMP_SIZE);
+    pass(w, 500);
+    stamp_format("group", record, PG3, record->epoch, w->last[COMMAND_FOLLOW].rule_number,
+                 w->servers[PG3].stamp, STAMP_SIZE);
+    pass(w, 5000);
+    char why[TEXT_SIZE];
+    assert_true(core_failover_ready(&w->core, why, sizeof why));
+    assert_int_equal(w->ran[COMMAND_FOLLOW], follows + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -821,6 +844,7 @@ int main(void)
         cmocka_unit_test(test_r11_a_clone_goes_on_when_it_is_asked_for_once_more),
         cmocka_unit_test(test_r10_a_former_primary_is_rewound_only_from_a_timeline_of_its_own),
         cmocka_unit_test(test_r11_only_a_clone_from_the_time_of_a_quarantine_ends_it),
+        cmocka_unit_test(test_r10_a_stale_stamp_bars_readiness_and_is_renewed_only_in_its_epoch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -173,17 +173,31 @@ static void run_open_archive(struct action *action, int step)
     }
 }
 
+static bool has_name(const struct action *action, const char *name)
+{
+    char own[64];
+    (void)pg_conninfo_application_name(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, own,
+                                       sizeof own);
+    return strcmp(own, name) == 0;
+}
+
+/* Releases up to 0.2.0 could give a verified standby its name and this epoch, but leave the old rule in its stamp. A freeze
+ * would refuse it (R10), so it must not get one merely because its connection string is of that release. */
+static bool lacks_only_its_rule(const struct action *action, const char *name)
+{
+    const struct stamp *stamp = &action->notes->stamp;
+    return has_name(action, name) && stamp->epoch == action->command.epoch &&
+           !record_trusts_stamp(&action->record, stamp->rule_number, action->record.timeline);
+}
+
 /* A rollout makes a standby reconnect, and the core may answer that with a FOLLOW from before the new specification. It
  * would put the old login back. If more is wrong with the standby, the core repeats the command. */
 static bool was_just_rolled_out(const struct action *action, const char *name)
 {
     enum { ROLLOUT_END_MS = 10000 };
-    char own[64];
     uint64_t kept_ms = action->server->kept_ms;
-    (void)pg_conninfo_application_name(action->notes->settings[SETTING_PRIMARY_CONNINFO].value, own,
-                                       sizeof own);
     return kept_ms != 0 && uv_now(action->executor->options.loop) - kept_ms < ROLLOUT_END_MS &&
-           strcmp(own, name) == 0;
+           has_name(action, name);
 }
 
 void run_follow(struct action *action, int step)
@@ -247,7 +261,7 @@ void run_follow(struct action *action, int step)
             action_wait(action, POLL_MS, LOOK, "other standbys still stream from it");
         } else if (record_is_bystander(record, command->node) && action_true(action, 0, 4)) {
             action_call(action, run_follow_delayed, DONE);
-        } else if (is_set_up && action_true(action, 0, 1)) {
+        } else if ((is_set_up || lacks_only_its_rule(action, name)) && action_true(action, 0, 1)) {
             action_reach(action, command->upstream, ASK);
         } else if (action_true(action, 0, 1) && was_just_rolled_out(action, name)) {
             action_return(action);
