@@ -1,5 +1,7 @@
 #include <stdio.h>
 
+#include "cluster/hook_config.h"
+#include "cluster/skip_list.h"
 #include "controller/core/recovery.h"
 
 /* Rows 310 – 314: a planned move stops the writes first, and can be rolled back until the promotion. */
@@ -9,12 +11,34 @@ enum {
     ROLL_BACK_MS = 4000,
 };
 
+/* The primary's host stops it in any case, so a rollback would only lead to a failover. */
+static bool is_for_stop(const struct core *core)
+{
+    return skip_list_has(core->record.recovery.skip_hooks, SKIP_OPEN_TRANSACTIONS);
+}
+
+static uint64_t time_to_promote_ms(const struct core *core)
+{
+    const struct settings *settings = &core->record.settings;
+    uint64_t asked_ms = core->record.recovery.deadline_ms;
+    uint64_t deadline_ms = asked_ms != 0 ? asked_ms : settings->switchover_deadline_ms;
+    if (is_for_stop(core)) {
+        return settings->pause_deadline_ms + deadline_ms;
+    }
+    return deadline_ms > 2 * ROLL_BACK_MS ? deadline_ms - ROLL_BACK_MS : deadline_ms / 2;
+}
+
+/* No rule depends on the pause: clients that are not held lose their connections. */
+static bool is_pause_over(const struct core *core)
+{
+    const struct task *pause = &core->hooks[HOOK_PAUSE];
+    return pause->key == core->record.recovery.epoch &&
+           (pause->state == TASK_DONE || (pause->state == TASK_FAILED && is_for_stop(core)));
+}
+
 static bool roll_back_when_late(struct core *core, struct commands *out)
 {
-    uint64_t asked_ms = recovery_of(core)->deadline_ms;
-    uint64_t deadline_ms = asked_ms != 0 ? asked_ms : core->record.settings.switchover_deadline_ms;
-    deadline_ms = deadline_ms > 2 * ROLL_BACK_MS ? deadline_ms - ROLL_BACK_MS : deadline_ms / 2;
-    if (!recovery_is_planned(core) || core->now_ms - core->epoch_since_ms < deadline_ms) {
+    if (!recovery_is_planned(core) || core->now_ms - core->epoch_since_ms < time_to_promote_ms(core)) {
         return false;
     }
     char why[TEXT_SIZE];
@@ -24,7 +48,7 @@ static bool roll_back_when_late(struct core *core, struct commands *out)
 
 static bool pause_frontends(struct core *core, struct commands *out)
 {
-    if (!recovery_is_planned(core)) {
+    if (!recovery_is_planned(core) || is_pause_over(core)) {
         return false;
     }
     const struct recovery *recovery = recovery_of(core);
@@ -34,15 +58,14 @@ static bool pause_frontends(struct core *core, struct commands *out)
         (void)snprintf(why, sizeof why, "a pause hook failed: %.200s", task->text);
         return recovery_again(core, out, true, why);
     }
-    return task->state != TASK_DONE &&
-           wait_because(core, .code = "awaiting_hooks", .subject = view_name(core, recovery->old_primary),
+    return wait_because(core, .code = "awaiting_hooks", .subject = view_name(core, recovery->old_primary),
                         .message = "waiting for the pause hooks to hold the clients");
 }
 
 static bool halt_old_primary(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
-    if (!recovery_is_planned(core) || core->hooks[HOOK_PAUSE].state != TASK_DONE) {
+    if (!recovery_is_planned(core) || !is_pause_over(core)) {
         return false;
     }
     struct command *command;

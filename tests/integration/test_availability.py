@@ -134,6 +134,25 @@ def test_a_stopped_primary_is_switched_over_and_stays_down_as_a_standby(site):
 
 
 @pytest.mark.on_request
+def test_a_stop_stays_a_switchover_when_a_pause_hook_runs_out_of_time(site):
+    old, before = site.wait_healthy(can_fail_over=True), site.history()
+    other = site.others(old)[0]
+    hook = "/usr/lib/pgregent/hooks/pgbouncer"
+    other.run(f"sed -i.kept '/^pause_sessions()/a sleep 5' {hook}")  # As on a busy host.
+    with site.application.network():
+        idle = psycopg2.connect(f"{POOLED_DSN} host={other.address}")
+    idle.cursor().execute("SELECT pg_current_xact_id()")
+    client = site.client(pooler=other)
+    with site.stopped(old), contextlib.closing(idle):
+        other.run(f"mv {hook}.kept {hook}")
+        assert old.path(f"{old.data}/standby.signal").exists()
+        client.wait_write(other_than=old.address)
+    assert site.wait_healthy() is not old
+    assert kinds_since(site, before) == ["switchover"]
+    client.stop()
+
+
+@pytest.mark.on_request
 def test_a_restart_needs_neither_dbus_nor_a_controller_that_hangs(site):
     old, before = site.wait_healthy(can_fail_over=True), site.history()
     hung = next(machine for machine in site.others(old) if machine.name != old.status()["leader"])

@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/hook_config.h"
 #include "controller/service/config/specification.h"
 #include "tests/sim/world.h"
 
@@ -210,6 +211,10 @@ bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bo
     request.duration_ms = kind == REQUEST_PAUSE ? 500 : kind == REQUEST_RESTART_PRIMARY ? 4000 : 0;
     fill_maintenance(world, node, &request);
     request.flag = flag;
+    const bool is_for_stop = kind == REQUEST_SWITCHOVER && world->options.format >= 2 &&
+                             world->servers[world->truth.primary % SERVERS_MAX].is_stopping;
+    (void)snprintf(request.skip_hooks, sizeof request.skip_hooks, "%s",
+                   is_for_stop ? SKIP_OPEN_TRANSACTIONS : "");
     request.event = kind == REQUEST_RETRY_HOOK && flag ? HOOK_SWITCH : HOOK_NONE;
     (void)snprintf(request.text, sizeof request.text, "hook");
     if (kind == REQUEST_APPLY) {

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/error.h"
+#include "cluster/hook_config.h"
 #include "tests/unit/core_world.h"
 
 static void test_row_312_stops_no_write_before_clients_are_held(void **state)
@@ -323,6 +324,36 @@ static void test_the_checkpoint_is_made_after_all_if_a_standby_leaves_meanwhile(
     assert_false(w->last[COMMAND_CHECKPOINT].may_skip);
 }
 
+static void test_a_switchover_for_a_stop_outlasts_a_failed_pause_and_a_slow_host(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->refused = HOOK_PAUSE;
+    w->stuck = COMMAND_HALT;
+    feed(w,
+         &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}, .format = 2});
+    submit(w, (struct request){.kind = REQUEST_SWITCHOVER, .skip_hooks = SKIP_OPEN_TRANSACTIONS});
+    pass(w, 12000);
+    w->servers[PG1].alive = false;
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_HALT].id});
+    pass(w, 1000);
+    assert_int_equal(w->core.record.primary, PG2);
+    assert_int_equal(w->core.record.recovery.attempts, 1);
+    assert_int_equal(w->hooks[HOOK_PAUSE], 1);
+}
+
+static void test_a_switchover_for_a_stop_still_has_a_deadline(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_HALT;
+    feed(w,
+         &(struct event){.kind = EVENT_MEMBERS, .n_controllers = 3, .controllers = {1, 2, 3}, .format = 2});
+    submit(w, (struct request){.kind = REQUEST_SWITCHOVER, .skip_hooks = SKIP_OPEN_TRANSACTIONS});
+    pass(w, 14000);
+    assert_true(w->core.record.recovery.rolled_back);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -343,6 +374,8 @@ int main(void)
         cmocka_unit_test(test_dry_run_meets_the_refusals_of_the_real_switchover),
         cmocka_unit_test(test_skipped_hooks_need_format_2_and_last_for_one_switchover),
         cmocka_unit_test(test_switchover_supersedes_a_failover_whose_hooks_never_succeed),
+        cmocka_unit_test(test_a_switchover_for_a_stop_outlasts_a_failed_pause_and_a_slow_host),
+        cmocka_unit_test(test_a_switchover_for_a_stop_still_has_a_deadline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
