@@ -127,7 +127,9 @@ static void look_for_crash(void)
     }
     bool starts = may_start(now);
     if (now < restarter.due_ms ||
-        (restarter.has_crashed ? !starts : !server_ended_abruptly(config->data_dir)) ||
+        (restarter.has_crashed
+             ? !starts
+             : !server_ended_abruptly(config->data_dir) && !planned_stop_was_overtaken(config)) ||
         lock_holder(config->state_dir) != 0) {
         return;
     }

@@ -91,12 +91,23 @@ static void explain_failure(struct job *job)
     }
 }
 
+/* The unit's stop commands have shut down a postmaster that was started after its own had ended. One that outlived them
+ * was stopped by an operator. So was one whose start was cancelled, which runs no stop commands. */
+static bool was_stopped_by_mistake(struct job *job)
+{
+    return planned_stop_was_overtaken(job->config) && unit_ran_when_written(job, ENDED_PATH(job->config)) &&
+           unit_ran_when_written(job, TEXT("%s/postmaster.opts", job->data)) &&
+           unit_ran_when_written(job, TEXT("%s/global/pg_control", job->data));
+}
+
 void verb_restart_crashed(struct job *job)
 {
-    bool has_crashed = is_down_unplanned(job) && (json_is_true(json_object_get(job->arguments, "crashed")) ||
-                                                  (server_ended_abruptly(job->data) && unit_has_failed(job)));
-    bool starts =
-        has_crashed && json_is_true(json_object_get(job->arguments, "start")) && is_down_unplanned(job);
+    /* The unit comes first: what has become of the server is known only after its stop commands. */
+    bool has_crashed =
+        (json_is_true(json_object_get(job->arguments, "crashed")) ||
+         (unit_has_failed(job) && (server_ended_abruptly(job->data) || was_stopped_by_mistake(job)))) &&
+        is_down_unplanned(job);
+    bool starts = has_crashed && json_is_true(json_object_get(job->arguments, "start"));
     job->result = json_pack("{s:b, s:b}", "crashed", has_crashed, "started", starts);
     while (starts) {
         clear_remains(job);

@@ -6,12 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "agent/worker/archiver.h"
+#include "agent/worker/unit.h"
 #include "base/clock.h"
 
 #define STOP_PATH(config)   TEXT("%s/stop", (config)->run_dir)
@@ -88,15 +90,40 @@ static void await_archiver(const struct agent_config *config)
     }
 }
 
+/* Tells one start of the server from the next. A postmaster writes that file after postmaster.pid. */
+static long long identify_start(const struct agent_config *config)
+{
+    struct stat status;
+    return stat(TEXT("%s/postmaster.opts", config->data_dir), &status) != 0
+               ? 0
+               : status.st_mtim.tv_sec * 1000LL + status.st_mtim.tv_nsec / 1000000;
+}
+
+bool planned_stop_was_overtaken(const struct agent_config *config)
+{
+    char text[32];
+    const long long start = identify_start(config);
+    return *file_head(ENDED_PATH(config), text, sizeof text) != '\0' && start != 0 &&
+           strtoll(text, NULL, 10) != start;
+}
+
 void planned_stop_announce(const struct agent_config *config)
 {
     struct postmaster postmaster, still;
     char answer[512];
-    /* systemd also runs this after a crash, and after the agent has ended the postmaster. */
+    const long long start = identify_start(config);
+    /* systemd also runs this after a crash, and after the agent or pg_ctl has ended the postmaster. */
     if (!postmaster_read(config->data_dir, &postmaster)) {
+        (void)file_replace(ENDED_PATH(config), TEXT("%lld", start), false);
         await_archiver(config);
         return;
     }
+    if (!unit_has_stop_job(config, postmaster.pid)) {
+        (void)file_replace(ENDED_PATH(config), "0", false);
+        (void)puts("PostgreSQL was restarted outside its unit, so this is no planned stop");
+        return;
+    }
+    (void)unlink(ENDED_PATH(config));
     if (!leave_file(config, postmaster.pid)) {
         (void)printf("could not write to %s, so the controllers were not told: %s\n", config->run_dir,
                      strerror(errno));

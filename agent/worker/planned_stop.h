@@ -2,13 +2,18 @@
  *
  * The unit runs `pgregent-agent --before-stop` first. That leaves the file `stop` in run_dir, and keeps it locked
  * while it waits. The agent tells the leader, which moves the clients away, and writes the leader's answer beside
- * it. The file stays until the server runs again, and until then nothing but an operator's command starts it. */
+ * it. The file stays until the server runs again, and until then nothing but an operator's command starts it.
+ *
+ * systemd runs the same commands when the postmaster has ended without it. That is no planned stop, and leaves the file
+ * `ended`, which names the start that has ended. After `pg_ctl restart`, those commands can meet the next postmaster. */
 #ifndef AGENT_PLANNED_STOP_H
 #define AGENT_PLANNED_STOP_H
 
 #include <sys/types.h>
 
 #include "agent/config.h"
+
+#define ENDED_PATH(config) TEXT("%s/ended", (config)->run_dir)
 
 enum stop_state {
     STOP_NONE,
@@ -24,6 +29,9 @@ void planned_stop_answer(const struct agent_config *config, pid_t postmaster, co
 
 /* The server is wanted again. Does nothing while the stop is waiting. */
 void planned_stop_forget(const struct agent_config *config);
+
+/* Has the unit last ended without being asked to, and was another postmaster started after its own? */
+bool planned_stop_was_overtaken(const struct agent_config *config);
 
 /* `pgregent-agent --before-stop`. Whatever happens, the stop goes on afterwards. */
 void planned_stop_announce(const struct agent_config *config);

@@ -4,7 +4,9 @@
 #include <regex.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "agent/worker/planned_stop.h"
 #include "agent/postmaster.h"
@@ -26,6 +28,7 @@ enum {
     GROUPS_MAX = 4,
     PARTS_DEPTH_MAX = 3,
     NOTICE_LOOKS = 10,
+    ANSWER_MS = 5000,
     OTHERS_START_MS = 10000, /* pg_ctlcluster takes 6 s to accept a server that refuses logins. */
 };
 
@@ -167,6 +170,29 @@ void unit_stop(struct job *job, bool waits)
     }
 }
 
+static bool is_overdue(struct job *job, void *data)
+{
+    (void)data;
+    return clock_now_ms() >= job->deadline_ms;
+}
+
+bool unit_has_stop_job(const struct agent_config *config, pid_t postmaster)
+{
+    /* While the main process runs, only a job leads to ExecStop=. So the usual stop needs no D-Bus. */
+    const char *main_pid = getenv("MAINPID");
+    if (*config->service == '\0' || getenv("SERVICE_RESULT") == NULL ||
+        (main_pid != NULL && strtol(main_pid, NULL, 10) == postmaster)) {
+        return true;
+    }
+    char ignored[GROUPS_MAX][PATH_MAX];
+    struct job job = {.config = config, .node = config->node, .deadline_ms = clock_now_ms() + ANSWER_MS};
+    struct program program = {.arguments = SYSTEMCTL("show", "--property", "Job", config->service),
+                              .starts_server = true, /* Or a worker would kill it as a leftover. */
+                              .has_no_deadline = true,
+                              .should_stop = is_overdue};
+    return program_run(&job, &program) != 0 || match("^Job=[1-9]", program.output, ignored);
+}
+
 void unit_await_start(struct job *job)
 {
     struct program program = {
@@ -241,6 +267,23 @@ static uint64_t read_time_ms(const char *properties, const char *name)
 {
     const char *at = strstr(properties, TEXT("%sTimestampMonotonic=", name));
     return at == NULL ? 0 : strtoull(strchr(at, '=') + 1, NULL, 10) / 1000;
+}
+
+bool unit_ran_when_written(struct job *job, const char *path)
+{
+    struct stat status;
+    struct program program = {.arguments =
+                                  SYSTEMCTL("show", "--property",
+                                            "InactiveExitTimestampMonotonic,InactiveEnterTimestampMonotonic",
+                                            job->config->service)};
+    if (*job->config->service == '\0' || program_run(job, &program) != 0 || stat(path, &status) != 0) {
+        return false;
+    }
+    const int64_t age_ms =
+        clock_wall_ms() - (status.st_mtim.tv_sec * 1000LL + status.st_mtim.tv_nsec / 1000000);
+    const uint64_t written_ms = uv_hrtime() / 1000000 - (uint64_t)age_ms;
+    return written_ms >= read_time_ms(program.output, "InactiveExit") &&
+           written_ms <= read_time_ms(program.output, "InactiveEnter");
 }
 
 bool unit_failed_to_start(struct job *job, uint64_t since_ms)

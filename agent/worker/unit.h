@@ -13,6 +13,13 @@ void unit_check_permission(struct job *job);
 /* Unless somebody else is stopping it, or has (planned_stop.h). */
 void unit_stop(struct job *job, bool waits);
 
+/* For the unit's stop commands, which have found @postmaster running: has anybody asked systemd for the stop? True
+ * without systemd, and if it does not answer, as in a shutdown. */
+bool unit_has_stop_job(const struct agent_config *config, pid_t postmaster);
+
+/* Was the file last written between the unit's last start and its end? */
+bool unit_ran_when_written(struct job *job, const char *path);
+
 /* Gives a start by somebody else a moment to end. A stop would cancel it, which fails `systemctl restart` and dpkg. */
 void unit_await_start(struct job *job);
 

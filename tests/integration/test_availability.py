@@ -164,6 +164,29 @@ def test_a_restart_needs_neither_dbus_nor_a_controller_that_hangs(site):
 
 
 @pytest.mark.on_request
+@pytest.mark.parametrize("command", ["before-stop", "pg_ctlcluster"])
+def test_a_server_that_its_unit_stops_after_pg_ctl_restart_is_started_again(site, command):
+    """The new postmaster is up just before that stop command."""
+    standby = site.others(site.wait_healthy())[0]
+    drop_in = f"/etc/systemd/system/{standby.unit}.service.d/pgregent.conf"
+    gate = 'ExecStop=/bin/sh -c "touch /run/reached; until rm /run/started; do sleep 0.1; done; rm /run/reached"'
+    pg_ctl = f"cd /; runuser -u postgres -- {standby.bin}/pg_ctl -D {standby.data} -l /var/log/postgresql/by-hand.log"
+    standby.run(f"sed -i.kept '/{command}/i {gate}' {drop_in}; systemctl daemon-reload; {pg_ctl} stop")
+    wait_for(lambda: standby.run("ls /run/reached"), "the unit is at that command")
+    standby.run(f"{pg_ctl} restart; touch /run/started")
+    wait_for(lambda: standby.run(f"systemctl is-active {standby.unit}"), "the unit runs again", timeout=25, every=0.5)
+    standby.run(f"mv {drop_in}.kept {drop_in}; systemctl daemon-reload")
+    site.wait_healthy()
+
+    standby.run(f"{pg_ctl} stop")  # This one is meant.
+    other = site.others(standby)[0]
+    wait_for(lambda: standby.name not in str(other.status()["rule"]), "it has left the synchronous set", every=0.5)
+    assert standby.run(f"systemctl is-active {standby.unit}", expect=None).strip() == "inactive"
+    standby.run(f"systemctl start {standby.unit}")
+    site.wait_healthy()
+
+
+@pytest.mark.on_request
 def test_a_rewind_does_not_cancel_the_start_of_an_old_primary(site):
     old, client = site.wait_healthy(can_fail_over=True), site.client()
     old.run(f"systemctl stop pgregent-agent; systemctl stop {old.unit}")
