@@ -21,6 +21,10 @@ void server_disown_wal(struct job *job);
 void verb_demote(struct job *job);
 void verb_fence(struct job *job);
 
+/* Waits for a running `demote`. The result has "delivered": one of this epoch has sent all WAL to the standbys, and the
+ * server has not started since. */
+void verb_confirm_demote(struct job *job);
+
 /* Startups (startup.c). They fail the job if the unit was stopped on purpose. */
 enum start_outcome {
     START_READY,

@@ -1,9 +1,11 @@
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "agent/anchor.h"
 #include "agent/activity.h"
+#include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "agent/settings.h"
 #include "agent/worker/archive.h"
@@ -185,6 +187,34 @@ static uint64_t archiver_limit_ms(uint64_t budget_ms)
     return most_ms - least(ROLL_BACK_MS, most_ms - budget_ms / 3);
 }
 
+/* A `demote` that has delivered the WAL leaves a receipt, in case its leader dies. Losing it costs a rollback. */
+#define RECEIPT_PATH(job) TEXT("%s/demoted", (job)->config->run_dir)
+
+static char receipt[PHRASE_SIZE]; /* Empty unless this worker demotes a running server. */
+
+/* It is valid for one epoch, and until a postmaster starts: each one rewrites postmaster.opts. */
+static bool compose_receipt(const struct job *job, char ret_text[PHRASE_SIZE])
+{
+    struct stat status;
+    if (stat(TEXT("%s/postmaster.opts", job->data), &status) != 0) {
+        return false;
+    }
+    (void)text_format(ret_text, PHRASE_SIZE, "%s %u %lld.%09ld\n", job->config->group, job->epoch,
+                      (long long)status.st_ctim.tv_sec, status.st_ctim.tv_nsec);
+    return true;
+}
+
+static void report_delivery(struct job *job)
+{
+    if (answers_early(job)) {
+        job_answer(job);
+    }
+    if (*receipt != '\0') {
+        (void)file_replace(RECEIPT_PATH(job), receipt, false);
+        *receipt = '\0';
+    }
+}
+
 /* The walsenders and the archiver, which have work left after the shutdown checkpoint. */
 struct senders {
     bool are_listed;
@@ -220,7 +250,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
     for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
         uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
         if (answers_early(job) && has_delivered_wal(job, &senders)) {
-            job_answer(job);
+            report_delivery(job);
         }
         if (waited < next) {
             continue;
@@ -258,7 +288,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
         }
     }
     if (answers_early(job) && has_checkpointed(job)) {
-        job_answer(job);
+        report_delivery(job);
     }
     return (struct obstacles){0};
 }
@@ -339,9 +369,7 @@ static bool stop_without_checkpoint(struct job *job, uint64_t budget_ms)
     }
     job_say(job,
             "stopped without a checkpoint after sending all its WAL; its next start runs crash recovery");
-    if (answers_early(job)) {
-        job_answer(job);
-    }
+    report_delivery(job);
     server_stop_immediately(job);
     return true;
 }
@@ -352,6 +380,10 @@ void verb_demote(struct job *job)
 {
     uint64_t budget_ms = json_count_at(job->arguments, "switchover_deadline_ms");
     budget_ms = budget_ms != 0 ? budget_ms : DEFAULT_DEMOTE_MS;
+    struct postmaster postmaster;
+    if (postmaster_read(job->data, &postmaster)) {
+        (void)compose_receipt(job, receipt);
+    }
     if (json_is_true(json_object_get(job->arguments, "skips_checkpoint")) && !is_asynchronous(job)) {
         const uint64_t begin = clock_now_ms();
         if (stop_without_checkpoint(job, budget_ms)) {
@@ -366,12 +398,29 @@ void verb_demote(struct job *job)
         if (is_escalated) {
             job_say(job, "stopped after its shutdown checkpoint, without waiting for %s", obstacles.titles);
         }
+        report_delivery(job);
     } else if (is_asynchronous(job)) {
         job_try_later(
             job, PROBLEM(.code = "unclean_shutdown", .message = TEXT("did not shut down cleanly%s", cause),
                          .detail = "Replication is asynchronous, so the standbys may lack commits."));
     } else {
         job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
+    }
+}
+
+void verb_confirm_demote(struct job *job)
+{
+    char wanted[PHRASE_SIZE], found[PHRASE_SIZE];
+    for (;;) {
+        /* In this order, because `demote` writes the receipt before it releases the lock. */
+        const bool may_come = lock_holder(job->config->state_dir) != 0;
+        const bool is_delivered = compose_receipt(job, wanted) &&
+                                  strcmp(file_head(RECEIPT_PATH(job), found, sizeof found), wanted) == 0;
+        if (is_delivered || !may_come) {
+            job->result = json_pack("{s:b}", "delivered", is_delivered);
+            return;
+        }
+        job_wait_attended(job, 10, "an earlier operation did not finish");
     }
 }
 

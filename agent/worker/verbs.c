@@ -83,6 +83,7 @@ static const struct verb {
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
     {"hold_archiver", verb_hold_archiver, READS},             /* archiver.h */
     {"can_skip_checkpoint", verb_can_skip_checkpoint, READS}, /* last_wal.h */
+    {"confirm_demote", verb_confirm_demote, READS},           /* server.h */
     {"unblock", verb_unblock, READS},                         /* unblock.h */
     {"certificates", verb_certificates, IGNORES},             /* certificates.h */
 };

@@ -128,7 +128,8 @@ def test_a_standby_that_gets_no_wal_does_not_prevent_it(servers, group):
 @pytest.mark.on_request
 @pytest.mark.parametrize("victim", ["leader", "worker"])
 @pytest.mark.sanitized
-def test_a_rollback_loses_nothing(servers, group, victim):
+def test_an_interrupted_switchover_loses_nothing(servers, group, victim):
+    """A new leader continues, since the agent has delivered the WAL. Without the worker it is rolled back."""
     if victim == "leader":
         leader = group.leader()
         member = next(member for member in group if member is not leader)
@@ -141,9 +142,8 @@ def test_a_rollback_loses_nothing(servers, group, victim):
     wait_whole(group)
     done = switch_over_under_load(group, servers)
     recovery = group.ask("history", CLUSTER)[-1]
-    assert recovery["skips_checkpoint"] and recovery["rolled_back"]
-    assert "empties unlogged tables" in done.stdout
-    assert victim != "leader" or "it was down already" in recovery["again"]
+    assert recovery["skips_checkpoint"] and recovery["rolled_back"] == (victim == "worker")
+    assert ("empties unlogged tables" in done.stdout) == recovery["rolled_back"]
 
 
 @pytest.mark.on_request

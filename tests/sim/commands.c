@@ -633,6 +633,10 @@ static int halt(struct world *world, struct run *run, struct server *server)
                        : LOOK_AGAIN;
             world->marks.skipped_checkpoints += next == ERR_OK && run->record->recovery.skips_checkpoint;
         }
+        if (next == ERR_OK) {
+            server->demoted_epoch = run->command.epoch;
+            server->demoted_life = server->life;
+        }
         return next;
     }
     switch (run->step) {
@@ -913,6 +917,12 @@ static int survey(struct world *world, const struct run *run)
 /* The server is down: some commands have means for that. */
 static int act_on_dead(struct world *world, struct run *run, struct server *server)
 {
+    if (run->command.kind == COMMAND_HALT && world->options.agents != 0 &&
+        !world_is_gone(world, run->server) && server->demoted_epoch == run->command.epoch &&
+        server->demoted_life == server->life) {
+        world->marks.confirmed_demotes++;
+        return ERR_OK;
+    }
     if (run->command.kind == COMMAND_LIFT && world->options.stop_hook != 0) {
         int next = serve_epoch(world, run, HOOK_START, server);
         if (next == GO_ON) {

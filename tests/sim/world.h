@@ -227,8 +227,9 @@ struct server {
     bool was_demoted; /* By hand, at some time. */
     bool was_left_free;  /* It was replaced under acks: 0, which stops nobody from acknowledging. */
     uint32_t host_epoch; /* The last one that a hook on its host has served. */
-    struct files clone;  /* Written beside it, while the server still runs. */
-    piece frozen;        /* The last one that it held where the record has it frozen; 0: not known. */
+    uint32_t demoted_epoch, demoted_life; /* The agent's receipt for a `demote` that delivered the WAL. */
+    struct files clone;                   /* Written beside it, while the server still runs. */
+    piece frozen; /* The last one that it held where the record has it frozen; 0: not known. */
     bool is_quarantined;
     struct files suspect; /* What it had when it last got there: anybody may have backed that up. */
     struct files backup;  /* An old copy of its own. */
@@ -339,8 +340,9 @@ struct marks {
     uint64_t refusals[REQUEST_KIND_NR]; /* Requests that were refused. */
     uint64_t failures[COMMAND_KIND_NR]; /* Commands that failed, and had to be given again. */
     uint64_t moves[MOVES_MAX];
-    uint64_t batched;   /* Entries that were proposed together with the one before. */
-    uint64_t torn_logs; /* That a controller started with. */
+    uint64_t batched;             /* Entries that were proposed together with the one before. */
+    uint64_t torn_logs;           /* That a controller started with. */
+    uint64_t confirmed_demotes;   /* To a leader that found the primary down. */
     uint64_t skipped_checkpoints; /* By a primary that was halted. */
 };
 

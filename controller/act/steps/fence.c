@@ -104,9 +104,40 @@ static bool needs_start(const struct error *err)
            (err->code == ERR_REJECTED && strcmp(err->sqlstate, "57P03") == 0);
 }
 
+/* A shutdown also ends a session that it has just admitted, or drops the login. */
+static bool may_be_stopping(const struct error *err)
+{
+    return err->code == ERR_NOT_LISTENING || err->code == ERR_UNREACHABLE || err->code == ERR_CLOSED ||
+           (err->code == ERR_REJECTED && (*err->sqlstate == '\0' || starts_with(err->sqlstate, "57P")));
+}
+
+/* An older agent does not know the verb. */
+static void on_confirmation(struct agent_call *call)
+{
+    struct action *action = call->data;
+    action->notes->is_demoted = call->error == ERR_OK && call->code == AGENT_DONE &&
+                                json_is_true(json_object_get(call->result, "delivered"));
+    action_arrived(action, NULL);
+}
+
+/* The other half of the deadline is for a rollback, which waits for this call. */
+static void confirm_demote(struct action *action, int next)
+{
+    action->notes->demote_call.data = action;
+    action_expect(action, next);
+    agent_call_start(&action->notes->demote_call, action->executor->options.loop,
+                     &(struct agent_order){.verb = "confirm_demote",
+                                           .cluster = action->record.settings.cluster,
+                                           .node = action->spec,
+                                           .epoch = action->command.epoch,
+                                           .system_identifier = action->record.system_identifier,
+                                           .timeout_ms = action->record.settings.switchover_deadline_ms / 2},
+                     on_confirmation);
+}
+
 void run_halt(struct action *action, int step)
 {
-    enum { START, UNCLAIMED, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
+    enum { START, UNCLAIMED, CONFIRMED, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
     switch (step) {
     case START: {
         bool can_stop = hooks_configured(action, HOOK_DEMOTE) && hooks_configured(action, HOOK_START);
@@ -115,7 +146,16 @@ void run_halt(struct action *action, int step)
         return;
     }
     case UNCLAIMED:
-        if (needs_start(&action->error)) { /* Nothing shows that its standbys got all its WAL. */
+        if (may_be_stopping(&action->error) && hooks_are_agents(action, HOOK_DEMOTE)) {
+            confirm_demote(action, CONFIRMED);
+        } else {
+            action_go(action, CONFIRMED);
+        }
+        return;
+    case CONFIRMED:
+        if (action->notes->is_demoted) {
+            action_return(action);
+        } else if (needs_start(&action->error)) { /* Nothing shows that its standbys got all its WAL. */
             action_fail(action, action->error.code,
                         "it was down already, after a crash or a stop by the previous leader");
         } else {
