@@ -78,8 +78,7 @@ void restarter_hear_controller(struct agent *agent, const json_t *view);
 /* Rolls settings back without a controller. Every second. */
 void trial_watch_tick(struct agent *agent);
 
-/* Every second. */
-void space_tick(const struct agent *agent);
+void space_start(struct agent *agent);
 bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */
 
 /* For the answer to `status`; NULL if there is nothing to tell. */

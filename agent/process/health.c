@@ -229,7 +229,6 @@ static void on_tick(uv_timer_t *timer)
         health.is_report_due = true;
         sampler_ask(&health.sampler);
     }
-    space_tick(health.agent);
     restarter_tick(health.agent);
     trial_watch_tick(health.agent);
     pools_tick(health.agent);
@@ -255,5 +254,6 @@ void health_open(struct agent *agent)
     health.ticked_ms = health.awake_ms = clock_now_ms();
     (void)uv_timer_init(agent->loop, &health.timer);
     (void)uv_timer_start(&health.timer, on_tick, TICK_MS, TICK_MS);
+    space_start(agent);
     on_tick(&health.timer);
 }

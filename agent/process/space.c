@@ -3,6 +3,8 @@
 
 #include "agent/files.h"
 #include "agent/process/agent.h"
+#include "base/clock.h"
+#include "cluster/full_disk.h"
 
 struct space {
     bool is_known;
@@ -10,10 +12,12 @@ struct space {
 };
 
 static struct {
+    uv_timer_t timer;
     uv_work_t work;
     bool is_asking;
     char data[PATH_SIZE_MAX];
-    struct space asked[2], known[2]; /* The data directory, and its pg_wal. */
+    struct space asked[2], known[2];  /* The data directory, and its pg_wal. */
+    uint64_t known_ms, full_since_ms; /* The latter is 0 while the data directory has room. */
 } disks;
 
 static struct space measure(const char *path)
@@ -42,14 +46,28 @@ static void on_answer(uv_work_t *work, int status)
     disks.known[0] = disks.asked[0];
     disks.known[1] = disks.asked[1];
     disks.is_asking = false;
+    disks.known_ms = clock_now_ms();
+    if (!disks.known[0].is_known || disks.known[0].free_bytes >= FULL_DISK_BYTES) {
+        disks.full_since_ms = 0;
+    } else if (disks.full_since_ms == 0) {
+        disks.full_since_ms = disks.known_ms;
+    }
 }
 
-void space_tick(const struct agent *agent)
+static void on_tick(uv_timer_t *timer)
 {
+    const struct agent *agent = timer->data;
     if (!disks.is_asking) {
         (void)text_format(disks.data, sizeof disks.data, "%s", agent->config.data_dir);
         disks.is_asking = uv_queue_work(agent->loop, &disks.work, ask, on_answer) == 0;
     }
+}
+
+void space_start(struct agent *agent)
+{
+    (void)uv_timer_init(agent->loop, &disks.timer);
+    disks.timer.data = agent;
+    (void)uv_timer_start(&disks.timer, on_tick, 0, FULL_DISK_LOOK_MS);
 }
 
 bool space_is_below(uint64_t bytes)
@@ -61,7 +79,9 @@ bool space_is_below(uint64_t bytes)
 json_t *space_describe(void)
 {
     const struct space *data = &disks.known[0];
-    return !data->is_known ? NULL
-                           : json_pack("{s:I, s:I}", "free_bytes", (json_int_t)data->free_bytes,
-                                       "total_bytes", (json_int_t)data->total_bytes);
+    const uint64_t full_ms = disks.full_since_ms == 0 ? 0 : disks.known_ms - disks.full_since_ms;
+    return !data->is_known
+               ? NULL
+               : json_pack("{s:I, s:I, s:I}", "free_bytes", (json_int_t)data->free_bytes, "total_bytes",
+                           (json_int_t)data->total_bytes, "full_ms", (json_int_t)full_ms);
 }

@@ -64,6 +64,8 @@ test('raftlog_consensus', executable('test_raftlog_consensus', 'test_raftlog_con
 test('certificates', executable('test_certificates', 'test_certificates.c', dependencies: [net_dep, cmocka]), suite: 'unit')
 test('expiry', executable('test_expiry', 'test_expiry.c', dependencies: [agent_dep, agents_dep, api_dep, cmocka]),
   suite: 'unit')
+test('full_disk', executable('test_full_disk', 'test_full_disk.c', dependencies: [agents_dep, api_dep, cmocka]),
+  suite: 'unit')
 test('tls', executable('test_tls', 'test_tls.c', 'network.c', dependencies: [net_dep, cmocka],
   link_args: '-Wl,--wrap=uv_getaddrinfo'), suite: 'unit')
 test('core_pure', find_program('test_core_pure.sh'), args: [core, cluster, base_pure], suite: 'unit')

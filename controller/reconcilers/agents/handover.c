@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "cluster/full_disk.h"
 #include "controller/core/status.h"
 #include "controller/reconcilers/agents/watch.h"
 
@@ -22,7 +23,6 @@ enum {
     STANDBYS_MS = 2000, /* For the standbys to stop, when all nodes do. */
     FAILOVER_MS = 5000, /* A failover that takes longer is probably blocked. */
 
-    FULL_MS = 2500, /* A query that fills the disk with temporary files frees it again when it fails. */
     EVACUATION_RETRY_MS = 5000,
     ROOM_BYTES = 1 << 30, /* Or a tenth of the disk: otherwise the successor would soon be full, too. */
 };
@@ -174,9 +174,9 @@ static bool has_room(const struct contact *contact)
 static void evacuate(struct watch *watch, const struct core *core)
 {
     const struct contact *primary = &watch->contacts[core->record.primary];
-    uint64_t now = now_of(watch), full_ms = primary->news.full_since_ms;
+    uint64_t now = now_of(watch);
     char why[TEXT_SIZE];
-    if (full_ms == 0 || !has_news(primary) || primary->heard_ms - full_ms < FULL_MS || watch->move != NULL ||
+    if (!has_news(primary) || primary->news.full_ms < FULL_DISK_WAIT_MS || watch->move != NULL ||
         now < watch->evacuation_due_ms || record_is_unsettled(&core->record) ||
         !core_failover_ready(core, why, sizeof why)) {
         return;

@@ -4,9 +4,9 @@
 
 #include "base/json_stream.h"
 #include "base/problem_json.h"
+#include "cluster/full_disk.h"
 #include "controller/reconcilers/agents/watch.h"
 
-enum { FULL_BYTES = 1 << 20 }; /* With less, tables cannot grow. */
 enum { FINDINGS_MAX = 10 };
 
 static const char *find_word(const char *text, const char *const *words)
@@ -144,6 +144,8 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     read_suspects(json_object_get(result, "suspect"), news);
     news->free_bytes = json_count_at(disk, "free_bytes");
     news->total_bytes = json_count_at(disk, "total_bytes");
-    bool is_full = news->total_bytes != 0 && news->free_bytes < FULL_BYTES;
+    bool is_full = news->total_bytes != 0 && news->free_bytes < FULL_DISK_BYTES;
     news->full_since_ms = !is_full ? 0 : news->full_since_ms != 0 ? news->full_since_ms : now_ms;
+    const bool is_timed = json_object_get(disk, "full_ms") != NULL; /* Not by an older agent. */
+    news->full_ms = !is_full ? 0 : is_timed ? json_count_at(disk, "full_ms") : now_ms - news->full_since_ms;
 }

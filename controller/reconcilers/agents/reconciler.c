@@ -8,6 +8,7 @@
 #include "base/json_stream.h"
 #include "base/revoked.h"
 #include "cluster/admission.h"
+#include "cluster/full_disk.h"
 #include "controller/act/action/engine.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
@@ -52,6 +53,9 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
         return;
     }
     news_read(contact, result, now);
+    if (contact->news.full_since_ms != 0 && contact->news.full_ms < FULL_DISK_WAIT_MS) {
+        contact->due_ms = now + FULL_DISK_LOOK_MS;
+    }
     contact->is_asking = contact->is_rejected = false;
     contact->has_answered = true;
     contact->heard_ms = now;

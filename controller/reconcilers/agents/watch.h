@@ -51,6 +51,7 @@ struct news {
     struct vip_news vip;
     uint64_t free_bytes, total_bytes; /* Of the data directory's disk; both 0 if unknown. */
     uint64_t full_since_ms;           /* 0: it has room. */
+    uint64_t full_ms;                 /* For how long it is known to have been full. */
 
     bool is_locked_out; /* The replication role of `init` has another password than this host's passfile. */
 
