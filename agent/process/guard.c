@@ -206,3 +206,27 @@ void guard_judge_server(struct guard *guard, const struct routing *routing, uint
                           find_primary(routing, now_ms));
     }
 }
+
+const char *guard_find_replaced(struct departure *departure, const struct routing *routing, const char *route,
+                                uint64_t now_ms)
+{
+    if (*route != '\0' && strcmp(route, departure->route) != 0) {
+        (void)memcpy(departure->former, departure->route, sizeof departure->former);
+        (void)text_format(departure->route, sizeof departure->route, "%s", route);
+        departure->replaced_ms = 0;
+    }
+    if (!guard_is_misrouted(routing, departure->former, now_ms)) {
+        return NULL;
+    }
+    departure->replaced_ms = departure->replaced_ms != 0 ? departure->replaced_ms : now_ms;
+    const struct target target = find_target(routing, departure->former);
+    const bool is_standby = target.peer == NULL ? routing->local.is_standby
+                                                : routing_is_fresh(target.peer->heard_ms, now_ms) &&
+                                                      target.peer->member.state == MEMBER_STREAMING;
+    /* PgBouncer may connect there until the hook has ended. Later connections are those of readers. */
+    if (is_standby || now_ms - departure->replaced_ms > HOOK_MS) {
+        *departure->former = '\0';
+        return NULL;
+    }
+    return target.name;
+}

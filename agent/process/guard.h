@@ -46,4 +46,15 @@ void guard_judge(struct guard *guard, const struct routing *routing, const struc
 void guard_judge_server(struct guard *guard, const struct routing *routing, uint64_t awake_ms,
                         uint64_t now_ms);
 
+/* Follows the write pools' route, to tell which server they have left. All zeroes at first. */
+struct departure {
+    char route[PEER_ADDRESS_SIZE], former[PEER_ADDRESS_SIZE];
+    uint64_t replaced_ms; /* Since when @former is known to have a successor; 0: it is not. */
+};
+
+/* The name of the node at @departure->former while PgBouncer's connections to it have to be closed; otherwise NULL. It
+ * needs no word from that host, where neither the agent nor the barrier may work. */
+const char *guard_find_replaced(struct departure *departure, const struct routing *routing, const char *route,
+                                uint64_t now_ms);
+
 #endif

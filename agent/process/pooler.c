@@ -236,8 +236,8 @@ static void on_tick(uv_timer_t *timer)
     uint64_t now = clock_now_ms();
     (void)timer;
     read_file_route();
-    lost_hosts_tick(pooler.agent->loop, routing, find_process);
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
+    lost_hosts_tick(pooler.agent->loop, routing, route, find_process);
     bool is_misrouted = guard_is_misrouted(routing, route, now);
     reach_tick(&pooler.reach, guard_needs_probe(routing, route) ? route : "");
     const struct guard_facts facts = {.route = route,

@@ -2,28 +2,19 @@
 cut."""
 import contextlib
 import json
-import shutil
 
 import psycopg2
 import psycopg2.extras
 import pytest
 
-from lab.disks import Disk
 from lab.installation import PASSWORD, Installation, ask, with_hosts
-from lab.machines import Machine
+from lab.machines import MachineWithDisk
 from lab.vip import VipInstallation
 from lab.waits import wait_for
 
 pytestmark = pytest.mark.on_request
 
 WAITING = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
-
-
-class MachineWithDisk(Machine):
-    def __init__(self, lab, name, *arguments, **options):
-        self.disk = Disk(lab.directory / f"{name}-disk")
-        shutil.chown(self.disk.place, "postgres", "postgres")
-        super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": self.disk.place}, **options)
 
 
 def is_refused(site, machine, host=None):
@@ -108,6 +99,19 @@ def test_clients_of_both_routes_leave_a_primary_whose_disk_hangs(lab):
         with pytest.raises(psycopg2.OperationalError):
             idle.cursor().execute("SELECT 1")
     check_rejoined(site, db1)
+
+
+def test_pooled_clients_leave_it_without_its_barrier(lab):
+    site = Installation(lab, machine_type=MachineWithDisk)
+    db1 = site.machines[0]
+    db1.run("systemctl stop pgregent-barrier")
+    clients = [site.client(first=machine) for machine in site.machines]
+    with db1.disk.hung():
+        for client in clients:
+            client.wait_write(other_than=db1.address)
+    check_rejoined(site, db1)
+    for machine in site.machines:
+        assert "no longer the primary" in machine.run("journalctl -u pgregent-agent")
 
 
 def test_status_tests_the_direct_route(lab):

@@ -18,6 +18,7 @@ import uuid
 
 from lab import guard, packages, postgres
 from lab.controllers import BUILD, ROOT
+from lab.disks import Disk
 from lab.waits import CommandFailed, NotYet, reject_crash, wait_for
 
 ENVIRONMENT = ["PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", "DEBIAN_FRONTEND=noninteractive"]
@@ -282,6 +283,15 @@ class Machine(Queries):
     def _psql(self):
         return ("cd /; setpriv --reuid postgres --regid postgres --clear-groups "
                 f"env HOME={self._home} {self.bin}/psql -h /run/postgresql")
+
+
+class MachineWithDisk(Machine):
+    """PostgreSQL's files are on `disk`, which can hang."""
+
+    def __init__(self, lab, name, *arguments, **options):
+        self.disk = Disk(lab.directory / f"{name}-disk")
+        shutil.chown(self.disk.place, "postgres", "postgres")
+        super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": self.disk.place}, **options)
 
 
 def find_primary(status, machines):

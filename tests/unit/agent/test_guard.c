@@ -105,6 +105,35 @@ static void test_a_route_to_the_old_primary_closes_until_it_is_corrected(void **
     assert_int_equal(after(100), GUARD_OPEN);
 }
 
+static const char *find_replaced(struct departure *departure, const char *route, uint64_t ms)
+{
+    (void)after(ms);
+    return guard_find_replaced(departure, &routing, route, now_ms);
+}
+
+static void test_a_replaced_primary_is_left_without_a_word_from_its_host(void **state)
+{
+    struct departure departure = {0};
+    (void)state;
+    pg2 = NULL;
+    assert_null(find_replaced(&departure, "b 5432", 100));
+    assert_null(find_replaced(&departure, "c 5432", 20000)); /* The route alone proves nothing. */
+    leader = LEADER("pg3", 7);
+    assert_string_equal(find_replaced(&departure, "c 5432", 100), "pg2");
+    assert_null(find_replaced(&departure, "c 5432", 11000));
+}
+
+static void test_a_replaced_primary_keeps_its_readers_as_a_standby(void **state)
+{
+    struct departure departure = {0};
+    (void)state;
+    assert_null(find_replaced(&departure, "a 5432", 100));
+    leader = LEADER("pg2", 6);
+    assert_string_equal(find_replaced(&departure, "b 5432", 100), "pg1");
+    routing.local.is_standby = true;
+    assert_null(find_replaced(&departure, "b 5432", 100));
+}
+
 static void test_a_takeover_closes_it_whatever_the_former_leader_says(void **state)
 {
     (void)state;
@@ -411,6 +440,8 @@ int main(void)
         cmocka_unit_test_setup(test_an_isolated_server_closes_only_while_it_cannot_commit, as_primary),
         cmocka_unit_test_setup(test_a_hung_server_closes_once_it_is_replaced_and_opens_as_a_standby,
                                as_primary),
+        cmocka_unit_test_setup(test_a_replaced_primary_is_left_without_a_word_from_its_host, as_standby),
+        cmocka_unit_test_setup(test_a_replaced_primary_keeps_its_readers_as_a_standby, as_primary),
         cmocka_unit_test_setup(test_a_fenced_server_closes, as_primary),
         cmocka_unit_test_setup(test_a_server_that_may_be_the_successor_stays_open, as_primary),
         cmocka_unit_test_setup(test_only_ordinary_sessions_over_tcp_are_reset, as_primary),
