@@ -63,13 +63,15 @@ class Nemesis:
             fault["skipped"] = "it has crashed too often"
             return
         is_patient = event.is_failure and machine is primary and self._is_in_cooldown(primary)
+        has_moved = any(outcome.recoveries for _, outcome in self._recent(COOLDOWN_S))
+        is_doubted = event.is_doubted and machine is primary and has_moved
         since = self._past[-1][1].ended if self._past else self.start  # The time between events counts too.
         outcome = endure(self.site, event, machine, self._random.uniform(0, LONGEST_CAUSE_S))
         self._past.append((machine, outcome))
         self.result["recoveries"] += outcome.recoveries
         fault.update(end=self.now(), proof=f"on {'the primary' if machine is primary else 'a standby'}")
         for route, client in self.clients.items():
-            limit_s = event.target_on(route) + PATIENCE_S * is_patient
+            limit_s = event.target_on(route) + PATIENCE_S * (is_patient or is_doubted)
             gap_s = max(outcome.gaps_s[route], client.longest_gap(since, outcome.ended))
             fault["proof"] = f"{fault['proof']}; longest {route} gap {gap_s:.1f} s of {limit_s:g}"
             if gap_s > limit_s:

@@ -22,14 +22,17 @@ def check_events(site, events):
     for event, machine in events:
         site.make_primary(machine)
         is_in_cooldown = any(recovery["kind"] == "failover" for recovery in site.history())
+        is_doubted = event.is_doubted and site.history() != []
         outcome = endure(site, event, machine, lasts_s=0)
         kinds = [recovery["kind"] for recovery in outcome.recoveries]
         print(f"{event.name} on {machine.name}: {outcome.describe_gaps()}, {kinds}")
         may_wait = is_in_cooldown and event.is_failure and event.moves
-        assert outcome.gap_s <= event.target_s + SHARED_MACHINE_S + COOLDOWN_S * may_wait, outcome
+        assert outcome.gap_s <= event.target_s + SHARED_MACHINE_S + COOLDOWN_S * (may_wait or is_doubted), outcome
         if event.is_planned:
             assert outcome.failures == [], event.words
             assert kinds == ["switchover"], (event.words, outcome.recoveries)
+        if event.name == "leader":
+            assert [recovery["rolled_back"] for recovery in outcome.recoveries] == [False], outcome.recoveries
     verdict = site.verdict()
     assert verdict.sound, verdict
 

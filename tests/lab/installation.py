@@ -17,7 +17,9 @@ import contextlib
 import functools
 import json
 import os
+import pathlib
 import re
+import signal
 import subprocess
 import warnings
 
@@ -245,6 +247,24 @@ class Installation:
         target = "" if machine.status()["primary"] == machine.name else f"--to {machine.name}"
         machine.run(f"pgregent switchover main {target} --yes --wait")
 
+    def kill_leader_in_switchover(self, machine):
+        """Its controller leads, and is killed as soon as the primary begins to shut down."""
+        pid_file = (primary := self.wait_healthy()).path(f"{primary.data}/postmaster.pid")
+        running = pid_file.read_text()
+        wait_for(lambda: json.loads(machine.run("pgregent controller list --output json"))["leader"] == machine.name
+                 or not machine.run(f"pgregent controller transfer {machine.name}"), f"{machine.name} leads", every=0.2)
+
+        def read(path):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                return pathlib.Path(path).read_text()
+            return None
+
+        leader = min(pid for pid in machine.host.pids() if read(f"/proc/{pid}/comm") == "pgregentd\n")
+        command = self.others(machine)[0].start("pgregent switchover main --yes")
+        wait_for(lambda: read(pid_file) != running, "the primary shuts down", every=0.002)
+        os.kill(leader, signal.SIGKILL)
+        command.communicate()
+
     def kill_postmaster(self, machine):
         machine.run(f"pid=$(head -1 {machine.data}/postmaster.pid); kill -KILL $pid; "
                     "while [ -e /proc/$pid ]; do sleep 0.01; done")
@@ -335,6 +355,25 @@ class Installation:
 
     def full_disk(self, machine):
         return machine.full_disk()
+
+    @contextlib.contextmanager
+    def hung_disk_under_load(self, machine):
+        """Of a MachineWithDisk. It has just taken enough writes to get the longest time for flushing its cache."""
+        ask(self.application, self.dsn, "CREATE TABLE bulk (t text); ALTER TABLE bulk ALTER t SET STORAGE plain")
+        for _ in range(12):
+            ask(self.application, self.dsn, "INSERT INTO bulk SELECT repeat('x', 4000) FROM generate_series(1, 2000)")
+        with machine.disk.hung():
+            yield
+
+    @contextlib.contextmanager
+    def without_last_standby(self, machine, how=without_power):
+        """The other standby is stopped first. The last one is on @machine, unless that has the primary."""
+        other, last = sorted(self.others(self.wait_healthy()), key=lambda each: each is machine)
+        with self.stopped(other), how(self, last):
+            yield
+
+    def without_other_site(self, machine):
+        return self.without_site(machine.host.site.distant_hosts[0].site)
 
     def upgrade_postgres(self, machine):
         return machine.upgrade_postgres()

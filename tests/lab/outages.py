@@ -3,7 +3,8 @@
     outcome = endure(site, EVENTS["power"], db1)
     print(outcome.gaps_s["direct"], "of", outcome.event.target_on("direct"))
 
-The integration test, `./dev bench outages` and `./dev jepsen installed` all use this table.
+The integration test, `./dev bench outages` and `./dev jepsen installed` all use EVENTS. Only the benchmark has
+SPECIAL_EVENTS, which need an installation of their own.
 """
 import contextlib
 import dataclasses
@@ -11,8 +12,10 @@ import functools
 import time
 
 from lab.installation import Installation
+from lab.machines import MachineWithDisk
 
 ROUTES = ("direct", "pooled")
+DEGRADE_AFTER_S = 10  # Of a new installation.
 TIMEOUT_S = 120  # Without a write for so long, the cluster is waiting for an operator.
 
 
@@ -28,6 +31,8 @@ class Event:
     is_failure: bool = False  # Of a primary, it counts for the cooldown.
     is_planned: bool = False  # Transactions through the other hosts' poolers should wait, and not fail.
     direct_target_s: float | None = None  # If that route has another one.
+    is_doubted: bool = False  # The failover waits longer after any recent failover or switchover.
+    install: object = Installation  # Makes, of a lab, the installation that it needs. db1 is the primary.
 
     def target_on(self, route):
         return self.direct_target_s if route == "direct" and self.direct_target_s else self.target_s
@@ -42,9 +47,13 @@ EVENTS = {event.name: event for event in (
     Event("upgrade", "PostgreSQL's package is upgraded", 3, Installation.upgrade_postgres, is_planned=True),
     Event("stop", "PostgreSQL's unit is stopped", 3, Installation.stopped, moves=True, is_planned=True),
     Event("restart", "PostgreSQL's unit is restarted", 3, Installation.restart, is_planned=True),
+    Event("leader", "The leader dies in a switchover", 4, Installation.kill_leader_in_switchover),
+    Event("last", "The last standby loses power", DEGRADE_AFTER_S + 3, Installation.without_last_standby),
+    Event("last-cut", "The last standby is cut off", DEGRADE_AFTER_S + 3,
+          functools.partial(Installation.without_last_standby, how=Installation.cut_off)),
     Event("power", "The host loses power", 10, Installation.without_power, moves=True, is_failure=True),
     Event("cut", "The host is cut off from the other two", 10, Installation.cut_off, moves=True, is_failure=True),
-    Event("disk", "The host's disk is full", 10, Installation.full_disk, moves=True, is_failure=True),
+    Event("disk", "The host's disk is full", 5, Installation.full_disk, moves=True, is_failure=True),
     Event("postmaster", "The postmaster is killed", 5, Installation.kill_postmaster, is_failure=True,
           direct_target_s=3),
     Event("both", "The postmaster is killed after its controller", 5, Installation.without_controller_and_postmaster,
@@ -57,7 +66,35 @@ EVENTS = {event.name: event for event in (
     Event("mtu", "Large packets from the host are lost", 15, Installation.losing_large_packets, moves=True,
           is_failure=True),
     Event("firewall", "New connections to the host are dropped", 15, Installation.losing_new_connections, moves=True,
-          is_failure=True),
+          is_failure=True, is_doubted=True),
+)}
+
+
+def install_in_cooldown(lab):
+    site = Installation(lab)
+    db1, client = site.machines[0], site.client(direct=True)
+    site.kill_postmaster(db1)
+    client.wait_write(other_than=db1.address)
+    client.stop()
+    site.make_primary(db1)
+    return site
+
+
+def install_in_two_sites(lab):
+    lab.add_site("east", "db1", "db2")
+    lab.add_site("west", "db3")
+    return Installation(lab, hosts={"db1": "--durability-site other", "db2": "", "db3": ""})
+
+
+SPECIAL_EVENTS = {event.name: event for event in (
+    Event("hung", "The disk hangs under write load", 25, Installation.hung_disk_under_load, moves=True,
+          is_failure=True, is_doubted=True, install=functools.partial(Installation, machine_type=MachineWithDisk)),
+    Event("power-cooldown", "The host loses power during the cooldown", 12, Installation.without_power, moves=True,
+          is_failure=True, install=install_in_cooldown),
+    Event("cut-cooldown", "The host is cut off during the cooldown", 12, Installation.cut_off, moves=True,
+          is_failure=True, install=install_in_cooldown),
+    Event("site", "The standbys' site is lost, and a local standby remains", 10, Installation.without_other_site,
+          install=install_in_two_sites),
 )}
 
 
