@@ -29,11 +29,15 @@ def connect(host, dsn):
 
 
 def answers(site, options="", query="SELECT 'admitted'", host=None):
-    """Those of a new client on the direct route and at each PgBouncer."""
+    """Those of a new client on the direct route and at each PgBouncer. Without a @query it only logs in."""
     found = set()
     for dsn in (DSN, *(f"{POOLED_DSN} host={machine.address}" for machine in site.machines)):
         try:
-            found.add(ask(host or site.application, f"{dsn} connect_timeout=20 {options}", query))
+            if query:
+                found.add(ask(host or site.application, f"{dsn} connect_timeout=20 {options}", query))
+            else:
+                connect(host or site.application, f"{dsn} {options}").close()
+                found.add("admitted")
         except psycopg2.OperationalError as error:
             found.add("refused" if re.search("reject|no pg_hba|permission denied", str(error)) else str(error))
     return found
@@ -92,12 +96,12 @@ def test_changes_on_the_primary_reach_the_poolers(site):
     wait_answer(site, "7MB", "user=clerk", "SHOW work_mem")
     assert answers(site, "user=clerk dbname=postgres") == {"admitted"}
     db1.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC")
-    wait_answer(site, "refused", "user=clerk dbname=postgres")
+    wait_answer(site, "refused", "user=clerk dbname=postgres", None)
     with pytest.raises(psycopg2.OperationalError, match="rejected"):
         connect(site.application, f"{POOLED_DSN} user=clerk dbname=app_ro")
     db1.run(f"sed -i 1d {db1.etc}/pg_hba.conf; systemctl restart pgregent-agent")  # The server keeps the rule.
     db1.sql("GRANT former TO clerk")
-    wait_answer(site, "refused", "user=clerk")
+    wait_answer(site, "refused", "user=clerk", None)
 
 
 def test_a_role_that_has_reached_its_limit_frees_connections_and_keeps_its_clients(site):
