@@ -35,8 +35,8 @@ struct pool_update {
     bool needs_primary; /* PgBouncer takes its rules or its limits from the agent. */
     bool keeps_rules, keeps_limits;
     bool has_own_size, has_own_idle_timeout, has_own_minimum; /* pgbouncer.ini sets that. */
-    json_t *entries;                         /* database_list_read(); NULL after an early error. */
-    json_t *findings;                        /* pool_rules_review(); may be NULL. */
+    json_t *entries;  /* database_list_read(); NULL after an early error. */
+    json_t *findings; /* pool_rules_review(); may be NULL. */
 };
 
 /* Blocks, and may run in one thread at a time. Changes nothing while the files are the hook's. ERR_IO, ERR_INVALID. */

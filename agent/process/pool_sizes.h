@@ -22,7 +22,7 @@ struct pool_plan {
     /* A pool that is busy keeps its connections whatever its size. Those with more than this have to be renewed, so
      * that the others get their share. 0: none. */
     long drains_above;
-    bool is_crowded; /* Idle connections should close soon. */
+    bool is_crowded;         /* Idle connections should close soon. */
     bool has_too_many_pools; /* Not even one connection for each would fit. */
     bool is_overfull;        /* So many have one that idle connections should close at once. */
 };
