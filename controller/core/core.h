@@ -370,6 +370,8 @@ struct core {
     struct lag byte_lags[NODES_MAX], time_lags[NODES_MAX];
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     uint64_t flushed_lsn[NODES_MAX];   /* As the acting primary last showed it. */
+    uint64_t
+        deserted_ms[NODES_MAX]; /* Since then it has flushed nothing, and had left its walsender; 0: no. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
     uint64_t appeared_ms[NODES_MAX];   /* The first such answer that this core learned of; 0: none. */
     uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */

@@ -224,7 +224,7 @@ nodeset view_acknowledging(const struct core *core)
     nodeset set = core->streaming & core->keeping_up;
     for (nodeset left = core->streaming & ~set; left != 0; left &= left - 1) {
         const uint32_t i = (uint32_t)__builtin_ctz(left);
-        set |= hears_upstream(core, i) ? NODE_BIT(i) : 0;
+        set |= core->deserted_ms[i] == 0 && hears_upstream(core, i) ? NODE_BIT(i) : 0;
     }
     return set;
 }
@@ -236,6 +236,22 @@ static void note_flush(struct core *core, uint32_t node, uint64_t flush_lsn, uin
         core->keeping_up |= NODE_BIT(node);
     }
     core->flushed_lsn[node] = flush_lsn;
+}
+
+/* A walsender that hangs never reaches its timeout, and holds the slot. Each attempt of its standby looks like streaming for
+ * a moment, so only flushed WAL shows that it is back. */
+static void drop_deserted(struct core *core)
+{
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        if ((core->attached & ~core->keeping_up & NODE_BIT(i)) == 0) {
+            core->deserted_ms[i] = 0;
+        } else if (core->deserted_ms[i] == 0) {
+            core->deserted_ms[i] =
+                view_is_heard(core, i) && !core->seen[i].observation.receiver_streaming ? core->now_ms : 0;
+        } else if (core->now_ms - core->deserted_ms[i] >= wait_network_ms(&core->record.settings)) {
+            core->attached &= ~NODE_BIT(i);
+        }
+    }
 }
 
 void view_note_senders(struct core *core)
@@ -256,6 +272,7 @@ void view_note_senders(struct core *core)
             }
         }
     }
+    drop_deserted(core);
     cascade_note_senders(core);
 }
 

@@ -32,6 +32,16 @@ def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
 
 
 @pytest.mark.on_request
+def test_a_primary_whose_walsenders_hang_is_replaced(lab):
+    site = Installation(lab)
+    db1, client = site.machines[0], site.client()
+    with site.hung_walsenders(db1):
+        client.wait_write(other_than=db1.address)
+    print(f"the longest gap was {client.longest_gap():.1f} s")
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
 def test_a_fault_of_all_hosts_is_reported_and_causes_no_failover(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines

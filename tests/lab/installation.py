@@ -353,6 +353,14 @@ class Installation:
         yield
         machine.run(f"{limit}={before}:", expect=None)  # Unless a repair has replaced that postmaster.
 
+    @contextlib.contextmanager
+    def hung_walsenders(self, machine):
+        senders = " ".join(str(pid) for pid, in machine.sql(
+            "SELECT pid FROM pg_stat_replication WHERE state = 'streaming'"))
+        machine.run(f"for pid in {senders}; do kill -STOP $pid; done")
+        yield
+        machine.run(f"for pid in {senders}; do kill -CONT $pid; done", expect=None)
+
     def full_disk(self, machine):
         return machine.full_disk()
 
