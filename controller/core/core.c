@@ -209,7 +209,7 @@ static void note_role(struct core *core, const struct event *event)
     task_reset_all(core);
     core->step_since_ms = core->epoch_since_ms = core->rules_since_ms = core->pause_since_ms = core->now_ms;
     core->shortage_since_ms = core->site_shortage_since_ms = 0;
-    core->stopping = core->replaying = 0;
+    core->stopping = core->replaying = core->locked_out = 0;
     const struct record *record = &core->record;
     bool is_recent =
         record->n_notices > 0 && core->wall_ms - record->notices[record->n_notices - 1].time_ms < UNTOLD_MS;
@@ -487,6 +487,7 @@ void core_step(struct core *core, const struct event *event, uint64_t now_ms, st
     case EVENT_OBSERVED: note_observation(core, event); break;
     case EVENT_STOPPING: core->stopping = event->nodes; break;
     case EVENT_REPLAYING: core->replaying = event->nodes; break;
+    case EVENT_LOCKED_OUT: core->locked_out = event->nodes; break;
     case EVENT_FITNESS: fitness_note(core, event->nodes, event->fitness); break;
     case EVENT_DONE:
         if (event->id == core->proposal_id) {

@@ -148,10 +148,11 @@ struct request {
     X(CONFIGURED, "configured") /* fence_required, hook_time_ms: of this controller's own configuration */   \
     X(OBSERVED, "observed")     /* controller, late_ms, observation */                                       \
     X(DONE, "done") /* id, code, result: the command with this id ended. Unknown outcomes are failures. */   \
-    X(REQUEST, "request")   /* request; answered by one COMMAND_REPLY, perhaps after a commit. */            \
-    X(STOPPING, "stopping") /* nodes: all that their hosts are about to stop; void after the next ROLE */    \
-    X(REPLAYING, "replaying") /* nodes: all whose start has made progress lately; void likewise */ \
-    X(FITNESS, "fitness")   /* nodes, fitness: holds for each of them until the next such event */
+    X(REQUEST, "request")     /* request; answered by one COMMAND_REPLY, perhaps after a commit. */          \
+    X(STOPPING, "stopping")   /* nodes: all that their hosts are about to stop; void after the next ROLE */  \
+    X(REPLAYING, "replaying") /* nodes: all whose start has made progress lately; void likewise */           \
+    X(LOCKED_OUT, "locked_out") /* nodes: all whose replication password is wrong; void likewise */          \
+    X(FITNESS, "fitness")       /* nodes, fitness: holds for each of them until the next such event */
 #define X(name, text) EVENT_##name,
 enum event_kind { EVENT_KIND_MAP(X) EVENT_KIND_NR };
 #undef X
@@ -309,6 +310,8 @@ struct commit_outcome {
     bool is_lonely;          /* It had none, and they could have done without it. */
     uint64_t stuck_since_ms; /* When it was seen to lose them, less what @stuck had left; 0: it was not. */
     struct downtime stuck, lonely;
+    uint64_t
+        inherited_ms; /* @stuck_since_ms when this leader began a failover for that, until commits resume. */
     uint64_t served_ms;     /* The last answer of a primary that could commit; 0: none was seen. */
     uint64_t obstructed_ms; /* When a primary that is not down last had an obstacle of its own. */
     nodeset doubted;        /* A controller reports an obstacle there, */
@@ -365,6 +368,7 @@ struct core {
     nodeset serving;            /* Those, and the ones that keep their readers between two upstreams. */
     nodeset stopping;           /* As in EVENT_STOPPING. */
     nodeset replaying;          /* As in EVENT_REPLAYING. */
+    nodeset locked_out;         /* As in EVENT_LOCKED_OUT. */
     uint64_t primary_missed_ms; /* When there last was no settled primary that answered. */
     uint32_t address_changes;   /* Specifications that gave a node another host, port or site. */
     struct lag byte_lags[NODES_MAX], time_lags[NODES_MAX];

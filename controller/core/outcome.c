@@ -94,7 +94,7 @@ static bool is_lonely(const struct core *core)
 {
     const nodeset standbys = view_standbys(core) & ~view_delayed(core);
     unsigned n_able = 0;
-    for (nodeset left = standbys & ~core->outcome.failing; left != 0; left &= left - 1) {
+    for (nodeset left = standbys & ~core->outcome.failing & ~core->locked_out; left != 0; left &= left - 1) {
         n_able += view_may_acknowledge(core, (uint32_t)__builtin_ctz(left));
     }
     return (standbys & view_acknowledging(core)) == 0 && n_able > core->record.settings.acks;
@@ -157,6 +157,7 @@ void outcome_note_commits(struct core *core)
     } else if (outcome->could_commit) {
         outcome->stuck_since_ms = core->now_ms - outcome->stuck.lost_ms;
     }
+    outcome->inherited_ms = can_commit ? 0 : outcome->inherited_ms;
     outcome->could_commit = can_commit && !record->paused;
     outcome->is_lonely = outcome->stuck_since_ms != 0 && is_lonely(core);
     outcome->noted_ms = core->now_ms;

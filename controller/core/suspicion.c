@@ -278,7 +278,7 @@ static nodeset find_lonely(const struct core *core, nodeset standbys, uint64_t w
             core->now_ms - core->gone_since_ms[i] >= wait_ms + cooldown_extra_ms(core) &&
             !outcome_blames_primary(core, core->gone_since_ms[i])) {
             lonely |= NODE_BIT(i);
-            *ret_able += view_may_acknowledge(core, i);
+            *ret_able += view_may_acknowledge(core, i) && (core->locked_out & NODE_BIT(i)) == 0;
         }
     }
     return lonely;
@@ -320,6 +320,7 @@ static bool replace_lonely_primary(struct core *core, struct commands *out)
     char cause[TEXT_SIZE], names[TEXT_SIZE / 2];
     (void)snprintf(cause, sizeof cause, "%s answers the controllers, but %s cannot reach it",
                    view_name(core, record->primary), view_names(core, lonely, names, sizeof names));
+    core->outcome.inherited_ms = core->outcome.stuck_since_ms;
     return begin_failover(core, out, DUTY_NONE, cause);
 }
 

@@ -286,6 +286,10 @@ static bool shortage_has_lasted(struct core *core, const struct seen *primary)
     core->shortage_is_final |= asked_ms >= core->shortage_since_ms + DEAD_STANDBYS_GRACE_MS &&
                                (is_stop_planned(core) || lacks_only_dead_standbys(core, ~(nodeset)0));
     core->shortage_is_final |= are_commits_overdue(core, core->record.settings.degrade_after_ms);
+    /* A failover that has not brought the standbys back does not begin the wait anew. */
+    core->shortage_is_final |=
+        core->outcome.inherited_ms != 0 && asked_ms >= core->step_since_ms + NEW_LEADER_GRACE_MS &&
+        asked_ms >= core->outcome.inherited_ms + core->record.settings.degrade_after_ms;
     return core->shortage_is_final ||
            asked_ms >= core->shortage_since_ms + core->record.settings.degrade_after_ms;
 }

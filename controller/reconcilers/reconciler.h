@@ -40,6 +40,8 @@ struct reconciler_host {
     void (*set_stopping)(void *data, const char *cluster, nodeset nodes);
     /* Likewise for the nodes whose start has made progress lately. */
     void (*set_replaying)(void *data, const char *cluster, nodeset nodes);
+    /* Likewise for EVENT_LOCKED_OUT. */
+    void (*set_locked_out)(void *data, const char *cluster, nodeset nodes);
     void (*set_fitness)(void *data, const char *cluster, uint32_t node, const struct fitness *fitness);
     /* What this controller's last periodic check found about @node with one of @effects (check/check.h), or NULL. Valid
      * until the caller returns to the loop. */

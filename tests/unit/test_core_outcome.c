@@ -37,6 +37,27 @@ static void test_a_primary_without_standbys_is_replaced_although_they_return_for
     assert_int_equal(w->core.record.recovery.id, 1);
 }
 
+static void test_standbys_that_can_follow_no_primary_cost_only_degrade_after(void **state)
+{
+    (void)state;
+    for (int is_known = 0; is_known <= 1; is_known++) {
+        struct world *w = new_world();
+        pass(w, 60000);
+        w->counts_holders = true;
+        feed(w, &(struct event){.kind = EVENT_LOCKED_OUT,
+                                .nodes = is_known ? NODE_BIT(PG2) | NODE_BIT(PG3) : 0});
+        set_streaming(w, false);
+        for (uint32_t i = 0; i < NODES; i++) {
+            w->servers[i].is_catching_up = true;
+        }
+        pass(w, 29000);
+        assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+        pass(w, 2000);
+        assert_int_equal(record_newest_rule(&w->core.record)->acks, 0);
+        assert_int_equal(w->core.record.recovery.id, !is_known);
+    }
+}
+
 static void test_a_stalled_disk_causes_neither_an_early_failover_nor_asynchronous_commits(void **state)
 {
     (void)state;
@@ -116,6 +137,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_primary_without_standbys_is_replaced_although_they_return_for_moments),
+        cmocka_unit_test(test_standbys_that_can_follow_no_primary_cost_only_degrade_after),
         cmocka_unit_test(test_a_stalled_disk_causes_neither_an_early_failover_nor_asynchronous_commits),
         cmocka_unit_test(test_a_leader_behind_the_fault_hands_on),
         cmocka_unit_test(test_a_failover_returns_late_to_a_primary_whose_fault_persists),

@@ -279,6 +279,9 @@ static void tick(void *self, const struct core *core)
         }
     }
     watch->host->set_replaying(watch->host->data, core->cluster, find_replaying(watch, core));
+    struct kept_problem ignored; /* The hosts share one password, so the primary's report stands for all. */
+    watch->host->set_locked_out(watch->host->data, core->cluster,
+                                watch_find_lockout(watch, core, &ignored) ? NODE_BIT(core->n_slots) - 1 : 0);
     handover_tick(watch, core);
     discarded_tick(watch, core);
     vip_tick(watch, core, uv_now(watch->host->loop));

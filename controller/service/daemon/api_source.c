@@ -365,6 +365,15 @@ static void set_replaying(void *data, const char *cluster, nodeset nodes)
     }
 }
 
+static void set_locked_out(void *data, const char *cluster, nodeset nodes)
+{
+    const struct api_parts *parts = data;
+    struct core *core = clusters_find(parts->clusters, cluster);
+    if (core != NULL && core->locked_out != nodes) {
+        clusters_feed(parts->clusters, core, &(struct event){.kind = EVENT_LOCKED_OUT, .nodes = nodes});
+    }
+}
+
 static void set_fitness(void *data, const char *cluster, uint32_t node, const struct fitness *fitness)
 {
     const struct api_parts *parts = data;
@@ -439,6 +448,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .save_memo = save_memo,
                                     .set_stopping = set_stopping,
                                     .set_replaying = set_replaying,
+                                    .set_locked_out = set_locked_out,
                                     .set_fitness = set_fitness,
                                     .find_problem = find_problem,
                                     .agent_settings = get_agent_settings,
