@@ -73,8 +73,12 @@ bool core_is_to_be_avoided(const struct core *core, uint32_t node)
     const uint32_t primary = record_acting_primary(&core->record);
     const struct opinion *found =
         (core->outcome.failing & NODE_BIT(node)) != 0 ? core_node_obstacle(core, node) : NULL;
-    return found != NULL && found->obstacle == OBSTACLE_NETWORK && view_is_up(core, primary) &&
-           (core->outcome.obstructed & NODE_BIT(primary)) == 0;
+    /* If all links lose packets, the primary looks sound for moments. */
+    const bool is_primary_steady =
+        core->outcome.obstructed_ms == 0 ||
+        core->now_ms - core->outcome.obstructed_ms >= 2 * wait_network_ms(&core->record.settings);
+    return found != NULL && found->obstacle == OBSTACLE_NETWORK && is_primary_steady &&
+           view_is_up(core, primary) && (core->outcome.obstructed & NODE_BIT(primary)) == 0;
 }
 
 nodeset outcome_unreliable(const struct core *core)
@@ -137,7 +141,12 @@ void outcome_note_commits(struct core *core)
     const bool is_heard =
         is_settled && view_is_up(core, record->primary) && view_is_heard(core, record->primary);
     const bool can_commit = is_heard && has_standbys(core);
-    if (is_settled && (outcome->obstructed & NODE_BIT(record->primary)) != 0) {
+    const struct opinion *obstacle = is_settled ? core_node_obstacle(core, record->primary) : NULL;
+    if (!is_settled) {
+        outcome->obstructed_ms = 0;
+    } else if (obstacle != NULL) {
+        const uint64_t began_ms = obstacle->at_ms - obstacle->obstacle_ms;
+        outcome->served_ms = began_ms < outcome->served_ms ? began_ms : outcome->served_ms;
         outcome->obstructed_ms =
             view_verdict(core, record->primary) != VERDICT_DOWN ? core->now_ms : outcome->obstructed_ms;
     } else if (can_commit) {
