@@ -24,7 +24,8 @@ NOT_OURS = {
                   "in archive recovery"],
     "libpq": [
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
-        "Connection refused"],
+        "Connection refused", "unexpected"],
+    "OpenSSL": ["internal error"],
     "PgBouncer": ["login rejected", "no such user", "client connections exceeded", "max_client_conn"],
     "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
