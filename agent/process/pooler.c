@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "agent/files.h"
@@ -25,6 +26,7 @@ enum {
     TICK_MS = 200,
     ASK_EVERY_MS = 5000, /* While the console's last answer was the right one. */
     CONSOLE_TIMEOUT_MS = 2000,
+    HUNG_AFTER_TIMEOUTS = 3,
     ROUTES_SIZE = 64 * 1024, /* The first write pool is near the top. */
 };
 
@@ -43,6 +45,12 @@ static struct {
     bool is_asking, is_listening;
     uint64_t asked_ms;
     struct reach reach;
+    /* The console's timeouts in a row, between which its process has used no processor time. */
+    struct silence {
+        unsigned n_timeouts;
+        pid_t pid;
+        struct timespec used;
+    } silence;
 } pooler;
 
 /* --- The process */
@@ -64,10 +72,9 @@ static void complain(const char *what, const char *why)
 }
 
 /* SIGKILL needs no disk, waits for no client, and means the same to every release. */
-static void end_process(void)
+static void end_process(pid_t pid)
 {
     char name[32];
-    pid_t pid = find_process();
     if (pid <= 0) {
         return;
     }
@@ -77,6 +84,27 @@ static void end_process(void)
         complain("close it", strerror(errno));
     } else {
         *pooler.loaded = '\0';
+    }
+}
+
+/* The kernel keeps accepting clients for a process that hangs, so none of them would move on. One that is overloaded
+ * uses the processor, and is left alone. */
+static void count_timeout(void)
+{
+    struct silence *last = &pooler.silence, now = {.n_timeouts = 1, .pid = last->pid};
+    clockid_t clock;
+    now.pid = now.pid > 0 ? now.pid : find_process();
+    if (now.pid <= 0 || clock_getcpuclockid(now.pid, &clock) != 0 || clock_gettime(clock, &now.used) != 0) {
+        now = (struct silence){0};
+    } else if (now.used.tv_sec == last->used.tv_sec && now.used.tv_nsec == last->used.tv_nsec) {
+        now.n_timeouts += last->n_timeouts;
+    }
+    *last = now;
+    if (now.n_timeouts == HUNG_AFTER_TIMEOUTS) {
+        log_warning("pooler.closed",
+                    "reason=hung reason_code=" REASON_POOLER_CLOSED
+                    " msg=\"ending PgBouncer, so that it is started again: it neither answers nor runs\"");
+        end_process(now.pid);
     }
 }
 
@@ -108,6 +136,9 @@ static void hang_up(const struct error *err)
     if (err == NULL || err->code != ERR_TIMEOUT) {
         *pooler.loaded = '\0';
         pooler.is_listening = err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0';
+        pooler.silence = (struct silence){0};
+    } else {
+        count_timeout();
     }
 }
 
@@ -121,6 +152,7 @@ static void on_databases(struct pg_query *query, const struct error *err)
     int name = PQfnumber(result, "name"), host = PQfnumber(result, "host"), port = PQfnumber(result, "port");
     pooler.is_asking = false;
     pooler.is_listening = true;
+    pooler.silence = (struct silence){0};
     *pooler.loaded = '\0';
     for (int row = 0; name >= 0 && host >= 0 && port >= 0 && row < PQntuples(result); row++) {
         if (strcmp(PQgetvalue(result, row, name), pooler.file.database) == 0) {
@@ -244,11 +276,12 @@ static void on_tick(uv_timer_t *timer)
                                       .is_unreachable = pooler.reach.has_failed,
                                       .is_hook_running = is_misrouted && is_hook_running(),
                                       .awake_ms = health_awake_ms()};
-    bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening;
+    bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening ||
+                       pooler.silence.n_timeouts > 0;
     guard_judge(&pooler.guard, routing, &facts, now);
     publish();
     if (pooler.has_gate && must_close(&pooler.guard)) { /* Without the gate it would start again at once. */
-        end_process();
+        end_process(find_process());
     } else if (!pooler.is_asking && (is_in_doubt || now - pooler.asked_ms >= ASK_EVERY_MS)) {
         ask_console();
     }

@@ -144,7 +144,8 @@ def check_no_statement_is_named(driver):
 def check_slow_peer_is_not_cut(machine, waiting, sending):
     """For a while PostgreSQL sends nothing and PgBouncer reads nothing, but their host answers."""
     uploading = [sending[name] for name in ("bulk", "jdbc", "pg")]
-    machine.run("systemctl kill --kill-whom=main --signal=STOP pgbouncer")
+    # A running agent would restart that PgBouncer.
+    machine.run("systemctl stop pgregent-agent; systemctl kill --kill-whom=main --signal=STOP pgbouncer")
     for driver in waiting.values():
         driver.send(f"SELECT 1 FROM pg_sleep({STALL_S})")
     for driver in uploading:
@@ -153,6 +154,7 @@ def check_slow_peer_is_not_cut(machine, waiting, sending):
     machine.run("systemctl kill --kill-whom=main --signal=CONT pgbouncer")
     for driver in (*waiting.values(), *uploading):
         assert driver.answer() == "ok 1", driver.name
+    machine.run("systemctl start pgregent-agent")
 
 
 def wait_for_other_primary(driver, lost):

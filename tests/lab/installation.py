@@ -272,6 +272,9 @@ class Installation:
     def kill_pooler(self, machine):
         self._kill(machine, "pgbouncer")
 
+    def hang_pooler(self, machine):
+        machine.run("systemctl kill --kill-whom=main --signal=STOP pgbouncer")
+
     def kill_controller(self, machine):
         self._kill(machine, "pgregentd")
 

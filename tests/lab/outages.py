@@ -40,6 +40,7 @@ class Event:
 
 EVENTS = {event.name: event for event in (
     Event("pooler", "PgBouncer is killed", 5, Installation.kill_pooler),
+    Event("pooler-hung", "PgBouncer hangs", 15, Installation.hang_pooler),
     Event("controller", "The controller is killed", 5, Installation.kill_controller),
     Event("agent", "The agent is killed", 5, Installation.kill_agent),
     Event("switchover", "An operator switches over", 3, Installation.switch_over, is_planned=True),
