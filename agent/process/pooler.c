@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@
 #include "agent/process/agent.h"
 #include "agent/process/gate.h"
 #include "agent/process/lost_hosts.h"
+#include "agent/process/pooler_sockets.h"
 #include "agent/process/reach.h"
 #include "agent/process/routes.h"
 #include "base/clock.h"
@@ -71,7 +73,17 @@ static void complain(const char *what, const char *why)
     pooler.has_complained = true;
 }
 
-/* SIGKILL needs no disk, waits for no client, and means the same to every release. */
+static bool is_tcp_connection(int fd, const void *data)
+{
+    struct sockaddr_storage peer = {0};
+    (void)data;
+    return getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0 &&
+           (peer.ss_family == AF_INET || peer.ss_family == AF_INET6);
+}
+
+/* SIGKILL needs no disk, waits for no client, and means the same to every release. The connections are reset first.
+ * Otherwise the kernel would close each only after delivering its last answer, which over a lossy network can take
+ * half a minute, and would satisfy the client's keepalives meanwhile. */
 static void end_process(pid_t pid)
 {
     char name[32];
@@ -80,7 +92,10 @@ static void end_process(pid_t pid)
     }
     if (strcmp(file_head(TEXT("/proc/%d/comm", pid), name, sizeof name), "pgbouncer\n") != 0) {
         complain("close it", "another program listens at pooler.socket");
-    } else if (kill(pid, SIGKILL) != 0) {
+        return;
+    }
+    (void)pooler_sockets_abort(pid, is_tcp_connection, NULL);
+    if (kill(pid, SIGKILL) != 0) {
         complain("close it", strerror(errno));
     } else {
         *pooler.loaded = '\0';

@@ -17,6 +17,19 @@ def wait_pooler_closed(machine):
              f"the pooler of {machine.name} is closed", every=0.5)
 
 
+def test_a_client_leaves_a_hung_pooler_whose_last_answer_was_lost(lab):
+    """Only small packets arrive, so the pooler's host keeps answering the client's keepalives."""
+    site = Installation(lab)
+    db1, client = site.machines[0], site.client()
+    with lab.wires.dropping('iifname "db1" tcp sport 6432 meta length > 72'):
+        wait_for(lambda: "backoff:" in db1.run(f"ss -Htni 'sport = :6432 and dst {site.application.address}'"),
+                 "the answer is sent again")
+        site.hang_pooler(db1)
+        client.wait_write(timeout=30)
+    site.client(pooler=db1).wait_write()
+    assert site.verdict().sound and site.history() == []
+
+
 def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines
