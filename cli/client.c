@@ -1,5 +1,6 @@
 /* One HTTPS call at a time, on a connection that is kept for the next. */
 #include <curl/curl.h>
+#include <openssl/x509_vfy.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -177,12 +178,19 @@ static void take_answer(const struct cli *cli, long status, const struct buffer 
 }
 
 /* All but the subject and the message. */
-static struct problem classify_failure(CURLcode code, bool may_be_done)
+static struct problem classify_failure(CURL *curl, CURLcode code, bool may_be_done)
 {
+    long verdict = X509_V_OK;
+    (void)curl_easy_getinfo(curl, CURLINFO_SSL_VERIFYRESULT, &verdict);
     if (may_be_done) {
         return PROBLEM(.code = "answer_lost",
                        .hint =
                            "The change may have been made. Run \"pgregent status\" before you try again.");
+    }
+    if (verdict == X509_V_ERR_CERT_HAS_EXPIRED) {
+        return PROBLEM(.code = "tls_failed",
+                       .hint = "If this host's clock is right, run \"pgregent rotate certificates\" on the "
+                               "host that has the CA.");
     }
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CERTPROBLEM ||
         code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CONNECT_ERROR || code == CURLE_RECV_ERROR) {
@@ -232,7 +240,7 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
     } else {
         ret_reply->exit_code = EXIT_UNKNOWN;
         ret_reply->may_be_done = body != NULL && connected_us > 0;
-        struct problem problem = classify_failure(code, ret_reply->may_be_done);
+        struct problem problem = classify_failure(curl, code, ret_reply->may_be_done);
         problem.subject = endpoint;
         problem.message = PHRASE("%s: %s", endpoint,
                                  code == CURLE_ABORTED_BY_CALLBACK ? "no answer"
@@ -275,7 +283,8 @@ static void learn_endpoints(struct cli *cli, const json_t *answer)
 static void call_in_turn(struct cli *cli, const char *target, const char *body, stream_cb pass_on, void *data,
                          struct reply *ret_reply)
 {
-    struct reply old = {0}; /* Better than none. */
+    struct reply old = {0};       /* Better than none. */
+    struct reply handshake = {0}; /* One that has failed says more than a closed port. */
     *ret_reply = (struct reply){.exit_code = EXIT_USAGE};
     if (cli->n_endpoints == 0) {
         set_problem(
@@ -303,8 +312,13 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
                    old.json == NULL) { /* "No leader" says more than a closed port. */
             old = *ret_reply;
             *ret_reply = (struct reply){0};
+        } else if (ret_reply->json == NULL && strcmp(ret_reply->reason_code, "tls_failed") == 0) {
+            handshake = *ret_reply;
         }
         cli->endpoint = (cli->endpoint + 1) % cli->n_endpoints;
+    }
+    if (handshake.exit_code != EXIT_DONE && strcmp(ret_reply->reason_code, "no_controller_answers") == 0) {
+        *ret_reply = handshake;
     }
     if (old.json != NULL) {
         reply_release(ret_reply);
