@@ -191,7 +191,8 @@ static int check_chain(const struct certificate_use *use, const struct files *fi
         rv = error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
     } else {
         X509_STORE_CTX_set0_trusted_stack(context, files->authorities);
-        X509_STORE_CTX_set_flags(context, X509_V_FLAG_PARTIAL_CHAIN);
+        X509_STORE_CTX_set_flags(context, X509_V_FLAG_PARTIAL_CHAIN |
+                                              (use->ignores_dates ? X509_V_FLAG_NO_CHECK_TIME : 0));
         rv = X509_verify_cert(context) == 1 ? ERR_OK : refuse_chain(use, context, err);
     }
     X509_STORE_CTX_free(context);

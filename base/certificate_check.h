@@ -3,6 +3,8 @@
 #ifndef BASE_CERTIFICATE_CHECK_H
 #define BASE_CERTIFICATE_CHECK_H
 
+#include <stdbool.h>
+
 #include "base/error.h"
 
 struct certificate_use {
@@ -10,6 +12,7 @@ struct certificate_use {
     const char *agent_of;               /* A cluster: @name is then the node of an agent. */
     const char *api_host;               /* What clients connect to; NULL: unknown. */
     const char *ca, *certificate, *key; /* Paths of PEM files. */
+    bool ignores_dates;
 };
 
 /* ERR_INVALID with the file and the reason. @warn, which may be NULL, hears of what does not stop the group. */

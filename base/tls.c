@@ -20,6 +20,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/revoked.h"
+#include "base/validity.h"
 
 const char *const tls_role_names[] = {"none", "viewer", "operator", "controller", NULL};
 
@@ -39,12 +40,10 @@ static void read_name(const X509 *certificate, int nid, char *ret_text, int size
 
 static int64_t read_time_of_issue(const X509 *certificate)
 {
-    char issuer[sizeof TLS_CA_NAME + 1] = "";
     struct tm start = {0};
-    (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, issuer, sizeof issuer);
     return ASN1_TIME_to_tm(X509_get0_notBefore(certificate), &start) != 1
                ? 0
-               : (int64_t)timegm(&start) + (strcmp(issuer, TLS_CA_NAME) == 0 ? TLS_BACKDATING_S : 0);
+               : (int64_t)timegm(&start) + (validity_is_ours(certificate) ? TLS_BACKDATING_S : 0);
 }
 
 void tls_identity_read(const X509 *certificate, struct tls_identity *ret_identity)
@@ -131,7 +130,7 @@ int tls_context_new(const char *ca, const char *certificate, const char *key, co
     }
     context->ssl = ssl;
     (void)SSL_CTX_set_min_proto_version(ssl, TLS1_3_VERSION);
-    SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, validity_verify);
     (void)SSL_CTX_set_num_tickets(ssl, 0);
     (void)SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
     (void)SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);

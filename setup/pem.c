@@ -3,6 +3,7 @@
 #include <openssl/pem.h>
 #include <string.h>
 
+#include "base/tls.h"
 #include "setup/text.h"
 
 #define SIGNATURE_PREFIX "pgregent-renewal-1 "
@@ -109,6 +110,17 @@ static STACK_OF(X509) * read_all(const char *text)
     return all;
 }
 
+const char *pem_keep_certificates(const char *text)
+{
+    STACK_OF(X509) *all = read_all(text);
+    const char *kept = "";
+    for (int i = 0; i < sk_X509_num(all); i++) {
+        kept = text_printf("%s%s", kept, pem_write_certificate(sk_X509_value(all, i)));
+    }
+    sk_X509_pop_free(all, X509_free);
+    return kept;
+}
+
 const char *pem_find_flaw(X509 *certificate, const char *authorities)
 {
     STACK_OF(X509) *trusted = read_all(authorities);
@@ -124,6 +136,21 @@ const char *pem_find_flaw(X509 *certificate, const char *authorities)
     X509_STORE_CTX_free(context);
     sk_X509_pop_free(trusted, X509_free);
     return flaw;
+}
+
+int64_t pem_find_end(const char *text, EVP_PKEY *signer)
+{
+    STACK_OF(X509) *all = read_all(text);
+    int64_t end_ms = 0;
+    for (int i = 0; i < sk_X509_num(all); i++) {
+        struct tls_identity identity;
+        tls_identity_read(sk_X509_value(all, i), &identity);
+        if (identity.expiry_ms > end_ms && X509_verify(sk_X509_value(all, i), signer) == 1) {
+            end_ms = identity.expiry_ms;
+        }
+    }
+    sk_X509_pop_free(all, X509_free);
+    return end_ms / 1000;
 }
 
 static bool is_renewal_of(X509 *renewed, const X509 *old)

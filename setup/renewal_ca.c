@@ -1,14 +1,18 @@
 /* The CA's side of a renewal. */
 #include <string.h>
+#include <time.h>
 
 #include "base/certificates.h"
 #include "base/json_stream.h"
 #include "base/revoked.h"
+#include "base/validity.h"
 #include "setup/bundle.h"
 #include "setup/pem.h"
 #include "setup/renewal.h"
 #include "setup/system.h"
 #include "setup/text.h"
+
+enum { DAY_S = 86400, DUE_S = 1825 * DAY_S };
 
 struct authority {
     X509 *certificate;
@@ -35,11 +39,53 @@ static void close_authority(struct authority *ca)
     EVP_PKEY_free(ca->key);
 }
 
-static int write_renewed(const X509 *old, EVP_PKEY *key, const struct authority *ca, const char **ret_text,
-                         struct error *err)
+int64_t renewal_find_end(const char *directory, json_t *certificates)
+{
+    struct authority ca;
+    int64_t first_s = INT64_MAX;
+    if (open_authority(directory, &ca, NULL) == ERR_OK && validity_is_ours(ca.certificate)) {
+        const char *name;
+        json_t *text;
+        json_object_foreach(certificates, name, text)
+        {
+            int64_t end_s = pem_find_end(json_text_at(certificates, name), ca.key);
+            first_s = end_s != 0 && end_s < first_s ? end_s : first_s;
+        }
+    }
+    close_authority(&ca);
+    return first_s;
+}
+
+bool renewal_is_due(int64_t end_s)
+{
+    return end_s < time(NULL) + DUE_S;
+}
+
+bool renewal_is_due_here(const char *directory, const char *host_directory)
+{
+    json_t *certificates = renewal_list_certificates(host_directory);
+    return renewal_is_due(renewal_find_end(directory, certificates)) ||
+           renewal_is_due(renewal_find_end(text_printf("%s/server", directory), certificates));
+}
+
+static bool set_dates(X509 *renewed, const X509 *old, enum renewal_kind kind, const struct authority *ca)
+{
+    time_t tomorrow = time(NULL) + DAY_S;
+    bool is_set = X509_set1_notBefore(renewed, X509_get0_notBefore(old)) == 1;
+    if (kind == RENEWAL_PROVISIONAL) {
+        is_set &= X509_cmp_time(X509_get0_notAfter(old), &tomorrow) > 0
+                      ? X509_set1_notAfter(renewed, X509_get0_notAfter(old)) == 1
+                      : ASN1_TIME_set(X509_getm_notAfter(renewed), tomorrow) != NULL;
+    }
+    return is_set && X509_sign(renewed, ca->key, EVP_sha256()) != 0;
+}
+
+static int write_renewed(const X509 *old, EVP_PKEY *key, const struct authority *ca, enum renewal_kind kind,
+                         const char **ret_text, struct error *err)
 {
     X509 *renewed = key == NULL ? NULL : certificates_renew(old, key, ca->key);
-    *ret_text = pem_write_certificate(renewed);
+    bool is_signed = renewed != NULL && (kind == RENEWAL_FULL || set_dates(renewed, old, kind, ca));
+    *ret_text = pem_write_certificate(is_signed ? renewed : NULL);
     X509_free(renewed);
     return **ret_text != '\0' ? ERR_OK : error_set(err, ERR_IO, "could not sign a certificate");
 }
@@ -49,10 +95,10 @@ int renewal_extend_ca(const char *directory, bool *ret_is_extended, struct error
     struct authority ca;
     const char *text;
     int rv = open_authority(directory, &ca, err);
-    *ret_is_extended =
-        rv == ERR_OK && X509_verify(ca.certificate, ca.key) == 1 && certificates_outlast(ca.certificate);
+    *ret_is_extended = rv == ERR_OK && validity_is_ours(ca.certificate) &&
+                       X509_verify(ca.certificate, ca.key) == 1 && certificates_outlast(ca.certificate);
     if (*ret_is_extended) {
-        rv = write_renewed(ca.certificate, ca.key, &ca, &text, err);
+        rv = write_renewed(ca.certificate, ca.key, &ca, RENEWAL_LOCAL, &text, err);
         rv = rv == ERR_OK
                  ? file_put(text_printf("%s/ca.crt", directory), text, (uid_t)-1, (gid_t)-1, 0644, err)
                  : rv;
@@ -88,7 +134,7 @@ static int refuse(struct error *err, const char *why)
         PROBLEM(.code = "renewal_refused", .message = text_printf("the CA refuses the request: %s", why)));
 }
 
-/* It may have expired: the connection that brought it had a valid one. */
+/* It may have expired. This is all that such a certificate is still good for. */
 static const char *find_flaw(X509 *old, const char *pair, const char *name, const struct authority *ca)
 {
     struct tls_identity identity;
@@ -106,7 +152,7 @@ static const char *find_flaw(X509 *old, const char *pair, const char *name, cons
 }
 
 static int grant_pair(const char *directory, const char *name, const char *pair, const json_t *wish,
-                      json_t *grant, struct error *err)
+                      enum renewal_kind kind, json_t *grant, struct error *err)
 {
     bool is_server = strcmp(pair, "server") == 0;
     X509 *old = pem_read_certificate(json_text_at(wish, "certificate"));
@@ -117,10 +163,8 @@ static int grant_pair(const char *directory, const char *name, const char *pair,
     if (rv == ERR_OK && !is_operators_own) {
         const char *flaw = find_flaw(old, pair, name, &ca), *text = "";
         rv = flaw != NULL ? refuse(err, text_printf("%s.crt %s", pair, flaw))
-                          : write_renewed(old, key, &ca, &text, err);
+                          : write_renewed(old, key, &ca, kind, &text, err);
         (void)json_object_set_new(grant, text_printf("%s.crt", pair), json_string(text));
-        (void)json_object_set_new(grant, is_server ? "server-ca.crt" : "ca.crt",
-                                  json_string(pem_write_certificate(ca.certificate)));
     }
     close_authority(&ca);
     X509_free(old);
@@ -128,8 +172,13 @@ static int grant_pair(const char *directory, const char *name, const char *pair,
     return rv;
 }
 
+static const char *read_public_part(const char *path)
+{
+    return pem_keep_certificates(file_text(path));
+}
+
 int renewal_grant(const char *directory, const char *name, const char *rotation, const json_t *request,
-                  json_t **ret_grant, struct error *err)
+                  enum renewal_kind kind, json_t **ret_grant, struct error *err)
 {
     const char *text = json_text_at(request, "body");
     const json_t *body = keep_json(json_loads(text, JSON_REJECT_DUPLICATES, NULL));
@@ -145,12 +194,14 @@ int renewal_grant(const char *directory, const char *name, const char *rotation,
     json_t *grant = keep_json(json_object());
     for (const char *const *pair = bundle_pairs; rv == ERR_OK && *pair != NULL; pair++) {
         const json_t *wish = json_object_get(pairs, *pair);
-        rv = wish == NULL ? ERR_OK : grant_pair(directory, name, *pair, wish, grant, err);
+        if (wish != NULL && (kind != RENEWAL_PROVISIONAL || strcmp(*pair, "server") != 0)) {
+            rv = grant_pair(directory, name, *pair, wish, kind, grant, err);
+        }
     }
-    if (json_object_get(pairs, "server") == NULL) { /* A witness has no server, but verifies the others. */
-        (void)json_object_set_new(grant, "server-ca.crt",
-                                  json_string(file_text(text_printf("%s/server/ca.crt", directory))));
-    }
+    (void)json_object_set_new(grant, "ca.crt",
+                              json_string(read_public_part(text_printf("%s/ca.crt", directory))));
+    (void)json_object_set_new(grant, "server-ca.crt",
+                              json_string(read_public_part(text_printf("%s/server/ca.crt", directory))));
     *ret_grant = rv == ERR_OK ? grant : NULL;
     return rv;
 }

@@ -58,6 +58,23 @@ enum renewal_stage renewal_stage(const char *directory, const char *rotation)
     return loaded == NULL ? RENEWAL_DUE : json_is_true(loaded) ? RENEWAL_LOADED : RENEWAL_INSTALLED;
 }
 
+static void list_certificate(const char *directory, const char *stem, json_t *list)
+{
+    const char *name = text_printf("%s.crt", stem);
+    (void)json_object_set_new(list, name, json_string(pem_keep_certificates(read_member(directory, name))));
+}
+
+json_t *renewal_list_certificates(const char *directory)
+{
+    json_t *list = keep_json(json_object());
+    list_certificate(directory, "ca", list);
+    list_certificate(directory, "server-ca", list);
+    for (const char *const *pair = bundle_pairs; *pair != NULL; pair++) {
+        list_certificate(directory, *pair, list);
+    }
+    return list;
+}
+
 /* --- The request */
 
 /* A host without a controller has no certificate for one. */
@@ -199,7 +216,7 @@ int renewal_install(const char *directory, const char *rotation, const json_t *g
     {
         rv = rv == ERR_OK ? accept_pair(directory, pair, json_text_at(keys, pair), grant, files, err) : rv;
     }
-    if (json_object_get(keys, "server") == NULL) {
+    if (json_object_get(files, "server-ca.crt") == NULL) { /* It still verifies the other servers. */
         const char *old = read_member(directory, "server-ca.crt");
         const char *text = pem_update_authority(old, json_text_at(grant, "server-ca.crt"));
         (void)json_object_set_new(files, "server-ca.crt",

@@ -9,7 +9,8 @@
 /* Reads the agent's own certificate and CA, and those that `init` and `join` put beside that certificate. */
 void expiry_load(const struct agent_config *config);
 
-/* For the answer to `status`: seconds since 1970 by "agent", "server", "operator", "ca" and "server-ca". */
+/* For the answer to `status`: seconds since 1970 by "agent", "server", "operator", "ca" and "server-ca".
+ * "ours" says for each whether a CA of pgregent issued it. "failure" is the problem of a renewal that does not get on. */
 json_t *expiry_describe(void);
 
 #endif

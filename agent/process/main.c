@@ -51,8 +51,9 @@ static void print_warning(const char *message)
     (void)fprintf(stderr, "pgregent-agent: warning: %s\n", message);
 }
 
-/* Fills everything but the loop. After an error the caller still has to free the contexts. */
-static int load(struct agent *ret_agent, void (*warn)(const char *), struct error *err)
+/* Fills everything but the loop. After an error the caller still has to free the contexts. An agent that
+ * @is_starting accepts a certificate of its own that has expired, because the new one has to come through it. */
+static int load(struct agent *ret_agent, bool is_starting, void (*warn)(const char *), struct error *err)
 {
     static const char *const protocols[] = {AGENT_PROTOCOL, AGENT_PEER_PROTOCOL, NULL};
     static const char *const http[] = {"http/1.1", "http/1.0", NULL};
@@ -61,7 +62,8 @@ static int load(struct agent *ret_agent, void (*warn)(const char *), struct erro
                                         .agent_of = config->cluster,
                                         .ca = config->tls_ca,
                                         .certificate = config->tls_cert,
-                                        .key = config->tls_key};
+                                        .key = config->tls_key,
+                                        .ignores_dates = is_starting};
     int rv = agent_config_load(config_path, config, err);
     rv = rv == ERR_OK ? certificate_check(&use, warn, err) : rv;
     rv = rv == ERR_OK ? tls_context_new(use.ca, use.certificate, use.key, protocols, &ret_agent->tls, err)
@@ -99,7 +101,7 @@ static void on_reload(uv_signal_t *handle, int signal)
     struct error err = {0};
     (void)handle;
     (void)signal;
-    int rv = load(&next, NULL, &err);
+    int rv = load(&next, false, NULL, &err);
     if (rv == ERR_OK && needs_restart(&agent.config, &next.config)) {
         rv = error_set(
             &err, ERR_INVALID,
@@ -272,7 +274,7 @@ int main(int argc, char **argv)
     if (task == 's' || task == 'r') {
         return serve_unit(task);
     }
-    if (load(&agent, print_warning, &err) != ERR_OK) {
+    if (load(&agent, task != 'k', print_warning, &err) != ERR_OK) {
         (void)fprintf(stderr, "pgregent-agent: %s\n", err.message);
         return EXIT_BAD_CONFIGURATION;
     }

@@ -90,14 +90,15 @@ const struct command setup_commands[] = {
     {.name = "rotate certificates",
      .arguments = "[CLUSTER]",
      .most = 1,
-     .options = OPTIONS(USE_AS(SERVE, "retry the hosts that are left; the unit pgregent-rotation runs this"),
+     .options = OPTIONS(USE_AS(SERVE, "renew what is due or left; the unit pgregent-rotation runs this"),
                         USE(ANSWER)),
      .run = run_rotate_certificates,
      .summary = "give all hosts new certificates and keys",
      .more =
          "Run it as root on the host that has the CA, where you ran \"pgregent init\". It renews those of the\n"
          "controllers, the agents, root, PostgreSQL and PgBouncer, and disconnects no client. A host that is down\n"
-         "gets them when it returns, and an interrupted run continues by itself. The old ones stay valid.",
+         "gets them when it returns, and an interrupted run continues by itself. The old ones stay valid.\n"
+         "It also works if all have expired. That host does the same by itself, five years before they end.",
      .skips_settings = true},
     {.name = "node add",
      .arguments = "[CLUSTER] NODE",

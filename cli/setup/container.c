@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/setup/internal.h"
+#include "cli/setup/rotation.h"
 
 #define FINISHED "invitation" /* In setup->done, as after `init` and `join`. */
 
@@ -253,6 +253,14 @@ static int make_attempts(struct cli *cli, const struct container *container, pid
     return EXIT_FAILED;
 }
 
+static int keep_renewing(struct cli *cli, const struct container *container)
+{
+    while (sleep(ROTATION_CHECK_S) == 0) {
+        (void)await_exit_code(spawn(renew_container, cli, container));
+    }
+    return EXIT_FAILED;
+}
+
 static int check_container(struct container *ret_container, struct error *err)
 {
     const char *password;
@@ -278,6 +286,8 @@ int run_container(struct cli *cli)
         return complain_of(EXIT_USAGE, error_problem(&err));
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    (void)await_exit_code(spawn(renew_container, cli, &container)); /* Before a service reads them. */
+    (void)spawn(keep_renewing, cli, &container);
     pid_t server = spawn(container_serve, cli, &container);
     int exit_code = path_exists(CONTAINER_READY) ? EXIT_DONE : make_attempts(cli, &container, server);
     return exit_code == EXIT_DONE ? await_exit_code(server) : exit_code;

@@ -1,9 +1,10 @@
 /* rotate certificates --answer: root's part on each host, for one message of the CA's host (rotate_certificates.c).
  *
+ *     {"inquiry": true}                  answers {"certificates": {"agent.crt": …}}, and changes nothing
  *     {"rotation": ID}                   answers {"request": …} (setup/renewal.h)
  *     {"rotation": ID, "grant": …}       installs the certificates, and has the programs load them
  *
- * Once they are loaded, either message answers {"issued": {"agent": SECONDS, …}}. A failure answers {"problem": …}.
+ * Once they are loaded, the last two answer {"issued": {"agent": SECONDS, …}}. A failure answers {"problem": …}.
  * The user postgres can send anything here. It names no path, and gets only public keys and certificates. */
 #include <string.h>
 
@@ -80,11 +81,24 @@ static int take_host(struct setup *ret_setup, struct error *err)
     return rv == ERR_OK ? setup_load(ret_setup, err) : rv;
 }
 
+static int load_installed(const struct setup *setup, const char *rotation, struct error *err)
+{
+    if (renewal_stage(TLS_DIR, rotation) != RENEWAL_INSTALLED) {
+        return ERR_OK;
+    }
+    int rv = reload_programs(setup, err);
+    return rv == ERR_OK ? renewal_finish(TLS_DIR, rotation, err) : rv;
+}
+
 static int handle_message(const json_t *message, json_t *answer, struct error *err)
 {
     const char *rotation = json_text_at(message, "rotation");
     const json_t *grant = json_object_get(message, "grant");
     struct setup setup;
+    if (is_set(message, "inquiry")) {
+        (void)json_object_set(answer, "certificates", renewal_list_certificates(TLS_DIR));
+        return ERR_OK;
+    }
     int rv = take_host(&setup, err);
     if (rv == ERR_OK && renewal_stage(TLS_DIR, rotation) == RENEWAL_DUE) {
         if (grant == NULL) {
@@ -95,10 +109,7 @@ static int handle_message(const json_t *message, json_t *answer, struct error *e
         }
         rv = renewal_install(TLS_DIR, rotation, grant, err);
     }
-    if (rv == ERR_OK && renewal_stage(TLS_DIR, rotation) == RENEWAL_INSTALLED) {
-        rv = reload_programs(&setup, err);
-        rv = rv == ERR_OK ? renewal_finish(TLS_DIR, rotation, err) : rv;
-    }
+    rv = rv == ERR_OK ? load_installed(&setup, rotation, err) : rv;
     (void)json_object_set(answer, "issued", rv == ERR_OK ? list_times_of_issue() : NULL);
     return rv;
 }
@@ -117,4 +128,40 @@ int answer_rotation(void)
     }
     (void)json_dumpf(answer, stdout, JSON_COMPACT);
     return EXIT_DONE;
+}
+
+/* --- A container sends both messages to itself, always under one id. */
+
+#define LOCAL_ROTATION "00000000000000000000000000000000"
+
+static int install_locally(const char *name, struct error *err)
+{
+    json_t *request, *grant;
+    bool is_extended;
+    int rv = renewal_extend_ca(CA_DIR, &is_extended, err);
+    rv = rv == ERR_OK ? renewal_extend_ca(CA_DIR "/server", &is_extended, err) : rv;
+    rv = rv == ERR_OK ? renewal_request(TLS_DIR, LOCAL_ROTATION, &request, err) : rv;
+    rv = rv == ERR_OK ? renewal_grant(CA_DIR, name, LOCAL_ROTATION, request, RENEWAL_LOCAL, &grant, err) : rv;
+    rv = rv == ERR_OK ? renewal_install(TLS_DIR, LOCAL_ROTATION, grant, err) : rv;
+    if (rv == ERR_OK) {
+        say("%s has new certificates\n", name);
+    }
+    return rv;
+}
+
+int renew_container(struct cli *cli, const struct container *container)
+{
+    struct setup setup;
+    struct error err = {0};
+    (void)cli;
+    setup_init(&setup);
+    if (setup_load(&setup, NULL) != ERR_OK || !setup_has_done(&setup, credentials_step.name)) {
+        return EXIT_DONE;
+    }
+    int rv = renewal_is_due_here(CA_DIR, TLS_DIR) ? install_locally(container->name, &err) : ERR_OK;
+    rv = rv == ERR_OK ? load_installed(&setup, LOCAL_ROTATION, &err) : rv;
+    if (rv != ERR_OK) {
+        (void)error_wrap(&err, "could not renew the certificates");
+    }
+    return rv == ERR_OK ? EXIT_DONE : setup_complain(&err);
 }

@@ -16,14 +16,16 @@
  * stay valid.
  *
  * A rotation has a random id, under which a host remembers how far it is, so each step can be repeated. ROTATION_FILE
- * lists the hosts that are left. While it exists, the unit pgregent-rotation (--serve) tries them again, also after a
- * boot. It and the command take turns by a lock on the CA's directory. */
+ * lists the hosts that are left. The unit pgregent-rotation (rotate_unit.c) tries them again, also after a boot, and
+ * adds those whose certificates are due. It and the command take turns by a lock on the CA's directory.
+ *
+ * The same works with expired certificates. This process signs a valid one for itself, which the agents accept, and
+ * it alone accepts their expired ones. rotate_quorum.c gets the controllers far enough to name the hosts. */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/fields.h"
@@ -32,10 +34,6 @@
 #include "setup/renewal.h"
 
 #define UNIT "pgregent-rotation"
-/* {"id": ID, "hosts": {"db3": why it failed last, or null if it has not been tried}} */
-#define ROTATION_FILE CA_DIR "/rotation.json"
-
-enum { RETRY_S = 10 };
 
 struct pass {
     struct rotation rotation;
@@ -75,14 +73,14 @@ static int save_rotation(const struct pass *pass, struct error *err)
     return file_put(ROTATION_FILE, keep_memory(json_dumps(state, JSON_INDENT(1))), 0, 0, 0600, err);
 }
 
-static int extend_authorities(const struct pass *pass, struct error *err)
+static int extend_authorities(struct error *err)
 {
     static const char *const directories[] = {CA_DIR, CA_DIR "/server"};
     int rv = ERR_OK;
     for (size_t i = 0; rv == ERR_OK && i < sizeof directories / sizeof directories[0]; i++) {
         bool is_extended;
         rv = renewal_extend_ca(directories[i], &is_extended, err);
-        if (rv == ERR_OK && is_extended && !pass->is_unattended) {
+        if (rv == ERR_OK && is_extended) {
             say_problem(
                 stderr, "warning",
                 PROBLEM(.code = "ca_extended",
@@ -116,9 +114,13 @@ static int open_pass(struct cli *cli, struct pass *pass, struct error *err)
                                                       pass->rotation.cluster, cli->arguments[0])));
     }
     load_rotation(pass);
-    rv = extend_authorities(pass, err);
+    rv = extend_authorities(err);
     rv = rv == ERR_OK ? rotation_connect(&pass->rotation, &pass->setup, err) : rv;
-    return rv == ERR_OK ? rotation_list_hosts(&pass->rotation, &pass->hosts, err) : rv;
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    rotation_restore_quorum(&pass->rotation, &pass->setup);
+    return rotation_list_hosts(&pass->rotation, &pass->hosts, err);
 }
 
 /* The unit logs a failure only when its cause changes. */
@@ -146,11 +148,10 @@ static int visit_hosts(struct pass *pass, struct error *err)
     int rv = ERR_OK;
     json_object_foreach(due, name, value)
     {
-        const json_t *host = json_object_get(pass->hosts, name);
         struct error why = {0};
-        if (host == NULL) { /* It has been removed. */
+        if (json_object_get(pass->hosts, name) == NULL) { /* It has been removed. */
             (void)json_object_del(pass->left, name);
-        } else if (rotation_renew_host(&pass->rotation, name, host, &why) != ERR_OK) {
+        } else if (rotation_renew_host(&pass->rotation, name, pass->hosts, &why) != ERR_OK) {
             note_failure(pass, name, &why);
         } else {
             (void)json_object_del(pass->left, name);
@@ -170,34 +171,48 @@ static int visit_hosts(struct pass *pass, struct error *err)
 
 /* --- The unit */
 
-static int run_unattended_pass(struct cli *cli)
+/* Begins a rotation if a host is due that the current one lacks. False: a host could not be asked. */
+static bool add_due_hosts(struct pass *pass)
+{
+    json_t *left = keep_json(json_object()), *host;
+    const char *name;
+    bool is_complete = true;
+    json_object_foreach(pass->hosts, name, host)
+    {
+        struct host_ends ends;
+        struct error why = {0};
+        if (json_object_get(pass->left, name) != NULL) {
+            (void)json_object_set(left, name, json_object_get(pass->left, name));
+        } else if (rotation_inquire(&pass->rotation, name, host, &ends, &why) != ERR_OK) {
+            (void)error_wrap(&why, "could not check the certificates of %s", name);
+            say_problem(stderr, "warning", error_problem(&why));
+            is_complete = false;
+        } else if (renewal_is_due(ends.group_s) || renewal_is_due(ends.server_s)) {
+            (void)json_object_set_new(left, name,
+                                      json_string("")); /* Null would mean an interrupted command. */
+            pass->rotation.id = random_hex(ROTATION_ID_BYTES);
+        }
+    }
+    pass->left = left;
+    return is_complete;
+}
+
+int rotation_pass_unattended(struct cli *cli, bool checks, json_t **ret_failure)
 {
     struct pass pass = {.is_unattended = true};
     struct error err = {0};
+    bool is_complete = true;
     int rv = open_pass(cli, &pass, &err);
-    rv = rv == ERR_OK ? visit_hosts(&pass, &err) : rv;
-    rv = rv == ERR_OK ? save_rotation(&pass, &err) : rv; /* Removes a file that lists no host. */
-    tls_context_free(pass.rotation.tls);
-    return rv == ERR_OK ? EXIT_DONE : setup_complain(&err);
-}
-
-/* Each pass is a process, which gives back its lock and its memory. */
-static int serve(struct cli *cli)
-{
-    while (path_exists(ROTATION_FILE)) {
-        pid_t child = fork();
-        if (child == 0) {
-            int exit_code = settings_load(cli);
-            return exit_code == EXIT_DONE ? run_unattended_pass(cli) : exit_code;
-        }
-        if (child < 0 || waitpid(child, NULL, 0) != child) {
-            return complain(EXIT_FAILED, "could not start a process: %s", strerror(errno));
-        }
-        if (path_exists(ROTATION_FILE)) {
-            (void)sleep(RETRY_S);
-        }
+    /* A host that was removed with the CA leaves the others alone. */
+    if (rv == ERR_OK && checks && json_object_get(pass.hosts, pass.rotation.name) != NULL) {
+        is_complete = add_due_hosts(&pass);
     }
-    return EXIT_DONE;
+    rv = rv == ERR_OK ? save_rotation(&pass, &err) : rv; /* Removes a file that lists no host. */
+    rv = rv == ERR_OK ? visit_hosts(&pass, &err) : rv;
+    tls_context_free(pass.rotation.tls);
+    *ret_failure = rv != ERR_OK && path_exists(ROTATION_FILE) ? keep_json(problem_encode(error_problem(&err)))
+                                                              : json_array_get(pass.failed, 0);
+    return rv != ERR_OK ? setup_complain(&err) : is_complete ? EXIT_DONE : EXIT_UNKNOWN;
 }
 
 /* --- The command */
@@ -245,7 +260,8 @@ static int report_outcome(const struct pass *pass)
         say("all hosts of %s have new certificates\n", pass->rotation.cluster);
     } else {
         say("still waiting for %s\n", text_list_keys(pass->left));
-        say_hint(stdout, "This host tries again every %d seconds. See \"journalctl -u " UNIT "\".", RETRY_S);
+        say_hint(stdout, "This host tries again every %d seconds. See \"journalctl -u " UNIT "\".",
+                 ROTATION_RETRY_S);
     }
     return pass->has_error ? EXIT_FAILED : EXIT_DONE;
 }
@@ -275,5 +291,5 @@ int run_rotate_certificates(struct cli *cli)
         return exit_code;
     }
     (void)signal(SIGPIPE, SIG_IGN); /* A peer may close its connection at any time. */
-    return answers ? answer_rotation() : serves ? serve(cli) : rotate(cli);
+    return answers ? answer_rotation() : serves ? serve_rotation(cli) : rotate(cli);
 }

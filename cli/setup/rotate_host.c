@@ -1,19 +1,20 @@
 /* How the CA's host takes one host through a rotation of certificates. */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "base/problem_json.h"
 #include "base/revoked.h"
+#include "base/validity.h"
 #include "cli/setup/rotation.h"
 #include "cluster/reasons.h"
 #include "hooks/agent_call.h"
 #include "setup/renewal.h"
 #include "setup/spec_edit.h"
 
-enum { CALL_MS = 30000, HANDSHAKE_MS = 5000, LOAD_MS = 20000, RECOVERY_MS = 60000 };
+enum { LOAD_MS = 20000, RECOVERY_MS = 60000 };
 
 /* --- The controllers */
 
@@ -56,6 +57,7 @@ int rotation_connect(struct rotation *rotation, const struct setup *setup, struc
     static const char *const names[] = {"operator.crt", "operator.key", "controller.crt", "controller.key"};
     const char *paths[sizeof names / sizeof names[0]];
     struct bundle own = setup->bundle;
+    rotation->name = setup->bundle.name;
     rotation->vip = setup->bundle.vip;
     int rv = credentials_issue(&own, err);
     for (size_t i = 0; rv == ERR_OK && i < sizeof names / sizeof names[0]; i++) {
@@ -66,6 +68,7 @@ int rotation_connect(struct rotation *rotation, const struct setup *setup, struc
         return rv;
     }
     api_use(rotation->cli, list_endpoints(rotation->cli, setup), CA_DIR "/ca.crt", paths[0], paths[1]);
+    validity_admit_expired_peers(); /* Not in the API's answers, which come through libcurl. */
     rv = agent_call_load_certificates(CA_DIR "/ca.crt", paths[2], paths[3], err);
     return rv == ERR_OK
                ? tls_context_new(CA_DIR "/ca.crt", paths[2], paths[3], no_protocols, &rotation->tls, err)
@@ -76,11 +79,6 @@ static int read_cluster(const struct rotation *rotation, const char *part, json_
                         struct error *err)
 {
     return api_read(rotation->cli, text_printf("/v1/clusters/%s%s", rotation->cluster, part), ret_json, err);
-}
-
-static json_t *describe_host(const char *address, long agent_port)
-{
-    return json_pack("{s:s, s:i}", "host", address, "agent_port", (int)agent_port);
 }
 
 int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, struct error *err)
@@ -101,8 +99,9 @@ int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, str
         if (*line != '\0') { /* The status still shows a node that is being removed. */
             (void)json_object_set_new(
                 hosts, name,
-                describe_host(text_of(item, "host"),
-                              port == NULL ? AGENT_PORT : strtol(port + strlen(port_key), NULL, 10)));
+                rotation_describe_host(text_of(item, "host"),
+                                       port == NULL ? AGENT_PORT
+                                                    : strtol(port + strlen(port_key), NULL, 10)));
         }
     }
     json_array_foreach(json_object_get(cluster, "controllers"), i, item)
@@ -112,23 +111,27 @@ int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, str
         uint16_t port;
         if (json_object_get(hosts, name) == NULL &&
             address_parse(text_of(item, "api"), address, sizeof address, &port)) {
-            (void)json_object_set_new(hosts, name, describe_host(address, AGENT_PORT));
+            (void)json_object_set_new(hosts, name, rotation_describe_host(address, AGENT_PORT));
         }
         (void)json_object_set(json_object_get(hosts, name), "api", json_object_get(item, "api"));
         (void)json_object_set(json_object_get(hosts, name), "witness", json_object_get(item, "witness"));
     }
-    *ret_hosts = hosts;
+    const char *primary = text_of(cluster, "primary");
+    *ret_hosts = keep_json(json_pack("{s:O*}", primary, json_object_get(hosts, primary)));
+    (void)json_object_update(*ret_hosts, hosts);
     return ERR_OK;
 }
 
-/* A reload makes an agent close its connections, which would delay a failover or a switchover. */
-static int await_calm(const struct rotation *rotation, struct error *err)
+/* A reload makes an agent close its connections, which would delay a failover or a switchover. But that may be waiting
+ * for a host whose certificates have expired. */
+static int await_calm(const struct rotation *rotation, bool has_expired, struct error *err)
 {
     uint64_t start_ms = clock_now_ms();
     json_t *cluster;
     do {
         int rv = read_cluster(rotation, "", &cluster, err);
-        if (rv != ERR_OK || !text_lists("failover,switchover,restart", text_of(cluster, "phase"))) {
+        if (rv != ERR_OK || has_expired ||
+            !text_lists("failover,switchover,restart", text_of(cluster, "phase"))) {
             return rv;
         }
     } while (pause_within(start_ms, RECOVERY_MS));
@@ -139,71 +142,56 @@ static int await_calm(const struct rotation *rotation, struct error *err)
 
 /* --- The host */
 
-static void on_called(struct agent_call *call)
+int rotation_inquire(const struct rotation *rotation, const char *name, const json_t *host,
+                     struct host_ends *ret_ends, struct error *err)
 {
-    *(json_t **)call->data = keep_json(json_incref(call->result));
-}
-
-static int call_agent(const struct rotation *rotation, const struct node_spec *node, json_t *message,
-                      json_t **ret_answer, struct error *err)
-{
-    struct agent_call call = {.data = ret_answer};
-    const struct agent_order order = {.verb = "certificates",
-                                      .cluster = rotation->cluster,
-                                      .node = node,
-                                      .arguments = json_incref(message),
-                                      .timeout_ms = CALL_MS};
-    agent_call_start(&call, current_loop(), &order, on_called);
-    (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
-    if (call.error == ERR_REJECTED) {
-        return error_report(err, ERR_REJECTED,
-                            PROBLEM(.code = REASON_CERTIFICATE_REFUSED, .message = call.output,
-                                    .hint =
-                                        "If its certificates have expired, install new ones from a bundle; "
-                                        "see docs/security.md."));
-    }
-    if (call.error != ERR_OK) {
-        return error_report(err, ERR_UNREACHABLE,
-                            PROBLEM(.code = REASON_AGENT_UNREACHABLE, .message = call.output));
-    }
-    if (call.code != AGENT_DONE) {
-        return error_report(err, ERR_REFUSED,
-                            *call.problem.message != '\0'
-                                ? problem_borrow(&call.problem)
-                                : PROBLEM(.code = "agent_outdated", .message = text_trim(call.output),
-                                          .hint = "Upgrade pgregent on that host, and restart its agent."));
-    }
-    return ERR_OK;
-}
-
-static int call_witness(const struct rotation *rotation, const char *api, json_t *message,
-                        json_t **ret_answer, struct error *err)
-{
-    struct cli cli = *rotation->cli;
-    cli.curl = NULL;
-    cli.timeout_ms = CALL_MS;
-    api_use(&cli, api, rotation->cli->ca, rotation->cli->cert, rotation->cli->key);
+    struct tls_identity shown;
+    json_t *answer;
     int rv =
-        api_ask(&cli, "/v1/certificates", keep_memory(json_dumps(message, JSON_COMPACT)), ret_answer, err);
-    client_close(&cli);
-    if (rv != ERR_UNKNOWN) {
-        return rv;
+        rotation_call(rotation, name, host, keep_json(json_pack("{s:b}", "inquiry", true)), &answer, err);
+    json_t *certificates = json_object_get(answer, "certificates");
+    *ret_ends = (struct host_ends){.group_s = renewal_find_end(CA_DIR, certificates),
+                                   .server_s = renewal_find_end(CA_DIR "/server", certificates)};
+    /* Release 0.3.0 can be renewed, but refuses this message. */
+    if (json_object_get(answer, "problem") != NULL &&
+        rotation_look(rotation, host, is_set(host, "witness"), &shown)) {
+        ret_ends->group_s = shown.expiry_ms / 1000;
+        return ERR_OK;
     }
-    /* A host whose certificate has expired looks the same. */
-    return error_report(err, ERR_UNREACHABLE,
-                        PROBLEM(.code = REASON_CONTROLLER_DOWN,
-                                .message = text_printf("its controller does not answer: %s", err->message)));
+    return rv;
 }
 
-/* Sends a message of renew_host.c. @grant may be NULL. */
-static int call_host(const struct rotation *rotation, const struct node_spec *node, const json_t *host,
-                     json_t *grant, json_t **ret_answer, struct error *err)
+/* A host refuses certificates that start in its future, but this one shares a wrong clock with the CA. The others
+ * would have refused the certificate of this process too. */
+static int check_clock(const struct rotation *rotation, json_t *hosts, struct error *err)
+{
+    const char *name, *objector = NULL;
+    json_t *host;
+    json_object_foreach(hosts, name, host)
+    {
+        struct host_ends ends;
+        int rv = strcmp(name, rotation->name) == 0 ? ERR_UNREACHABLE
+                                                   : rotation_inquire(rotation, name, host, &ends, NULL);
+        if (rv != ERR_REJECTED && rv != ERR_UNREACHABLE) {
+            return ERR_OK;
+        }
+        objector = rv == ERR_REJECTED ? name : objector;
+    }
+    return objector == NULL
+               ? ERR_OK
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "renewal_refused",
+                             .message = "no other host accepts a certificate that is issued now",
+                             .hint = PHRASE("Compare the clocks of %s and %s.", rotation->name, objector)));
+}
+
+/* @grant may be NULL. */
+static int call_host(const struct rotation *rotation, const char *name, const json_t *host, json_t *grant,
+                     json_t **ret_answer, struct error *err)
 {
     json_t *message = keep_json(json_pack("{s:s, s:O*}", "rotation", rotation->id, "grant", grant));
-    int rv = is_set(host, "witness") ? call_witness(rotation, text_of(host, "api"), message, ret_answer, err)
-                                     : call_agent(rotation, node, message, ret_answer, err);
-    const json_t *problem = rv == ERR_OK ? json_object_get(*ret_answer, "problem") : NULL;
-    return problem == NULL ? rv : error_report(err, ERR_REFUSED, problem_decode(problem));
+    return rotation_call(rotation, name, host, message, ret_answer, err);
 }
 
 /* A certificate that is issued after its host's revocation would be valid, so the list is read again afterwards. */
@@ -211,7 +199,7 @@ static int sign_request(const struct rotation *rotation, const char *name, const
                         json_t **ret_grant, struct error *err)
 {
     int64_t until_s = revoked_until_s(name);
-    int rv = renewal_grant(CA_DIR, name, rotation->id, request, ret_grant, err);
+    int rv = renewal_grant(CA_DIR, name, rotation->id, request, RENEWAL_FULL, ret_grant, err);
     rv = rv == ERR_OK ? renewal_add_address(CA_DIR, *ret_grant, rotation->vip, err) : rv;
     rv = rv == ERR_OK ? read_revocations(rotation->cli, err) : rv;
     return rv != ERR_OK || revoked_until_s(name) == until_s
@@ -221,37 +209,15 @@ static int sign_request(const struct rotation *rotation, const char *name, const
                                       .message = "the host's certificates were revoked meanwhile"));
 }
 
-struct look {
-    struct tls_stream stream;
-    int64_t issued_s;
-};
-
-static void on_opened(struct tls_stream *stream)
-{
-    struct look *look = stream->data;
-    struct tls_identity peer;
-    tls_stream_peer(stream, &peer);
-    look->issued_s = peer.issued_s;
-    tls_stream_close(stream, NULL);
-}
-
-static void on_closed(struct tls_stream *stream, const struct error *why)
-{
-    (void)stream, (void)why;
-}
-
 /* A program keeps its old certificate if it refuses the rest of its configuration. One that is down has none. */
-static int check_loaded(const struct rotation *rotation, const char *program, const char *address,
-                        const char *protocol, int64_t issued_s, struct error *err)
+static int check_loaded(const struct rotation *rotation, const json_t *host, bool is_controller,
+                        const json_t *issued, struct error *err)
 {
-    static const struct tls_callbacks callbacks = {.opened = on_opened, .closed = on_closed};
-    static const struct tls_stream_options options = {.timeout_ms = HANDSHAKE_MS, .silence_ms = HANDSHAKE_MS};
-    struct look look = {.stream.data = &look, .issued_s = issued_s};
-    if (tls_stream_connect(&look.stream, current_loop(), rotation->tls, address, protocol, &options,
-                           &callbacks) == ERR_OK) {
-        (void)uv_run(uv_default_loop(), UV_RUN_DEFAULT);
-    }
-    return look.issued_s >= issued_s
+    const char *program = is_controller ? "pgregentd" : "pgregent-agent";
+    struct tls_identity shown;
+    return !rotation_look(rotation, host, is_controller, &shown) ||
+                   (shown.issued_s >= number_of(issued, is_controller ? "controller" : "agent") &&
+                    shown.expiry_ms > clock_wall_ms())
                ? ERR_OK
                : error_report(
                      err, ERR_TIMEOUT,
@@ -262,36 +228,45 @@ static int check_loaded(const struct rotation *rotation, const char *program, co
                                             program)));
 }
 
-static int check_programs(const struct rotation *rotation, const struct node_spec *node, const json_t *host,
-                          const json_t *answer, struct error *err)
+static int check_programs(const struct rotation *rotation, const json_t *host, const json_t *answer,
+                          struct error *err)
 {
     const json_t *issued = json_object_get(answer, "issued");
-    const char *api = text_of(host, "api");
-    char address[AGENT_ADDRESS_SIZE];
     if (issued == NULL) {
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "renewal_unavailable",
                                     .message = "the host has not installed its new certificates",
                                     .hint = "See \"journalctl -u 'pgregent-certificates@*'\" on that host."));
     }
-    int rv = is_set(host, "witness") ? ERR_OK
-                                     : check_loaded(rotation, "pgregent-agent", agent_address(node, address),
-                                                    AGENT_PROTOCOL, number_of(issued, "agent"), err);
-    return rv == ERR_OK && *api != '\0'
-               ? check_loaded(rotation, "pgregentd", api, "http/1.1", number_of(issued, "controller"), err)
-               : rv;
+    int rv = is_set(host, "witness") ? ERR_OK : check_loaded(rotation, host, false, issued, err);
+    return rv == ERR_OK && *text_of(host, "api") != '\0' ? check_loaded(rotation, host, true, issued, err)
+                                                         : rv;
 }
 
-int rotation_renew_host(const struct rotation *rotation, const char *name, const json_t *host,
-                        struct error *err)
+/* Without a @grant, the host has installed one already, and @answer is its word for that. */
+static int deliver(const struct rotation *rotation, const char *name, const json_t *host, json_t *grant,
+                   json_t *answer, struct error *err)
 {
-    struct node_spec node = {.agent_port = (uint32_t)number_of(host, "agent_port")};
+    uint64_t start_ms = clock_now_ms();
+    int rv;
+    do { /* The agent's reload usually cuts off the answer, in whichever way. */
+        rv = grant == NULL ? ERR_OK : call_host(rotation, name, host, grant, &answer, err);
+        rv = rv == ERR_OK ? check_programs(rotation, host, answer, err) : rv;
+    } while (rv != ERR_OK && rv != ERR_REFUSED && pause_within(start_ms, LOAD_MS));
+    return rv;
+}
+
+int rotation_renew_host(const struct rotation *rotation, const char *name, json_t *hosts, struct error *err)
+{
+    const json_t *host = json_object_get(hosts, name);
     json_t *answer = NULL, *grant = NULL;
-    (void)text_format(node.name, sizeof node.name, "%s", name);
-    (void)text_format(node.host, sizeof node.host, "%s", text_of(host, "host"));
-    int rv = await_calm(rotation, err);
+    struct host_ends ends;
+    int rv = rotation_inquire(rotation, name, host, &ends, err);
+    rv = rv == ERR_OK && strcmp(name, rotation->name) == 0 ? check_clock(rotation, hosts, err) : rv;
+    rv = rv == ERR_OK ? await_calm(rotation, ends.group_s <= time(NULL) || ends.server_s <= time(NULL), err)
+                      : rv;
     rv = rv == ERR_OK ? read_revocations(rotation->cli, err) : rv;
-    rv = rv == ERR_OK ? call_host(rotation, &node, host, NULL, &answer, err) : rv;
+    rv = rv == ERR_OK ? call_host(rotation, name, host, NULL, &answer, err) : rv;
     if (rv == ERR_OK && json_object_get(answer, "request") != NULL) {
         rv = sign_request(rotation, name, json_object_get(answer, "request"), &grant, err);
     }
@@ -299,11 +274,18 @@ int rotation_renew_host(const struct rotation *rotation, const char *name, const
         return rv;
     }
     (void)FAILPOINT(text_printf("rotation.signed.%s", name));
-    /* The agent's reload usually cuts off the answer, in whichever way. */
-    uint64_t start_ms = clock_now_ms();
-    do {
-        rv = grant == NULL ? ERR_OK : call_host(rotation, &node, host, grant, &answer, err);
-        rv = rv == ERR_OK ? check_programs(rotation, &node, host, answer, err) : rv;
-    } while (rv != ERR_OK && rv != ERR_REFUSED && pause_within(start_ms, LOAD_MS));
-    return rv;
+    return deliver(rotation, name, host, grant, answer, err);
+}
+
+int rotation_renew_provisionally(const struct rotation *rotation, const char *name, const json_t *host,
+                                 struct error *err)
+{
+    json_t *answer, *grant;
+    /* As far as they are known. This host's controller cannot be asked before it is renewed. */
+    int rv = strcmp(name, rotation->name) == 0 ? ERR_OK : read_revocations(rotation->cli, err);
+    rv = rv == ERR_OK ? call_host(rotation, name, host, NULL, &answer, err) : rv;
+    rv = rv == ERR_OK ? renewal_grant(CA_DIR, name, rotation->id, json_object_get(answer, "request"),
+                                      RENEWAL_PROVISIONAL, &grant, err)
+                      : rv;
+    return rv == ERR_OK ? deliver(rotation, name, host, grant, NULL, err) : rv;
 }

@@ -106,7 +106,8 @@ static void check_renewal(const char *text)
 {
     json_t *grant;
     const json_t *request = keep_json(json_loads(text, 0, NULL));
-    assert(renewal_grant("/nonexistent", "db2", "", request, &grant, NULL) != ERR_OK);
+    assert(renewal_grant("/nonexistent", "db2", "", request, RENEWAL_FULL, &grant, NULL) != ERR_OK);
+    assert(strstr(pem_keep_certificates(text), "KEY-----") == NULL);
     assert(strcmp(pem_update_authority(text, text), text) == 0 || strstr(text, "-----BEGIN") != NULL);
 }
 

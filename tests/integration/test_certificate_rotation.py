@@ -1,6 +1,8 @@
-"""`pgregent rotate certificates` on real installations, while a client writes through PgBouncer."""
+"""The renewal of certificates on real installations, with and without `pgregent rotate certificates`."""
+import contextlib
 import json
 import shutil
+import subprocess
 
 import psycopg2
 import pytest
@@ -31,19 +33,17 @@ def served_keys(machine):
                                   (6432, "-starttls postgres"))]
 
 
-def wait_renewed(machine, before):
+def wait_renewed(machine, before, timeout=90):
     def is_renewed():
         keys = stored_keys(machine)
         return (not set(keys.values()) & set(before.values())
                 and served_keys(machine) == [keys[pair] for pair in ("controller", "agent", "server", "server")])
 
-    wait_for(is_renewed, f"{machine.name} uses new keys", timeout=90, every=1)
+    wait_for(is_renewed, f"{machine.name} uses new keys", timeout=timeout, every=1)
 
 
 def wait_finished(machine):
-    wait_for(lambda: machine.run("systemctl is-active pgregent-rotation", expect=None).strip() == "inactive",
-             "the rotation is over", timeout=90, every=1)
-    assert not machine.path(f"{CA}/rotation.json").exists()
+    wait_for(lambda: not machine.path(f"{CA}/rotation.json").exists(), "the rotation is over", timeout=90, every=1)
 
 
 def list_owners(machine):
@@ -57,12 +57,36 @@ def find_expiring(machine):
 
 def shorten_certificates(db1, db2):
     """The servers' CA, and root's certificate on the CA's host."""
+    db1.run("systemctl stop pgregent-rotation")  # It would renew them.
     authority = db1.run(f"cd {CA}/server; openssl x509 -in ca.crt -signkey ca.key -days 20 -out short; "
                         "mv short ca.crt; cat ca.crt")
     db2.run(f"tee {TLS}/server-ca.crt ~pgregent/.postgresql/root.crt; systemctl reload pgregent-agent", authority)
     db1.run(f"cd {TLS}; openssl x509 -in operator.crt -x509toreq -signkey operator.key -copy_extensions copy |"
             f"openssl x509 -req -CA {CA}/ca.crt -CAkey {CA}/ca.key -copy_extensions copy -set_serial 1 -days 20 "
             "-out short; mv short operator.crt; systemctl reload pgregent-agent")
+
+
+def end_in(days, authority, machine, pairs=PAIRS):
+    """Signs its certificates again, on the disk only. With 0 they have expired."""
+    for pair in pairs:
+        path, ca = machine.path(f"{TLS}/{pair}.crt"), authority.path(CA + "/server" * (pair == "server"))
+        if path.exists():
+            path.write_bytes(subprocess.check_output(
+                f"openssl x509 -in {path} -x509toreq -key {path.with_suffix('.key')} -copy_extensions copy | "
+                f"openssl x509 -req -CA {ca}/ca.crt -CAkey {ca}/ca.key -copy_extensions copy -set_serial 1 "
+                f"-days {days}", shell=True))
+
+
+@contextlib.contextmanager
+def without_renewal(authority):
+    """A restart of its agent does not start the unit, which would do the command's work."""
+    authority.run(f"systemctl stop pgregent-rotation; mv {CA}/ca.key /root")
+    yield
+    authority.run(f"mv /root/ca.key {CA}")
+
+
+def find_problem(machine, code):
+    return next((problem for problem in machine.status()["problems"] if problem["reason_code"] == code), None)
 
 
 def test_every_program_gets_a_new_key_and_no_transaction_fails(lab):
@@ -74,6 +98,95 @@ def test_every_program_gets_a_new_key_and_no_transaction_fails(lab):
     site.wait_healthy(can_fail_over=True)
     client.wait_write()
     assert client.failures() == []
+
+    # Without a command, only the hosts that are due.
+    db1, db2, db3 = site.machines
+    before = {machine: stored_keys(machine) for machine in site.machines}
+    end_in(1800, db1, db1, ["operator"])
+    end_in(1800, db1, db3, ["server"])
+    db1.run("systemctl restart pgregent-rotation")
+    for machine in (db1, db3):
+        wait_renewed(machine, before[machine])
+    wait_finished(db1)
+    assert stored_keys(db2) == before[db2]
+    assert client.failures() == []
+
+    # All have expired, and no connection between the programs is left.
+    before = {machine: stored_keys(machine) for machine in site.machines}
+    db1.run("systemctl stop pgregent-rotation")
+    for machine in site.machines:
+        end_in(0, db1, machine)
+    with without_renewal(db1):
+        for command in ("stop", "start"):
+            for machine in site.machines:
+                machine.run(f"systemctl {command} pgregentd pgregent-agent; systemctl reload {machine.unit} pgbouncer")
+    wait_for(lambda: "pgregent rotate certificates" in db2.run("pgregent status", expect=4), "status names the remedy")
+    assert "all hosts of main have new certificates" in db1.run("pgregent rotate certificates")
+    for machine in site.machines:
+        wait_renewed(machine, before[machine])
+    site.wait_healthy(can_fail_over=True)
+    client.wait_write()
+    assert site.history() == []
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_hosts_that_boot_with_expired_cas_recover_by_themselves(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    site.make_primary(db3)
+    before = {machine: stored_keys(machine) for machine in site.machines}
+    db1.run("systemctl stop pgregent-rotation")
+    for machine in site.machines:
+        end_in(0, db1, machine)
+    for name, directory in (("ca.crt", CA), ("server-ca.crt", f"{CA}/server")):
+        expired = db1.run(f"cd {directory}; openssl x509 -in ca.crt -key ca.key -days 0 -out old; "
+                          "mv old ca.crt; cat ca.crt")
+        for machine in site.machines:
+            machine.run(f"tee {TLS}/{name}" + " ~pgregent/.postgresql/root.crt" * (name != "ca.crt"), expired)
+    for machine in site.machines:
+        machine.run("systemctl stop pgregentd")  # Or they would move the primary.
+    with site.without_power(db2):
+        with site.without_power(db1), site.without_power(db3):
+            pass
+        for machine in (db1, db3):
+            wait_renewed(machine, before[machine])
+        site.client(pooler=db3)
+    wait_renewed(db2, before[db2], timeout=180)  # The check of a host that was down is repeated ever more slowly.
+    assert site.wait_healthy(can_fail_over=True) is db3
+    assert site.verdict().sound
+
+    # A renewal that fails is shown with its cause, until it succeeds.
+    before = stored_keys(db2)
+    end_in(300, db1, db1, ["operator"])
+    end_in(300, db1, db2, ["operator"])
+    db2.run(f"systemctl reload pgregent-agent; mv {TLS}/operator.key /root")
+    db1.run("systemctl restart pgregent-rotation")
+    problem = wait_for(lambda: find_problem(db1, "renewal_failing"), "status warns", 60, every=0.5)
+    assert "db2: could not sign the request" in problem["detail"], problem
+    wait_for(lambda: find_expiring(db1) == {"db2": "operator"}, "status names the certificate", every=0.5)
+    db2.run(f"mv /root/operator.key {TLS}")
+    wait_renewed(db2, before)
+    wait_for(lambda: not find_problem(db1, "renewal_failing") and not find_expiring(db1), "the warnings are gone",
+             every=0.5)
+
+
+@pytest.mark.on_request
+def test_expired_witness_is_needed_for_the_leader(lab):
+    site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
+    (db1, db2), (witness,) = site.machines, site.witnesses
+    db1.run("systemctl stop pgregent-rotation")
+    for machine in (db1, db2, witness):
+        end_in(0, db1, machine)
+    for machine in (db1, db2, witness):
+        machine.run("systemctl stop pgregentd")
+    for machine in (db1, witness):
+        machine.run("systemctl start pgregentd")
+    wait_for(lambda: "rotate certificates" in witness.run("pgregent status", expect=4), "status names the remedy")
+    assert "all hosts of main have new certificates" in db1.run("pgregent rotate certificates")
+    db2.run("systemctl start pgregentd")
+    assert site.wait_healthy(can_fail_over=True) is db1
+    witness.run("pgregent check")
 
 
 @pytest.mark.sanitized

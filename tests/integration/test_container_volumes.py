@@ -123,6 +123,25 @@ def test_each_volume_can_be_lost(compose):
     assert founders(compose) == ["db1"]
 
 
+def test_each_container_renews_its_expired_certificates(compose):
+    compose.up()
+    compose.wait_healthy()
+    for container in compose.containers:
+        container.run("""cd /etc/pgregent; for pair in agent controller operator server; do
+                             ca=ca; [ $pair != server ] || ca=ca/server
+                             openssl x509 -in tls/$pair.crt -x509toreq -key tls/$pair.key -copy_extensions copy |
+                                 openssl x509 -req -CA $ca/ca.crt -CAkey $ca/ca.key -copy_extensions copy \\
+                                     -set_serial 1 -days 0 -out old
+                             mv old tls/$pair.crt
+                         done""")
+    compose.stop(*compose.containers)
+    compose.up()
+    compose.wait_healthy()
+    compose.client()
+    assert all(f"{each.name} has new certificates" in each.log for each in compose.containers)
+    assert compose.verdict().sound
+
+
 def test_an_empty_standby_does_not_vouch_for_lost_commits(compose):
     """Only db1 and db2 have the last commits. db1 is off, and db2 has lost them."""
     db1, db2, db3 = compose.containers

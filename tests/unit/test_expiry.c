@@ -47,6 +47,7 @@ static void test_agent_tells_of_the_files_that_its_host_has(void **state)
     json_t *times = expiry_describe();
     assert_in_range((json_count_at(times, "server") - (uint64_t)time(NULL)) / DAY_S, 3649, 3650);
     assert_in_range((json_count_at(times, "ca") - (uint64_t)time(NULL)) / DAY_S, 7299, 7300);
+    assert_true(json_is_true(json_object_get(json_object_get(times, "ours"), "server")));
     struct reconciler_report report = report_of(times);
     assert_int_equal(json_array_size(report.gauges), 3);
     assert_string_equal(
@@ -89,6 +90,19 @@ static void test_each_kind_is_reported_a_month_ahead(void **state)
     }
 }
 
+static void test_renewal_that_has_not_come_is_reported_a_year_ahead(void **state)
+{
+    struct reconciler_report report = report_of(json_pack(
+        "{s:I, s:I, s:{s:b}, s:{s:s}}", "agent", (json_int_t)time(NULL) + 360L * DAY_S, "server",
+        (json_int_t)time(NULL) + 60L * DAY_S, "ours", "agent", true, "failure", "message", "db3: no route"));
+    (void)state;
+    assert_int_equal(json_array_size(report.problems), 2);
+    assert_string_equal(json_text_at(json_array_get(report.problems, 0), "reason_code"), "renewal_failing");
+    assert_string_equal(json_text_at(json_array_get(report.problems, 0), "detail"), "db3: no route");
+    assert_true(ends_with(json_text_at(json_array_get(report.problems, 1), "message"), " days: agent"));
+    report_release(&report);
+}
+
 static void test_older_agent_causes_no_warning(void **state)
 {
     struct reconciler_report report = report_of(NULL);
@@ -102,6 +116,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_agent_tells_of_the_files_that_its_host_has),
         cmocka_unit_test(test_each_kind_is_reported_a_month_ahead),
+        cmocka_unit_test(test_renewal_that_has_not_come_is_reported_a_year_ahead),
         cmocka_unit_test(test_older_agent_causes_no_warning),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,7 +6,8 @@
 #include "base/clock.h"
 #include "controller/reconcilers/agents/watch.h"
 
-enum { DAY_S = 86400, WARNING_DAYS = 30 };
+/* Ours should have been renewed long before. An operator's own may last only a few months. */
+enum { DAY_S = 86400, WARNING_DAYS = 30, OUR_WARNING_DAYS = 365 };
 
 static const char *const kinds[CERTIFICATE_KINDS] = {"agent", "server", "operator", "ca", "server-ca"};
 
@@ -14,11 +15,12 @@ void expiry_read(struct news *news, const json_t *certificates)
 {
     for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
         news->expiry_s[i] = (int64_t)json_count_at(certificates, kinds[i]);
+        news->is_ours[i] = json_is_true(json_object_get(json_object_get(certificates, "ours"), kinds[i]));
     }
 }
 
-/* Lists those that expire after @from_s and up to @to_s. Returns when the first of them does; 0 if there is none. */
-static int64_t list_expiring(const struct news *news, int64_t from_s, int64_t to_s,
+/* Lists those that have expired, or else those that will soon. Returns when the first of them does; 0 if there is none. */
+static int64_t list_expiring(const struct news *news, int64_t now_s, bool has_expired,
                              char ret_list[PHRASE_SIZE])
 {
     int64_t first_s = 0;
@@ -26,7 +28,8 @@ static int64_t list_expiring(const struct news *news, int64_t from_s, int64_t to
     for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
         int64_t expiry_s = news->expiry_s[i];
         size_t used = strlen(ret_list);
-        if (expiry_s > from_s && expiry_s <= to_s) {
+        int64_t soon_s = now_s + (int64_t)(news->is_ours[i] ? OUR_WARNING_DAYS : WARNING_DAYS) * DAY_S;
+        if (expiry_s != 0 && expiry_s <= soon_s && (expiry_s <= now_s) == has_expired) {
             (void)snprintf(ret_list + used, PHRASE_SIZE - used, "%s%s", used == 0 ? "" : ", ", kinds[i]);
             first_s = first_s == 0 || expiry_s < first_s ? expiry_s : first_s;
         }
@@ -51,13 +54,25 @@ void expiry_report(const struct contact *contact, struct reconciler_report *repo
                          (double)news->expiry_s[i]);
         }
     }
-    if (list_expiring(news, 0, now_s, list) != 0) {
+    if (*news->renewal_failure != '\0') {
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = "renewal_failing", .subject = name,
+                    .message = PHRASE("%s cannot renew the certificates of all hosts", name),
+                    .detail = news->renewal_failure,
+                    .hint = *news->renewal_hint != '\0'
+                                ? news->renewal_hint
+                                : PHRASE("It keeps trying, and must reach each agent's port. See "
+                                         "\"journalctl -u pgregent-rotation\" on %s.",
+                                         name)));
+    }
+    if (list_expiring(news, now_s, true, list) != 0) {
         problem_list_add(report->problems, REPORT_ERROR, name,
                          PROBLEM(.code = "certificate_expired", .subject = name,
                                  .message = PHRASE("certificates on %s have expired: %s", name, list),
                                  .hint = hint));
     }
-    int64_t first_s = list_expiring(news, now_s, now_s + (int64_t)WARNING_DAYS * DAY_S, list);
+    int64_t first_s = list_expiring(news, now_s, false, list);
     if (first_s != 0) {
         long long days = (first_s - now_s) / DAY_S;
         problem_list_add(report->problems, REPORT_WARNING, name,

@@ -141,6 +141,9 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
 
     news->is_locked_out = json_is_true(json_object_get(result, "locked_out"));
     expiry_read(news, json_object_get(result, "certificates"));
+    const json_t *renewal = json_object_get(json_object_get(result, "certificates"), "failure");
+    read_text(renewal, "message", news->renewal_failure, sizeof news->renewal_failure);
+    read_text(renewal, "hint", news->renewal_hint, sizeof news->renewal_hint);
     read_suspects(json_object_get(result, "suspect"), news);
     news->free_bytes = json_count_at(disk, "free_bytes");
     news->total_bytes = json_count_at(disk, "total_bytes");

@@ -56,6 +56,8 @@ struct news {
     bool is_locked_out; /* The replication role of `init` has another password than this host's passfile. */
 
     int64_t expiry_s[CERTIFICATE_KINDS]; /* Of its host's certificates, by the wall clock; 0: unknown. */
+    bool is_ours[CERTIFICATE_KINDS];     /* From a CA of pgregent, so it lasts ten years. */
+    char renewal_failure[REASON_SIZE / 2], renewal_hint[REASON_SIZE / 2]; /* On the host that has the CA. */
 
     /* The WAL files whose archive_command it has killed, or empty, and where it keeps their copies. */
     char suspects[REASON_SIZE / 2], suspect_directory[REASON_SIZE / 2];

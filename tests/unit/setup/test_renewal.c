@@ -17,6 +17,7 @@
 #include "base/certificates.h"
 #include "base/json_stream.h"
 #include "base/revoked.h"
+#include "base/validity.h"
 #include "setup/bundle.h"
 #include "setup/pem.h"
 #include "setup/renewal.h"
@@ -96,8 +97,9 @@ static json_t *request_of(const char *host, const char *rotation)
 static json_t *grant_for(const char *name, const char *rotation)
 {
     json_t *grant;
-    assert_int_equal(renewal_grant(ca, name, rotation, request_of(in(top, name), rotation), &grant, NULL),
-                     ERR_OK);
+    assert_int_equal(
+        renewal_grant(ca, name, rotation, request_of(in(top, name), rotation), RENEWAL_FULL, &grant, NULL),
+        ERR_OK);
     return grant;
 }
 
@@ -105,7 +107,7 @@ static void assert_no_grant(const char *name, const char *rotation, const json_t
 {
     struct error err = {0};
     json_t *grant;
-    assert_int_equal(renewal_grant(ca, name, rotation, request, &grant, &err), ERR_REFUSED);
+    assert_int_equal(renewal_grant(ca, name, rotation, request, RENEWAL_FULL, &grant, &err), ERR_REFUSED);
     assert_string_equal(err.reason_code, "renewal_refused");
     assert_null(grant);
 }
@@ -223,8 +225,9 @@ static void test_only_roots_key_of_the_host_gets_certificates(void **state)
 {
     json_t *grant, *honest = body_with("operator", in(db2, "operator.crt"));
     (void)state;
-    assert_int_equal(
-        renewal_grant(ca, "db2", FIRST, sign_with(in(db2, "operator.key"), honest), &grant, NULL), 0);
+    assert_int_equal(renewal_grant(ca, "db2", FIRST, sign_with(in(db2, "operator.key"), honest), RENEWAL_FULL,
+                                   &grant, NULL),
+                     0);
     for (char **pair = text_split("agent,server,controller", ','); *pair != NULL; pair++) {
         const char *key = text_printf("%s/%s.key", db2, *pair);
         assert_no_grant("db2", FIRST, sign_with(key, honest));
@@ -318,6 +321,116 @@ static void test_ca_that_ends_soon_is_extended_with_its_key(void **state)
     EVP_PKEY_free(key);
 }
 
+/* The same certificate, as if it had been issued a year before it ends. */
+static void end_in(int days, const char *path, const char *authority)
+{
+    X509 *certificate = pem_read_certificate(file_text(path));
+    EVP_PKEY *key = pem_read_private_key(file_text(in(authority, "ca.key")));
+    assert_non_null(
+        X509_gmtime_adj(X509_getm_notBefore(certificate), (days < 0 ? days - 365 : -365) * 86400L));
+    assert_non_null(X509_gmtime_adj(X509_getm_notAfter(certificate), days * 86400L));
+    assert_true(X509_sign(certificate, key, EVP_sha256()) > 0);
+    put(path, pem_write_certificate(certificate));
+    X509_free(certificate);
+    EVP_PKEY_free(key);
+}
+
+static void renew(enum renewal_kind kind)
+{
+    json_t *grant;
+    assert_int_equal(renewal_grant(ca, "db2", FIRST, request_of(db2, FIRST), kind, &grant, NULL), ERR_OK);
+    assert_int_equal(renewal_install(db2, FIRST, grant, NULL), ERR_OK);
+}
+
+static void test_each_file_is_due_after_five_years_until_it_is_renewed(void **state)
+{
+    (void)state;
+    for (char **stem = text_split("agent,controller,operator,ca,server,server-ca", ','); *stem != NULL;
+         stem++) {
+        const char *path = text_printf("%s/%s.crt", db2, *stem);
+        const char *authority = starts_with(*stem, "server") ? in(ca, "server") : ca;
+        end_in(1830, path, authority);
+        assert_false(renewal_is_due_here(ca, db2));
+        end_in(1820, path, authority);
+        assert_true(renewal_is_due_here(ca, db2));
+        renew(RENEWAL_FULL);
+        assert_false(renewal_is_due_here(ca, db2));
+    }
+}
+
+static void test_certificate_of_the_operator_is_never_due(void **state)
+{
+    const char *other = in(top, "company");
+    (void)state;
+    assert_int_equal(certificates_make_ca(other, NULL, NULL), ERR_OK);
+    assert_int_equal(certificates_issue(other, "db2", NULL, TLS_ROLE_NONE, NULL), ERR_OK);
+    move_pair(other, "db2", db2, "server");
+    end_in(5, in(db2, "server.crt"), other);
+    assert_false(renewal_is_due_here(ca, db2));
+    end_in(5, in(db2, "server-ca.crt"), in(ca, "server"));
+    renew(RENEWAL_FULL);
+    assert_false(renewal_is_due_here(ca, db2));
+}
+
+static struct tls_identity identity_of(const char *name)
+{
+    struct tls_identity identity;
+    X509 *certificate = pem_read_certificate(file_text(in(db2, name)));
+    tls_identity_read(certificate, &identity);
+    X509_free(certificate);
+    return identity;
+}
+
+static void test_renewal_without_a_leader_escapes_no_revocation(void **state)
+{
+    (void)state;
+    end_in(-1, in(db2, "controller.crt"), ca);
+    const struct tls_identity agent = identity_of("agent.crt"), controller = identity_of("controller.crt");
+    const char *server = file_text(in(db2, "server.crt"));
+    renew(RENEWAL_PROVISIONAL);
+    assert_usable(db3);
+    assert_string_equal(file_text(in(db2, "server.crt")), server);
+    assert_int_equal(identity_of("agent.crt").expiry_ms, agent.expiry_ms);
+    assert_in_range(identity_of("controller.crt").expiry_ms / 1000 - time(NULL), 86000, 86400);
+    assert_int_equal(identity_of("controller.crt").issued_s, controller.issued_s);
+
+    renew(RENEWAL_LOCAL);
+    assert_false(renewal_is_due_here(ca, db2));
+    assert_int_equal(identity_of("controller.crt").issued_s, controller.issued_s);
+    (void)revoked_replace(keep_json(json_pack("{s:I}", "db2", (json_int_t)controller.issued_s)));
+    assert_no_grant("db2", SECOND, request_of(db2, SECOND));
+}
+
+static bool is_admitted(const char *path, const char *ca_path)
+{
+    X509 *certificate = pem_read_certificate(file_text(path));
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_CTX *context = X509_STORE_CTX_new();
+    assert_true(X509_STORE_load_file(store, ca_path) &&
+                X509_STORE_CTX_init(context, store, certificate, NULL));
+    X509_STORE_CTX_set_verify_cb(context, validity_verify);
+    bool is_valid = X509_verify_cert(context) == 1;
+    X509_STORE_CTX_free(context);
+    X509_STORE_free(store);
+    X509_free(certificate);
+    return is_valid;
+}
+
+static void test_expired_ca_admits_only_what_it_has_issued_since(void **state)
+{
+    const char *copy = in(db3, "ca.crt");
+    (void)state;
+    end_in(-1, in(db2, "agent.crt"), ca);
+    end_in(100, in(db2, "operator.crt"), ca);
+    assert_false(is_admitted(in(db2, "agent.crt"), copy));
+    assert_true(is_admitted(in(db2, "operator.crt"), copy));
+    end_in(-2, copy, ca);
+    assert_false(is_admitted(in(db2, "agent.crt"), copy));
+    assert_false(is_admitted(in(db2, "operator.crt"), copy));
+    assert_true(is_admitted(in(db2, "controller.crt"), copy));
+    assert_false(is_admitted(in(db2, "server.crt"), copy));
+}
+
 #ifdef PGREGENT_FAILPOINTS
 static const char *program;
 
@@ -380,6 +493,10 @@ int main(int argc, char **argv)
         TEST(test_revoked_host_gets_nothing),
         TEST(test_host_installs_only_what_its_ca_signed_for_its_keys),
         TEST(test_ca_that_ends_soon_is_extended_with_its_key),
+        TEST(test_each_file_is_due_after_five_years_until_it_is_renewed),
+        TEST(test_certificate_of_the_operator_is_never_due),
+        TEST(test_renewal_without_a_leader_escapes_no_revocation),
+        TEST(test_expired_ca_admits_only_what_it_has_issued_since),
 #ifdef PGREGENT_FAILPOINTS
         TEST(test_crash_leaves_all_old_or_all_new_files),
 #endif

@@ -1,0 +1,18 @@
+/* The two exceptions to the dates of certificates. Both exist so that expired ones can be renewed. */
+#ifndef BASE_VALIDITY_H
+#define BASE_VALIDITY_H
+
+#include <openssl/types.h>
+#include <stdbool.h>
+
+/* Whether a CA that pgregent has created issued it. Such a CA's own certificate counts too. */
+bool validity_is_ours(const X509 *certificate);
+
+/* From now on this process accepts peers whose certificates have expired. Only the renewal on the CA's host calls it. */
+void validity_admit_expired_peers(void);
+
+/* For SSL_CTX_set_verify(). It also accepts an expired copy of our own CA for a certificate that the CA has issued since
+ * then: the CA has been extended, and this peer may be bringing the new copy. */
+int validity_verify(int is_valid, X509_STORE_CTX *context);
+
+#endif
