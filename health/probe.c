@@ -7,15 +7,19 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "cluster/own_sessions.h"
 #include "cluster/pending_restart.h"
 #include "cluster/storage_report.h"
+
+#define IS_REWIND_SQL     TRUSTED_SESSION_WITH("application_name = 'pg_rewind'")
+#define IS_BUSY_AGENT_SQL TRUSTED_SESSION_WITH("application_name LIKE '" AGENT_SESSION_NAME "%-busy'")
 
 /* The views pg_stat_replication and pg_stat_activity look up roles and databases: a locked catalog would stop
  * them. A standby's timeline is the one that it receives, or else that of its newest segment: its control file has
  * the one before until the next restart point, and what it holds would be taken for WAL of that (R14). */
 static const char question[] =
     /* Each call of this function costs as much as a tenth of the rest, and more with every session. */
-    "WITH activity AS MATERIALIZED (SELECT pid, application_name, client_addr, backend_type, wait_event"
+    "WITH activity AS MATERIALIZED (SELECT pid, usesysid, application_name, client_addr, backend_type, wait_event"
     "  FROM pg_stat_get_activity(NULL)) "
     "SELECT host(inet_server_addr()), (SELECT system_identifier FROM pg_control_system()),"
     " current_setting('server_version_num'),"
@@ -38,7 +42,7 @@ static const char question[] =
     " sender.*,"
     " CASE WHEN NOT standby THEN pg_current_wal_flush_lsn() END,"
     " CASE WHEN NOT standby THEN EXISTS (SELECT FROM activity"
-    "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR application_name = 'pg_rewind')"
+    "   WHERE wait_event IN ('CheckpointStart', 'CheckpointDone') OR " IS_REWIND_SQL ")"
     "  OR EXISTS (SELECT FROM pg_stat_get_wal_senders() AS backup WHERE backup.state = 'backup') END,"
     " CASE WHEN standby THEN (extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint END,"
     /* Both are times of the primary's clock. */
@@ -57,8 +61,7 @@ static const char question[] =
     "  JOIN (VALUES (1260, 'pg_authid'), (1261, 'pg_auth_members'), (1262, 'pg_database'),"
     "   (2964, 'pg_db_role_setting')) AS catalog (relation, name) USING (relation)"
     "  WHERE mode = 'AccessExclusiveLock' AND granted) END,"
-    " (SELECT max(application_name) FROM activity"
-    "  WHERE application_name LIKE '" AGENT_SESSION_NAME "%-busy') "
+    " (SELECT max(application_name) FROM activity WHERE " IS_BUSY_AGENT_SQL ") "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     /* R2: any session or role may override a setting of its own; the file's last line is what was written. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/own_sessions.h"
 #include "cluster/storage_report.h"
 
 /* On a full disk, each write that fails leaves an empty file until the server restarts. */
@@ -17,15 +18,15 @@ enum { FAILED_WRITE_REST_MS = 60000 };
 /* The file is in pg_snapshots, and goes with the transaction. A standby can write it too. */
 #define WRITE_SQL WITHOUT_LOCK_WAITS "SELECT pg_export_snapshot()"
 
+#define IS_REPORT_SQL TRUSTED_SESSION_WITH("starts_with(application_name, '" AGENT_SESSION_NAME "/')")
+
 /* Only a tablespace without databases is measured: its size is NULL if the PG_x directory is gone, as in an empty mount
- * point. Any role can choose an application_name, so a report counts only from one with the controllers' privileges. A
- * datconnlimit of -2 marks a database that is being dropped. */
+ * point. A datconnlimit of -2 marks a database that is being dropped. */
 #define TABLESPACE_SQL                                                                                       \
     "WITH space AS (SELECT oid FROM pg_tablespace WHERE oid = $1),"                                          \
     " present AS (SELECT pg_tablespace_databases(oid) FROM space),"                                          \
     " agent AS (SELECT min(application_name) AS report FROM pg_stat_get_activity(NULL)"                      \
-    "  WHERE CASE WHEN starts_with(application_name, '" AGENT_SESSION_NAME "/')"                             \
-    "   THEN pg_has_role(usesysid, current_user, 'MEMBER') END)"                                             \
+    "  WHERE " IS_REPORT_SQL ")"                                                                             \
     " SELECT pg_tablespace_location(space.oid), (SELECT count(*) FROM present),"                             \
     "  CASE WHEN space.oid IS NOT NULL AND NOT EXISTS (TABLE present)"                                       \
     "   THEN pg_tablespace_size(space.oid) IS NULL END,"                                                     \

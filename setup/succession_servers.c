@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "cluster/own_sessions.h"
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
 #include "setup/server.h"
@@ -24,6 +25,7 @@ static struct session log_in(const struct setup *setup, const json_t *node, stru
     const char *conninfo = text_printf(
         "host=%s port=%" PRIu64 " user=" CONTROLLER_ROLE " password=%s dbname=postgres sslmode=%s"
         " channel_binding=require connect_timeout=3 tcp_user_timeout=10000 application_name=pgregent-takeover"
+        " replication=database" /* Gets in when max_connections are taken. */
         " options='-c search_path=pg_catalog -c statement_timeout=10s'",
         quote_setting(json_text_at(node, "host")), json_count_at(node, "port"), quote_setting(password),
         setup->bundle.verifies ? "verify-full sslrootcert=" SERVER_CA_FILE : "require");
@@ -90,7 +92,7 @@ static void take_lock(struct session *session, const char *former)
                           "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
                           " WHERE starts_with(application_name, %s) AND usename = current_user",
                           sessions);
-        if (session_holds(session, "pg_try_advisory_lock(" CLAIM_LOCK_KEY ")")) {
+        if (session_holds(session, CLAIM_LOCK_SQL)) {
             return;
         }
         if (session->code == ERR_OK && clock_now_ms() - start_ms > LOCK_WAIT_MS) {

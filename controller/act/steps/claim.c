@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/mutant.h"
+#include "cluster/own_sessions.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/notes.h"
@@ -250,8 +251,9 @@ void run_claim(struct action *action, int step)
         action_ask(action, server->session, SEEN,
                    "SELECT coalesce(bool_or(term > %1$" PRIu64 "), false), count(term),"
                    " count(CASE WHEN term %4$s %1$" PRIu64 " THEN pg_terminate_backend(pid) END),"
-                   " CASE WHEN count(term) = 0 THEN pg_try_advisory_lock(" CLAIM_LOCK_KEY ") END"
-                   " FROM (SELECT pid, CASE WHEN application_name ~ '^pgregent/%3$s/[0-9]+$' THEN 0"
+                   " CASE WHEN count(term) = 0 THEN " CLAIM_LOCK_SQL " END"
+                   " FROM (SELECT pid, CASE WHEN NOT " OWN_SESSION_SQL " THEN NULL"
+                   " WHEN application_name ~ '^pgregent/%3$s/[0-9]+$' THEN 0"
                    " ELSE substring(application_name FROM '^pgregent/%2$s/([0-9]+)$')::numeric END AS term"
                    " FROM pg_stat_activity WHERE pid <> pg_backend_pid()) AS session",
                    action->executor->term, action->executor->options.group, find_former_group(action),

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
+#include "cluster/own_sessions.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/commands.h"
 #include "controller/act/steps/configure.h"
@@ -61,13 +62,11 @@ void run_fence(struct action *action, int step)
         return;
     case END_SESSIONS:
         /* Those from before the fence. Superusers' are not ours to end. */
-        action_ask(
-            action, action->server->session, SEEN,
-            "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity JOIN pg_roles ON oid = "
-            "usesysid"
-            " WHERE backend_type = 'client backend' AND NOT rolsuper AND backend_start < to_timestamp(%s)"
-            " AND application_name NOT LIKE 'pgregent%%'",
-            action->notes->reloaded);
+        action_ask(action, action->server->session, SEEN,
+                   "SELECT count(pg_terminate_backend(pid)) = 0 FROM pg_stat_activity"
+                   " WHERE backend_type = 'client backend' AND backend_start < to_timestamp(%s)"
+                   " AND usesysid NOT IN (" SUPERUSERS_SQL ") AND NOT " OWN_SESSION_SQL,
+                   action->notes->reloaded);
         return;
     case SEEN:
         if (!action_true(action, 0, 0)) {

@@ -1,6 +1,7 @@
 #include "controller/act/steps/unblock.h"
 
 #include "base/log.h"
+#include "cluster/own_sessions.h"
 #include "controller/act/steps/notes.h"
 
 enum {
@@ -20,9 +21,10 @@ enum {
     "SELECT (array_agg(pid))[:500] FROM (SELECT reader.pid, rank() OVER (ORDER BY CASE startup.wait_event_type" \
     " WHEN 'Lock' THEN 0 WHEN 'BufferPin' THEN extract(epoch FROM reader.xact_start)"                           \
     " ELSE -age(reader.backend_xmin) END)"                                                                      \
-    " FROM pg_stat_activity AS reader JOIN pg_roles ON pg_roles.oid = reader.usesysid"                          \
+    " FROM pg_stat_activity AS reader"                                                                          \
     " JOIN pg_stat_activity AS startup ON startup.backend_type = 'startup'"                                     \
-    " WHERE reader.backend_type = 'client backend' AND reader.xact_start IS NOT NULL AND %s rolsuper"           \
+    " WHERE reader.backend_type = 'client backend' AND reader.xact_start IS NOT NULL"                           \
+    " AND reader.usesysid %s IN (" SUPERUSERS_SQL ")"                                                           \
     " AND reader.pid <> pg_backend_pid() AND CASE startup.wait_event_type WHEN 'Lock' THEN"                     \
     " EXISTS (SELECT FROM pg_locks AS held JOIN pg_locks AS wanted USING (database, relation)"                  \
     " WHERE held.pid = reader.pid AND wanted.pid = startup.pid AND NOT wanted.granted)"                         \

@@ -5,29 +5,31 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/own_sessions.h"
 #include "controller/act/action/action.h"
 
 #define BACKUP_START "pg_(backup_start|start_backup)"
 #define BACKUP_STOP  "pg_(backup_stop|stop_backup)"
 
 /* No view shows a backup of the files or a dump. They are known by the names that the usual tools give their sessions,
- * or by the last statement. */
+ * or by the last statement. A backup also takes a role that may start one. */
 #define ACTIVITIES_SQL                                                                                       \
     "SET statement_timeout = %" PRIu64 ";"                                                                   \
     "SELECT DISTINCT ON (kind) kind, count(*) OVER (PARTITION BY kind),"                                     \
     " greatest(extract(epoch FROM now() - since), 0)::bigint, identity"                                      \
     " FROM (SELECT CASE WHEN pid IN (SELECT pid FROM pg_stat_progress_basebackup) THEN %d"                   \
     "  WHEN backend_type <> 'client backend' THEN NULL"                                                      \
-    "  WHEN application_name = 'pgBackRest [backup]'"                                                        \
+    "  WHEN (application_name = 'pgBackRest [backup]'"                                                       \
     "   OR state = 'active' AND query ~* '" BACKUP_STOP " *[(]'"                                             \
-    "   OR query ~* '" BACKUP_START " *[(](?!.*" BACKUP_STOP ")' THEN %d"                                    \
+    "   OR query ~* '" BACKUP_START " *[(](?!.*" BACKUP_STOP ")') AND has_function_privilege(usesysid,"      \
+    "   coalesce(to_regproc('pg_backup_start'), to_regproc('pg_start_backup'))::oid, 'EXECUTE') THEN %d"     \
     "  WHEN application_name IN ('pg_dump', 'pg_dumpall')"                                                   \
     "   OR query LIKE 'COPY %% TO stdout;' AND xact_start IS NOT NULL THEN %d"                               \
     "  WHEN xact_start < now() - %" PRIu64 " * interval '1ms' THEN %d END,"                                  \
     "  coalesce(xact_start, query_start, backend_start),"                                                    \
     "  concat_ws(', ', 'pid ' || pid, 'application ' || nullif(application_name, ''),"                       \
     "   'role ' || quote_ident(usename), 'database ' || quote_ident(datname), 'from ' || host(client_addr))" \
-    "  FROM pg_stat_activity WHERE usename <> current_user OR application_name NOT LIKE 'pgregent%%'"        \
+    "  FROM pg_stat_activity WHERE NOT " OWN_SESSION_SQL                                                     \
     " UNION ALL SELECT %d, prepared, format('%%L in database %%I', gid, database) FROM pg_prepared_xacts)"   \
     " AS found (kind, since, identity) WHERE kind IS NOT NULL ORDER BY kind, since"
 enum { KIND, COUNT, AGE_S, IDENTITY };

@@ -7,6 +7,7 @@
 
 #include "base/failpoint.h"
 #include "base/memory.h"
+#include "cluster/own_sessions.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/claim.h"
@@ -247,7 +248,7 @@ void run_await_readers(struct action *action, int step)
     case LOOK:
         action_ask(action, action->look, SEEN,
                    "SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend'"
-                   " AND application_name NOT LIKE 'pgregent%%'"
+                   " AND NOT " OWN_SESSION_SQL
                    " AND (%s OR xact_start < clock_timestamp() - interval '%" PRIu64 " ms') LIMIT 1",
                    waited_ms < ROUTING_GRACE_MS ? "true" : "false",
                    waited_ms < ROUTING_GRACE_MS ? 0 : waited_ms - ROUTING_GRACE_MS);
