@@ -1,17 +1,14 @@
 #include "setup/exposure.h"
 
 #include "base/container.h"
+#include "cluster/privileged_roles.h"
 #include "setup/network.h"
 #include "setup/server.h"
 
-/* A member gets a role's attributes with SET ROLE. The predefined roles here are as good as a superuser. */
 #define EXPOSED_ROLES_SQL                                                                                    \
-    "SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_authid AS login"                 \
-    " WHERE rolcanlogin AND rolpassword IS NOT NULL"                                                         \
-    " AND rolname NOT IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE "')"                                    \
-    " AND EXISTS (SELECT FROM pg_authid AS mighty WHERE pg_has_role(login.oid, mighty.oid, 'MEMBER')"        \
-    " AND (mighty.rolsuper OR mighty.rolreplication OR mighty.rolname IN ('pg_execute_server_program',"      \
-    " 'pg_read_server_files', 'pg_write_server_files')))"
+    "SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_authid"                          \
+    " WHERE rolcanlogin AND rolpassword IS NOT NULL AND oid IN (" PRIVILEGED_ROLES_SQL ")"                   \
+    " AND rolname NOT IN ('" CONTROLLER_ROLE "', '" REPLICATION_ROLE "')"
 
 #define REMOTE_RULES_SQL                                                                                     \
     "SELECT string_agg(format('%%s %%s %%s %%s %%s', type, array_to_string(database, ','),"                  \
