@@ -10,9 +10,12 @@
 #define RULES_BEGIN     "# BEGIN pgregent rules"
 #define RULES_END       "# END pgregent rules"
 
-/* No password has this verifier. */
+/* No password has these keys, whatever the salt. */
 #define ZERO_KEY        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
-#define BARRED_VERIFIER "SCRAM-SHA-256$4096:AAAAAAAAAAAAAAAAAAAAAA==$" ZERO_KEY ":" ZERO_KEY
+#define ZERO_SALT       "AAAAAAAAAAAAAAAAAAAAAA"
+#define BEFORE_SALT     "SCRAM-SHA-256$4096:"
+#define BARRED_KEYS     "==$" ZERO_KEY ":" ZERO_KEY
+#define BARRED_VERIFIER BEFORE_SALT ZERO_SALT BARRED_KEYS
 
 /* A reload keeps a `*` that has left the file. One with an unknown option serves nothing. The hook skips this line. */
 #define NO_WILDCARD "* = no_such_database=1\n"

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <uv.h>
 
 #include "agent/files.h"
 #include "base/json_stream.h"
@@ -13,13 +14,15 @@
 #define BLANKS      " \t\r"
 #define PLAIN_NAME  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
 #define READ_SUFFIX "_ro"
-#define UNTIL       "\"" BARRED_VERIFIER "\" ; until "
+#define UNTIL       " ; until "
+#define BASE64      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 
 enum {
     NAME_LENGTH_MAX = 63,
     VERIFIER_LENGTH_MAX = 512, /* Any role can give itself one that is too long for PgBouncer. */
     BARRED_S = 24 * 3600,      /* Far beyond server_lifetime. */
     WORD_SIZE = 1024,
+    SALT_LENGTH = sizeof ZERO_SALT - 1,
 };
 
 /* --- A text with a block */
@@ -117,12 +120,40 @@ static bool fits_on_line(const char *word, size_t length_max)
 struct users {
     json_t *operators; /* Names outside the block. */
     json_t *former;    /* Names in it, and until when they stay if the catalog lacks them. */
+    json_t *salts;     /* Of those. */
     int64_t now_s;
 };
 
 bool role_is_listable(const char *name)
 {
     return fits_on_line(name, NAME_LENGTH_MAX);
+}
+
+/* Only one of the usual form: PgBouncer takes a verifier that it cannot parse for a clear password. */
+static void note_salt(struct users *users, const char *name, const char *rest)
+{
+    const char *salt = starts_with(rest, " \"" BEFORE_SALT) ? rest + strlen(" \"" BEFORE_SALT) : "";
+    if (strspn(salt, BASE64) == SALT_LENGTH && starts_with(salt + SALT_LENGTH, "==$") &&
+        !starts_with(salt, ZERO_SALT)) {
+        (void)json_object_set_new_nocheck(users->salts, name, json_stringn(salt, SALT_LENGTH));
+    }
+}
+
+/* PgBouncer tells anyone the salt, which must not show that a name is barred. pgregent's names are no secret, and the
+ * set-up commands know their lines by ZERO_SALT. */
+static void put_barred(FILE *stream, const struct users *users, const char *name)
+{
+    unsigned char bytes[SALT_LENGTH];
+    char salt[] = ZERO_SALT;
+    const char *former = json_string_value(json_object_get(users->salts, name));
+    const bool is_secret = !starts_with(name, "pgregent");
+    if (is_secret && former == NULL && uv_random(NULL, NULL, bytes, sizeof bytes, 0, NULL) == 0) {
+        for (size_t i = 0; i < SALT_LENGTH; i++) {
+            salt[i] = BASE64[bytes[i] & (i + 1 < SALT_LENGTH ? 0x3f : 0x30)]; /* The last holds two bits. */
+        }
+    }
+    (void)fprintf(stream, "\"" BEFORE_SALT "%s" BARRED_KEYS "\"",
+                  is_secret && former != NULL ? former : salt);
 }
 
 static bool read_user(void *data, const char *line, enum place place)
@@ -133,8 +164,10 @@ static bool read_user(void *data, const char *line, enum place place)
     if (rest != NULL && place != INSIDE) {
         add_key(users->operators, name);
     } else if (rest != NULL) {
-        int64_t until_s = starts_with(rest, " " UNTIL) ? strtoll(rest + strlen(" " UNTIL), NULL, 10)
-                                                       : users->now_s + BARRED_S;
+        const char *until = strstr(rest, BARRED_KEYS "\"" UNTIL);
+        int64_t until_s = until != NULL ? strtoll(until + strlen(BARRED_KEYS "\"" UNTIL), NULL, 10)
+                                        : users->now_s + BARRED_S;
+        note_salt(users, name, rest);
         (void)json_object_set_new_nocheck(users->former, name, json_integer(until_s));
     }
     return place != INSIDE;
@@ -156,7 +189,7 @@ static bool begin_user(FILE *stream, const struct users *users, const char *name
 
 char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
 {
-    struct users users = {json_object(), json_object(), now_s};
+    struct users users = {json_object(), json_object(), json_object(), now_s};
     struct text before, after;
     const char *name;
     json_t *value;
@@ -166,21 +199,29 @@ char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
     {
         const char *verifier = json_string_value(value);
         bool is_usable = fits_on_line(verifier, VERIFIER_LENGTH_MAX) && strchr(verifier, '"') == NULL;
-        if (begin_user(before.stream, &users, name)) {
-            (void)fprintf(before.stream, "\"%s\"\n", is_usable ? verifier : BARRED_VERIFIER);
+        if (!begin_user(before.stream, &users, name)) {
+            continue;
         }
+        if (is_usable) {
+            (void)fprintf(before.stream, "\"%s\"", verifier);
+        } else {
+            put_barred(before.stream, &users, name);
+        }
+        (void)fputc('\n', before.stream);
     }
     json_object_foreach(users.former, name, value)
     {
         int64_t until_s = json_integer_value(value);
         if (until_s > now_s && json_object_get(roles, name) == NULL &&
             begin_user(before.stream, &users, name)) {
+            put_barred(before.stream, &users, name);
             (void)fprintf(before.stream, UNTIL "%" PRId64 "\n", until_s);
         }
     }
     (void)fputs(USERS_END "\n", before.stream);
     json_decref(users.operators);
     json_decref(users.former);
+    json_decref(users.salts);
     return put_together(&before, &after);
 }
 

@@ -30,7 +30,8 @@ enum {
 
 /* Names are bytes: the shared catalogs have no encoding. The first row is about the server, and is "current" on a standby
  * that has replayed all that its source has, or a commit of the last two seconds. `postgres` is the first database,
- * because the guard watches that entry. */
+ * because the guard watches that entry. A role without a valid password is listed too, to be barred: a `trust` rule
+ * would admit it. */
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
     " SET jit = off; PREPARE catalogs AS SELECT * FROM ("
@@ -38,8 +39,8 @@ static const char greeting[] =
     "  WHEN status = 'streaming' AND (pg_last_wal_replay_lsn() >= latest_end_lsn"
     "   OR pg_last_xact_replay_timestamp() > now() - interval '2 s') THEN 'current' END"
     "  FROM pg_stat_get_wal_receiver()"
-    " UNION ALL SELECT 1, rolname, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ") THEN rolpassword END"
-    "  FROM pg_authid WHERE rolcanlogin AND rolpassword IS NOT NULL AND (rolvaliduntil > now()) IS NOT false"
+    " UNION ALL SELECT 1, rolname, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ")"
+    "  AND (rolvaliduntil > now()) IS NOT false THEN rolpassword END FROM pg_authid WHERE rolcanlogin"
     " UNION ALL SELECT 2, datname, oid || ' ' || datdba FROM pg_database"
     "  WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2"
     ") AS item ORDER BY kind, name <> 'postgres', name";

@@ -1,4 +1,5 @@
 """Checks of the users and databases that the agents keep for PgBouncer. They share the labs of other tests."""
+import re
 import select
 
 import psycopg2
@@ -40,7 +41,7 @@ def check_changes_reach_every_pooler(site, primary):
     """Also that of a standby whose replay stands still."""
     lagging = site.others(primary)[0]
     lagging.run("""echo '"own" "secret"' >>/etc/pgbouncer/userlist.txt""")
-    leaving = ["dropped", "expired", "renamed", "locked", "member"]
+    leaving = ["dropped", "expired", "renamed", "locked", "member", "runner"]
     odd_role = ODD.replace('"', '""')
     run_each(primary, *(f"CREATE ROLE \"{name}\" LOGIN PASSWORD '{PASSWORD}'"
                         for name in (*leaving, odd_role, "line\nbreak", "changed")),
@@ -56,12 +57,15 @@ def check_changes_reach_every_pooler(site, primary):
     lagging.sql("SELECT pg_wal_replay_pause()")
     run_each(primary, "DROP ROLE dropped", "ALTER ROLE expired VALID UNTIL '2000-01-01'",
              "ALTER ROLE renamed RENAME TO new_name", "ALTER ROLE locked NOLOGIN",
-             "CREATE ROLE admins IN ROLE postgres", "GRANT admins TO member", "ALTER ROLE changed PASSWORD 'other'")
+             "CREATE ROLE admins IN ROLE postgres", "GRANT admins TO member", "ALTER ROLE changed PASSWORD 'other'",
+             "GRANT pg_execute_server_program TO runner")
     wait_login(site, ("changed", "app", "false"), "changed", "app", "other")
     for name in (*leaving, "changed"):
         wait_login(site, "authentication failed", name)
     lagging.sql("SELECT pg_wal_replay_resume()")
-    assert '"own" "secret"' in lagging.path("/etc/pgbouncer/userlist.txt").read_text()
+    users = lagging.path("/etc/pgbouncer/userlist.txt").read_text()
+    assert '"own" "secret"' in users
+    assert re.search(r'^"expired" "[^"]*AAA="$', users, re.MULTILINE), "it stays barred while `trust` would admit it"
 
     # PgBouncer remembers a name that `*` has served, so that entry has to be gone first.
     run_each(primary, *(f'DROP DATABASE "{name}"' for name in ("it's", "a\nb", "pgbouncer", "*", odd_role, LONG)),

@@ -40,8 +40,13 @@ static json_t *catalog(const char *value, const char *const *names)
 static void check_users(const char *text, json_t *roles, int64_t now_s, const char *wanted)
 {
     char *merged = user_list_merge(text, roles, now_s), *again = user_list_merge(merged, roles, now_s);
+    assert_string_equal(again, merged);
+    for (char *keys = merged;
+         strstr(wanted, ZERO_SALT BARRED_KEYS) != NULL && (keys = strstr(keys + 1, BARRED_KEYS));) {
+        assert_memory_not_equal(keys - strlen(ZERO_SALT), ZERO_SALT, strlen(ZERO_SALT));
+        (void)memset(keys - strlen(ZERO_SALT), 'A', strlen(ZERO_SALT)); /* It is random. */
+    }
     assert_string_equal(merged, wanted);
-    assert_string_equal(again, wanted);
     free(merged);
     free(again);
     json_decref(roles);
@@ -76,6 +81,20 @@ static void test_a_role_that_has_left_is_barred_for_a_day(void **state)
     check_users(barred, json_object(), 86405, USERS(""));
     check_users(barred, CATALOG("md5y", "a\"b"), 6, USERS("\"a\"\"b\" \"md5y\"\n"));
     check_users(barred, CATALOG("", "a\"b"), 86405, USERS("\"a\"\"b\" " BARRED "\n"));
+}
+
+static void test_a_barred_role_keeps_its_salt_unless_it_is_malformed(void **state)
+{
+    (void)state;
+    check_users(USERS("\"app\" \"" BEFORE_SALT "0123456789abcdefghijkw==$x:y\"\n"), CATALOG("", "app"), 0,
+                USERS("\"app\" \"" BEFORE_SALT "0123456789abcdefghijkw" BARRED_KEYS "\"\n"));
+    check_users(USERS("\"app\" \"" BEFORE_SALT "0123456789abcdefghij.w==$x:y\"\n"), CATALOG("", "app"), 0,
+                USERS("\"app\" " BARRED "\n"));
+    json_t *own = CATALOG("", "pgregent");
+    char *merged = user_list_merge("", own, 0);
+    assert_string_equal(merged, USERS("\"pgregent\" " BARRED "\n"));
+    free(merged);
+    json_decref(own);
 }
 
 static void test_no_role_breaks_the_list(void **state)
@@ -208,6 +227,7 @@ int main(void)
         cmocka_unit_test(test_the_operators_users_stay_and_win),
         cmocka_unit_test(test_only_the_named_user_gets_a_new_verifier),
         cmocka_unit_test(test_a_role_that_has_left_is_barred_for_a_day),
+        cmocka_unit_test(test_a_barred_role_keeps_its_salt_unless_it_is_malformed),
         cmocka_unit_test(test_no_role_breaks_the_list),
         cmocka_unit_test(test_pools_come_and_go_with_the_present_routes),
         cmocka_unit_test(test_the_operators_entries_stay_and_win),
