@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/pg_limits.h"
 #include "base/pg_session.h"
 #include "cluster/reasons.h"
 #include "health/detector.h"
@@ -38,6 +39,8 @@ enum {
     /* With write_probe: on_demand. The WAL writer flushes asynchronous commits within 600 ms by default. */
     UNFLUSHED_PATIENCE_MS = 1000,
     SLOW_ANSWER_MS = 100,
+    /* A full server gets its WAL senders back only then. Its first free connections may be meant for pg_rewind. */
+    SENDER_KEPT_MS = 60000,
 };
 
 /* The prefix keeps it apart from markers (R7). The write is to test this disk, not the standbys, nor locks on the catalog,
@@ -174,8 +177,15 @@ static void log_if_slow(const struct watched *node, enum question question, uint
 
 /* --- Connections */
 
-static void open_link(struct watched *node, struct link **slot, pg_session_cb on_open)
+/* As many as `pgregent check` demands for commands and clones. */
+static const char spare_senders_sql[] =
+    "SELECT current_setting('max_wal_senders')::int - count(*) >= 6 FROM pg_stat_get_wal_senders()";
+
+static void on_dialled(struct pg_session *session, void *data, const struct error *err);
+
+static void dial(struct link *link)
 {
+    const struct watched *node = link->node;
     const struct settings *settings = &node->cluster->settings;
     const struct health *health = node->cluster->health;
     const struct pg_target target = {.host = node->host,
@@ -186,16 +196,58 @@ static void open_link(struct watched *node, struct link **slot, pg_session_cb on
                                      .sslmode = health->sslmode,
                                      .requires_binding = health->requires_binding,
                                      .allows_for_distance = true,
+                                     .replication = link->is_sender,
                                      .application_name = health->application_name};
-    struct link *link = allocate(sizeof *link);
+    if (pg_session_open(health->loop, &target, settings->probe_timeout_ms, on_dialled, link,
+                        &link->session) != 0) {
+        abort();
+    }
+}
+
+static void on_senders_counted(struct pg_query *query, const struct error *err)
+{
+    struct link *link = query->data;
+    const bool may_stay =
+        err == NULL && PQntuples(query->result) == 1 && *PQgetvalue(query->result, 0, 0) == 't';
+    const struct error refusal = link->refusal; /* The callback may free the link. */
+    link->on_open(link->session, link, may_stay ? NULL : &refusal);
+}
+
+/* Clients can take all connections, but no WAL sender. So a node that is full can still be watched. */
+static void on_dialled(struct pg_session *session, void *data, const struct error *err)
+{
+    struct link *link = data;
+    struct watched *node = link->node;
+    if (node != NULL && link->is_sender) {
+        const struct error refusal = link->refusal;
+        if (err != NULL ||
+            pg_session_query(session, &link->query, spare_senders_sql,
+                             node->cluster->settings.probe_timeout_ms, on_senders_counted) != ERR_OK) {
+            link->on_open(session, link, &refusal);
+        }
+        return;
+    }
+    if (node != NULL && pg_lacks_connections(err)) {
+        node->full_ms = loop_ms(node);
+        link->is_sender = link == node->writer || node->kept == NULL;
+    }
+    if (node != NULL && link->is_sender) {
+        link->refusal = *err;
+        pg_session_close(session);
+        dial(link);
+    } else {
+        link->on_open(session, link, err);
+    }
+}
+
+static void open_link(struct watched *node, struct link **slot, pg_session_cb on_open)
+{
+    struct link *link = *slot = allocate(sizeof *link);
     link->node = node;
     link->query.data = link;
     link->waiting = true;
-    if (pg_session_open(health->loop, &target, settings->probe_timeout_ms, on_open, link, &link->session) !=
-        0) {
-        abort();
-    }
-    *slot = link;
+    link->on_open = on_open;
+    dial(link);
 }
 
 static void drop_link(struct link **slot)
@@ -352,6 +404,11 @@ static bool leads_elsewhere(const struct link *link, const struct pg_session *fr
     return strcmp(pg_session_address(link->session), pg_session_address(fresh)) != 0;
 }
 
+static bool may_return_sender(const struct link *link)
+{
+    return link->is_sender && !link->waiting && loop_ms(link->node) - link->node->full_ms >= SENDER_KEPT_MS;
+}
+
 static void on_login(struct pg_session *session, void *data, const struct error *err)
 {
     struct link *link = data;
@@ -374,10 +431,11 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         detector_connected(&node->detector, false);
     }
     if (err == NULL && node->writer != NULL && pg_session_reached(node->writer->session) &&
-        leads_elsewhere(node->writer, session)) {
+        (leads_elsewhere(node->writer, session) || may_return_sender(node->writer))) {
         drop_writer(node);
     }
-    if (err == NULL && (node->kept == NULL || is_silent(node) || leads_elsewhere(node->kept, session))) {
+    if (err == NULL && (node->kept == NULL || is_silent(node) || leads_elsewhere(node->kept, session) ||
+                        may_return_sender(node->kept))) {
         drop_link(&node->kept);
         node->kept = link;
         node->fresh = NULL;

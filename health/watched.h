@@ -18,6 +18,9 @@ struct link {
     uint64_t asked_ms;
     uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
     bool waiting;            /* For a callback. */
+    bool is_sender;          /* It takes a WAL sender, because clients had all connections. */
+    pg_session_cb on_open;
+    struct error refusal; /* Of the ordinary login, if it is a sender. */
 };
 
 struct watched {
@@ -38,6 +41,7 @@ struct watched {
     bool is_stop_expected;
     uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
     uint64_t reported_ms; /* When another controller last found fault with it; 0: none has. */
+    uint64_t full_ms;     /* When it last had no connection left. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
     struct observation observation;
