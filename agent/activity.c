@@ -47,12 +47,19 @@ void activity_note(struct activity *activity, const char *status, const char *wc
     activity->segment = segment > activity->segment ? segment : activity->segment;
 }
 
+bool title_is_session(const char *title)
+{
+    const char *names = starts_with(title, "postgres: ") ? title + strlen("postgres: ") : "";
+    const char *rest = strstr(names, ": "); /* The end of cluster_name. */
+    return strpbrk(rest != NULL ? rest : names, "([") != NULL;
+}
+
 /* cluster_name comes before the role, and may begin like it. */
 static bool has_role(pid_t pid, const char *role)
 {
     char title[256];
     (void)file_head(TEXT("/proc/%d/cmdline", pid), title, sizeof title);
-    return strstr(TEXT("%s ", title), TEXT(": %s ", role)) != NULL;
+    return strstr(TEXT("%s ", title), TEXT(": %s ", role)) != NULL && !title_is_session(title);
 }
 
 static pid_t find_process(const char *data, const char *role)

@@ -19,6 +19,10 @@ struct activity {
     uint64_t segment;  /* The highest in its title so far. */
 };
 
+/* Is @title, a /proc/PID/cmdline, that of a client's session or a WAL sender? It begins with names that the client has
+ * chosen, and so can look like that of any other process, but "HOST(PORT)" or "[local]" follows. */
+bool title_is_session(const char *title);
+
 /* Looks at the process of the server in @data whose title begins with @role: "startup" or "checkpointer". */
 void activity_look(struct activity *activity, const char *data, const char *role, uint64_t now_ms);
 

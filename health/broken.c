@@ -1,6 +1,7 @@
 /* Which errors mean that a server is broken. The simulator links this with the detector. */
 #include <string.h>
 
+#include "base/pg_limits.h"
 #include "health/storage.h"
 
 /* File names are not translated. */
@@ -42,5 +43,5 @@ bool error_is_excused(const struct error *err)
     for (size_t i = 0; i < sizeof classes / sizeof classes[0]; i++) {
         is_listed |= strncmp(err->sqlstate, classes[i], strlen(classes[i])) == 0;
     }
-    return is_listed && !error_means_broken(err);
+    return (is_listed || pg_lacks_locks(err)) && !error_means_broken(err);
 }

@@ -8,6 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "agent/activity.h"
 #include "agent/postmaster.h"
 #include "agent/worker/node.h"
 
@@ -68,6 +69,25 @@ static bool interrupt_children(struct job *job, pid_t parent, bool kills, unsign
     return children.n > 0;
 }
 
+static bool is_client(pid_t pid, const void *postmaster)
+{
+    char title[512];
+    return process_is_child(pid, postmaster) &&
+           title_is_session(file_head(TEXT("/proc/%d/cmdline", pid), title, sizeof title)) &&
+           strstr(title, ": walsender ") == NULL;
+}
+
+/* pgregent's own sessions go too, and come back. */
+static void end_clients(struct job *job, pid_t postmaster)
+{
+    struct processes clients;
+    (void)processes_find(is_client, &postmaster, &clients);
+    for (size_t i = 0; i < clients.n; i++) {
+        (void)kill(clients.pids[i], SIGTERM);
+    }
+    job_say(job, "ended %zu sessions, because the lock table is full", clients.n);
+}
+
 void verb_unblock(struct job *job)
 {
     struct postmaster postmaster;
@@ -75,6 +95,9 @@ void verb_unblock(struct job *job)
     if (!postmaster_read(job->data, &postmaster) || !path_exists(TEXT("%s/standby.signal", job->data))) {
         job_refuse(job,
                    PROBLEM(.code = "wrong_role", .message = "nothing was changed: no standby is running"));
+    }
+    if (json_is_true(json_object_get(job->arguments, "clients"))) {
+        end_clients(job, postmaster.pid);
     }
     const json_t *sessions = json_object_get(job->arguments, "sessions");
     for (size_t i = 0; i < json_array_size(sessions); i++) {

@@ -132,7 +132,8 @@ require_own_tablespaces() {
 spare_recovering_standby() {
     local process looks now before=S
     for process in $(list_processes "$node_data"); do
-        grep -qsaE ': startup\b' "/proc/$process/cmdline" || continue
+        # A client can give its session such a title too, but there "HOST(PORT)" or "[local]" follows.
+        grep -qszE ': startup\b[^([]*$' "/proc/$process/cmdline" || continue
         for ((looks = 0; looks < 20; looks++)); do
             now=$(sed -nE 's/^(State|voluntary_ctxt_switches):\s(\S+).*/\2/p' "/proc/$process/status" 2>/dev/null) ||
                 return 0

@@ -59,6 +59,20 @@ static const struct operation {
     [COMMAND_SURVEY] = {run_survey, NO_LINE, false, false},
 };
 
+/* Whichever statement of a command meets a full lock table, the remedy is the same. */
+static void run_on_node(struct action *action, int step)
+{
+    enum { START, FAILED, DONE };
+    switch (step) {
+    case START:
+        action_rescue(action, FAILED);
+        action_call(action, operations[action->command.kind].run, DONE);
+        return;
+    case FAILED: action_become(action, run_free_lock_table); return;
+    default: action_return(action); return;
+    }
+}
+
 static enum line line_of(const struct action *action)
 {
     enum line line = operations[action->command.kind].line;
@@ -243,8 +257,8 @@ void executor_run(struct executor *executor, const struct core *core, const stru
         executor_enter_term(executor, core->term);
     }
     const bool may_delegate = executor->delegation != NULL && grant_allows(&core->record, command);
-    struct action *action =
-        action_new(executor, &core->record, command, may_delegate ? run_delegated : operation->run);
+    struct action *action = action_new(executor, &core->record, command,
+                                       may_delegate ? run_delegated : executor_routine(command->kind));
     action->conclude = conclude_command;
     action->is_leading = core->leads;
     if (operation->line == LINE_OF_NODE) {
@@ -266,7 +280,7 @@ void executor_run(struct executor *executor, const struct core *core, const stru
 
 routine executor_routine(enum command_kind kind)
 {
-    return operations[kind].run;
+    return operations[kind].line == LINE_OF_NODE ? run_on_node : operations[kind].run;
 }
 
 void executor_set_hooks(struct executor *executor, const struct hook_config *hooks, unsigned n_hooks)

@@ -1,6 +1,7 @@
 #include "controller/act/steps/unblock.h"
 
 #include "base/log.h"
+#include "base/pg_limits.h"
 #include "cluster/own_sessions.h"
 #include "controller/act/steps/notes.h"
 
@@ -100,27 +101,31 @@ static void on_answer(struct agent_call *call)
     action_arrived(action, action->ticket != 0 && call->error != ERR_OK ? &err : NULL);
 }
 
-/* The answer has the sessions and the startup process. */
-static void call_agent(struct action *action, int next)
+/* Takes over @arguments. */
+static void call_agent(struct action *action, json_t *arguments, int next)
 {
     const struct record *record = &action->record;
-    struct standstill *it = &action->notes->standstill;
-    uv_loop_t *loop = action->executor->options.loop;
-    const bool kills = record_is_unsettled(record) && record->recovery.kind == RECOVERY_FAILOVER &&
-                       uv_now(loop) - it->since_ms >= KILL_MS;
-    const struct agent_order order = {
-        .verb = "unblock",
-        .cluster = record->settings.cluster,
-        .node = action->spec,
-        .epoch = action->command.epoch,
-        .system_identifier = record->system_identifier,
-        .arguments =
-            json_pack("{s:o*, s:o*, s:b}", "sessions", json_loads(action_text(action, 0, 0), 0, NULL),
-                      "startup", json_loads(action_text(action, 0, 1), JSON_DECODE_ANY, NULL), "kill", kills),
-        .timeout_ms = AGENT_TIMEOUT_MS};
-    it->call.data = action;
+    struct agent_call *call = &action->notes->standstill.call;
+    const struct agent_order order = {.verb = "unblock",
+                                      .cluster = record->settings.cluster,
+                                      .node = action->spec,
+                                      .epoch = action->command.epoch,
+                                      .system_identifier = record->system_identifier,
+                                      .arguments = arguments,
+                                      .timeout_ms = AGENT_TIMEOUT_MS};
+    call->data = action;
     action_expect(action, next);
-    agent_call_start(&it->call, loop, &order, on_answer);
+    agent_call_start(call, action->executor->options.loop, &order, on_answer);
+}
+
+/* The answer has the sessions and the startup process. */
+static json_t *name_blockers(const struct action *action)
+{
+    const struct record *record = &action->record;
+    const bool kills = record_is_unsettled(record) && record->recovery.kind == RECOVERY_FAILOVER &&
+                       uv_now(action->executor->options.loop) - action->notes->standstill.since_ms >= KILL_MS;
+    return json_pack("{s:o*, s:o*, s:b}", "sessions", json_loads(action_text(action, 0, 0), 0, NULL),
+                     "startup", json_loads(action_text(action, 0, 1), JSON_DECODE_ANY, NULL), "kill", kills);
 }
 
 void run_escalate(struct action *action, int step)
@@ -135,12 +140,23 @@ void run_escalate(struct action *action, int step)
         return;
     case SEEN:
         if (action_has_agent(action)) {
-            call_agent(action, DONE);
+            call_agent(action, name_blockers(action), DONE);
         } else {
             action_fail(action, ERR_REFUSED, "replay is blocked, and this controller does not use agents");
         }
         return;
     case DONE: action_return(action); return;
     default: return;
+    }
+}
+
+void run_free_lock_table(struct action *action, int step)
+{
+    enum { START, ASKED };
+    if (step == START && pg_lacks_locks(&action->error) && record_is_recovering(&action->record) &&
+        action_has_agent(action)) {
+        call_agent(action, json_pack("{s:b}", "clients", true), ASKED);
+    } else {
+        action_fail_again(action);
     }
 }

@@ -25,4 +25,8 @@ bool replay_needs_agent(struct action *action, uint64_t lsn);
  * delegate. */
 void run_escalate(struct action *action, int step);
 
+/* Fails with action->error. If that is a full lock table in a recovery, it first has the agent of a standby end its
+ * clients, so that the next attempt can succeed. No SQL gets through to tell which of them has the locks. */
+void run_free_lock_table(struct action *action, int step);
+
 #endif
