@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/pg_options.h"
+
 /* `password=''`: not from the environment. Keepalives and tcp_user_timeout end a session whose peer is gone
  * in 2 to 3 s; R8 relies on it. */
 #define CONNECTION_BASICS                                                                                    \
@@ -11,11 +13,7 @@
     "keepalives_count=2 "                                                                                    \
     "tcp_user_timeout=2000"
 
-/* Whatever was set for the role or the database: warnings must come, no time-out may end a wait, and nobody's
- * function may stand in for a built-in one. */
-#define SERVER_OPTIONS                                                                                       \
-    "-c client_min_messages=warning -c statement_timeout=0 -c lock_timeout=0 -c search_path=pg_catalog "     \
-    "-c default_transaction_isolation=read\\ committed"
+#define SERVER_OPTIONS "-c client_min_messages=warning " PG_OWN_OPTIONS /* Warnings must come. */
 
 enum { PARAMETERS_MAX = 64 }; /* libpq knows about 40. */
 

@@ -13,13 +13,12 @@
 #include "base/json_stream.h"
 #include "base/pg_blocking.h"
 #include "base/pg_conninfo.h"
+#include "base/pg_options.h"
 #include "cluster/probe_role.h"
 
 #define SESSION_NAME "pgregent_settings"
 /* Whatever the files say. */
-#define OWN_OPTIONS                                                                                          \
-    "-c session_preload_libraries= -c local_preload_libraries= -c search_path=pg_catalog -c role=none"       \
-    " -c statement_timeout=0 -c client_min_messages=error -c default_transaction_isolation=read\\ committed"
+#define OWN_OPTIONS "-c session_preload_libraries= -c client_min_messages=error " PG_OWN_OPTIONS
 
 enum { ANSWER_MS = 10000, RELOAD_LOOKS = 500, LOOK_EVERY_MS = 10, LOGIN_ATTEMPTS = 3, LOGIN_PAUSE_MS = 200 };
 

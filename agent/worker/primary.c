@@ -11,6 +11,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/pg_blocking.h"
+#include "base/pg_options.h"
 #include "cluster/reasons.h"
 
 /* What follows this in a primary_conninfo was never proven to work. */
@@ -57,15 +58,34 @@ static bool keeps_waiting(void *data)
            (clock_now_ms() < patience->deadline_ms && !job_is_abandoned());
 }
 
+static PGconn *log_in(const char *conninfo, const char *password, const char *replication)
+{
+    return PQconnectdbParams((const char *[]){"dbname", "password", "replication", NULL},
+                             (const char *[]){conninfo, password, replication, NULL}, 1);
+}
+
+/* Clients can take all connections, and a database's owner can limit them. Neither applies to a WAL sender. libpq gives
+ * no SQLSTATE for a failed login. */
+static PGconn *log_in_for_sql(const char *conninfo, const char *password)
+{
+    PGconn *connection = log_in(conninfo, password, NULL);
+    const char *error = PQerrorMessage(connection);
+    if (strstr(error, "too many c") == NULL && strstr(error, "connection slots") == NULL) {
+        return connection;
+    }
+    PGconn *sender = log_in(conninfo, password, "database");
+    const bool is_admitted = PQstatus(sender) == CONNECTION_OK;
+    PQfinish(is_admitted ? connection : sender); /* A role without REPLICATION must not seem to be denied. */
+    return is_admitted ? sender : connection;
+}
+
 /* NULL: see primary->error. It gets ANSWER_MS even beyond @deadline_ms. @ret_version may be NULL. */
 static PGresult *query(struct primary *primary, const struct pg_conninfo *login, bool is_replication,
                        const char *sql, uint64_t deadline_ms, int *ret_version)
 {
     char text[CONNINFO_TEXT_SIZE];
     const char *password = login_format(login, "pgregent_rejoin", text);
-    PGconn *connection =
-        PQconnectdbParams((const char *[]){"dbname", "password", "replication", NULL},
-                          (const char *[]){text, password, is_replication ? "true" : NULL, NULL}, 1);
+    PGconn *connection = is_replication ? log_in(text, password, "true") : log_in_for_sql(text, password);
     struct patience patience = {clock_now_ms() + ANSWER_MS, deadline_ms};
     struct error err;
     PGresult *result = pg_blocking_run(connection, sql, keeps_waiting, &patience, &err);
@@ -200,9 +220,11 @@ const struct pg_conninfo *primary_database(struct job *job, struct primary *prim
     set(login, "user", json_text_at(job->arguments, "rewind_user"));
     set(login, "passfile", json_text_at(job->arguments, "rewind_passfile"));
     set(login, "dbname", "postgres");
-    /* Compiling a query that lists files takes longer than running it. No role's function may stand in for a
-     * built-in one. */
-    set(login, "options", "-c jit=off -c statement_timeout=0 -c search_path=pg_catalog");
+    /* Compiling a query that lists files takes longer than running it. */
+    set(login, "options",
+        TEXT("-c jit=off -c client_encoding=SQL_ASCII " PG_OWN_OPTIONS "%s%s",
+             job->version >= 14 ? " -c idle_session_timeout=0" : "",
+             job->version >= 17 ? " -c transaction_timeout=0" : ""));
     /* pg_hba.conf may allow only replication on the replication network. */
     if (json_is_true(json_object_get(node, "has_replication_address")) &&
         !can_log_in(primary, login, false)) {

@@ -67,14 +67,32 @@ with_password() { # OPTIONS COMMAND...
     fi
 }
 
-ask_primary() { # OPTIONS COMMAND
+run_on_primary() { # OPTIONS COMMAND
     with_password "$1" "$node_bin/psql" -XAtqw "$(reach_primary "application_name=pgregent_rejoin $1")" -c "$2"
+}
+
+# Clients can take all connections, and a database's owner can limit them. Neither applies to a WAL sender. If that
+# fails too, the first error counts: a role without REPLICATION must not seem to be denied.
+ask_primary() { # OPTIONS COMMAND
+    local errors status=0
+    { errors=$(run_on_primary "$@" 2>&1 >&3 || exit) || status=$?; } 3>&1
+    if [[ $status == 2 && $1 != replication=* && ($errors == *'too many c'* || $errors == *'connection slots'*) ]] &&
+        run_on_primary "$1 replication=database" "$2" 2>/dev/null; then
+        return 0
+    fi
+    [[ -z $errors ]] || echo "$errors" >&2
+    return "$status"
 }
 
 # How pg_rewind logs in to the new primary.
 set_source() {
     # Compiling the query by which pg_rewind lists all files takes the new primary half a second, running it a hundredth.
-    source="dbname=postgres options='-c jit=off -c search_path=pg_catalog'"
+    # The others undo what a database's owner may have set, as in base/pg_options.h.
+    local options='-c jit=off -c client_encoding=SQL_ASCII -c search_path=pg_catalog -c role=none'
+    options+=' -c local_preload_libraries= -c statement_timeout=0 -c lock_timeout=0'
+    ((node_version < 14)) || options+=' -c idle_session_timeout=0'
+    ((node_version < 17)) || options+=' -c transaction_timeout=0'
+    source="dbname=postgres options='$options'"
     [[ -z ${PGREGENT_REWIND_USER:-} ]] || source+=" user='$PGREGENT_REWIND_USER'"
     [[ -z ${PGREGENT_REWIND_PASSFILE:-} ]] || source+=" passfile='$PGREGENT_REWIND_PASSFILE'"
     # pg_hba.conf may allow only replication on the replication network.

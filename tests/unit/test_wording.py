@@ -19,7 +19,7 @@ NOT_OURS = {
         "the database system is", "does not exist", "file ", "pg_hba", "pg_hba.conf", "authentication failed",
         "is a lower setting than on the ", " is a lower setting", "postgres ", "base",
         "prepared transactions", "lock file", "could not write", "listening on",
-        "command line", "configuration file", "io worker"],
+        "command line", "configuration file", "io worker", "too many c", "out of shared memory"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery"],
     "libpq": [

@@ -2,7 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/log.h"
 #include "base/mutant.h"
+#include "cluster/own_sessions.h"
+#include "cluster/pool_settings.h"
 #include "cluster/reasons.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/commands.h"
@@ -51,6 +54,46 @@ static bool was_stopped_cleanly(const struct action *action)
         }
     }
     return was_demoted;
+}
+
+static bool has_failed_before(const struct action *action)
+{
+    const struct record *record = &action->record;
+    bool has_failed = false;
+    for (const struct hook_result *it = record->ledger; it < record->ledger + record->n_ledger; it++) {
+        if (it->event == HOOK_REJOIN && it->epoch == action->command.epoch &&
+            strcmp(it->node, action->spec->name) == 0) {
+            has_failed = !it->done;
+        }
+    }
+    return has_failed;
+}
+
+/* Unlike all else in a repair, pg_rewind cannot use a WAL sender, so it needs a connection that clients may have taken.
+ * If there is at most one, this frees a few: of the role that has the most, and idle ones first. */
+static const char make_room_sql[] =
+    "SELECT count(pg_terminate_backend(pid)) FROM (SELECT pid FROM pg_stat_activity"
+    " WHERE backend_type = 'client backend' AND usesysid IS NOT NULL AND NOT " TRUSTED_SESSION_SQL
+    " AND (SELECT count(*) + 1 FROM pg_stat_activity WHERE backend_type = 'client backend')"
+    " >= " POOL_CONNECTIONS_SQL
+    " ORDER BY count(*) OVER (PARTITION BY usesysid) DESC, xact_start DESC NULLS FIRST, backend_start DESC"
+    " LIMIT 5) AS crowd";
+
+static void run_make_room(struct action *action, int step)
+{
+    enum { START, ENDED };
+    if (step == START && action->command.hook == HOOK_REJOIN && has_failed_before(action)) {
+        action_ask(action, action->look, ENDED, "%s", make_room_sql);
+        return;
+    }
+    if (step == ENDED && strcmp(action_text(action, 0, 0), "0") != 0) {
+        const char *upstream = action->record.nodes[action->command.upstream].spec.name;
+        log_warning("rejoin.crowded",
+                    "cluster=%s node=%s count=%s msg=\"%s has no free connection for pg_rewind, so client"
+                    " sessions were ended\"",
+                    action->record.settings.cluster, action->spec->name, action_text(action, 0, 0), upstream);
+    }
+    action_return(action);
 }
 
 static bool needs_checkpoint(const struct action *action)
@@ -115,14 +158,14 @@ static bool is_another_source(const struct action *action, const char *text)
 
 void run_rejoin(struct action *action, int step)
 {
-    enum { START, LOOK, CHECKPOINT, RUN, RAN, END, ENDED, DONE };
+    enum { START, OPENED, LOOK, CHECKPOINT, RUN, RAN, END, ENDED, DONE };
     const struct command *command = &action->command;
     const char *upstream = action->record.nodes[command->upstream].spec.name;
     char name[64];
     switch (step) {
     case START:
         if (hooks_configured(action, command->hook)) {
-            action_open(action, &action->record.nodes[command->upstream].spec, LOOK);
+            action_open(action, &action->record.nodes[command->upstream].spec, OPENED);
         } else {
             action_report(
                 action, ERR_REFUSED,
@@ -133,6 +176,7 @@ void run_rejoin(struct action *action, int step)
                                        action->spec->name)));
         }
         return;
+    case OPENED: action_call(action, run_make_room, LOOK); return;
     case LOOK:
         action_ask(action, action->look, CHECKPOINT, SOURCE_SQL, SMALL_CHECKPOINT_BYTES,
                    record_newest_rule(&action->record)->acks);

@@ -118,7 +118,7 @@ def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers,
     file = pg2.value("SELECT pg_relation_filepath('in_a')")
     with away(pg2.data / file):
         waits('pg2 lacks relation "in_a"' if is_agent() else f"pg2 lacks relation file {file}", both)
-    pg2.sql("ALTER DATABASE other CONNECTION LIMIT 0")
+    pg2.sql("ALTER DATABASE other SET session_preload_libraries = missing")
     with of_root(pg1.data / other / "99999", 0o644):
         waits("whether missing files were dropped", both)
     for statement in "DROP TABLE dropped, in_b", "DROP DATABASE other", "CHECKPOINT", "DROP TABLESPACE b":
