@@ -77,9 +77,10 @@ feed_statements() { # STATEMENTS
     done
 }
 
-# Passes on what wait_for_logins reads.
+# Passes on what wait_for_logins reads. The state is found by its column, since a client chooses its application_name.
 filter_logins() {
-    exec grep -aE --line-buffered ",new,[^,]*,[0-9]+,|^$end_mark\$" 2>/dev/null 9<&-
+    local login='^S,((("[^"]*")+|[^,"]*),){2}([a-z]+,)?new,'
+    exec grep -aE --line-buffered "$login|^$end_mark\$" 2>/dev/null 9<&-
 }
 
 # Becomes psql, started by WRAPPER. With UTF8, it would drop the bytes of a name that are not valid.

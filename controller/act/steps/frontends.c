@@ -46,7 +46,8 @@ static bool is_harmlessly_closed(const struct action *action, const struct error
         const struct hook_config *hook = &action->executor->options.hooks[i];
         is_guarded |= hook->guarded && hook_serves(hook, action->record.settings.cluster, HOOK_SWITCH);
     }
-    return is_guarded && err->code != ERR_REJECTED && err->code != ERR_INVALID;
+    const bool is_full = strstr(err->message, "(max_client_conn)") != NULL; /* Any client can see to that. */
+    return is_guarded && (is_full || (err->code != ERR_REJECTED && err->code != ERR_INVALID));
 }
 
 /* The specification does not say which hook serves which frontend. So once an operator has skipped a hook, a
