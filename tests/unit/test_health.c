@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/pg_session.h"
+#include "base/text.h"
 #include "health/probe.h"
 #include "tests/unit/pg_server.h"
 
@@ -200,6 +201,36 @@ static void test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages(vo
     assert_in_range(standby.receiver_silent_ms, hour_ms / 2, 2 * hour_ms);
     PQclear(result);
     PQfinish(connection);
+}
+
+static bool is_taken_for_load(const char *user, const char *name)
+{
+    char sql[PROBE_SQL_SIZE];
+    struct probe_memory memory = {0};
+    struct observation seen = {0};
+    const char *server = PHRASE("host=127.0.0.1 port=%u dbname=postgres", servers[PRIMARY].port);
+    PGconn *named = PQconnectdb(PHRASE("%s user=%s application_name='%s'", server, user, name));
+    PGconn *probe = PQconnectdb(PHRASE("%s user=pgregent", server));
+    assert_int_equal(PQstatus(named), CONNECTION_OK);
+    probe_format(&memory, 0, sql, sizeof sql);
+    PGresult *result = PQexec(probe, sql);
+    assert_int_equal(probe_read(&memory, result, &seen), 0);
+    PQclear(result);
+    PQclear(PQexec(named, "SET application_name = ''")); /* Its process outlives the connection. */
+    PQfinish(named);
+    PQfinish(probe);
+    return memory.is_loaded || memory.is_wal_busy;
+}
+
+static void test_r12_name_of_an_ordinary_session_excuses_no_wait(void **state)
+{
+    (void)state;
+    pg_server_run(&servers[PRIMARY],
+                  "psql -c \"SET synchronous_commit = local; CREATE ROLE ordinary LOGIN\"");
+    assert_false(is_taken_for_load("ordinary", "pg_rewind"));
+    assert_false(is_taken_for_load("ordinary", "pgregent-agent wal-busy"));
+    assert_true(is_taken_for_load("postgres", "pg_rewind"));
+    assert_true(is_taken_for_load("postgres", "pgregent-agent wal-busy"));
 }
 
 static void test_r12_postmaster_killed(void **state)
@@ -492,6 +523,7 @@ int main(void)
         TEST(test_lag_grows_while_replay_is_paused),
         TEST(test_settings_that_wait_for_a_restart_are_named),
         TEST(test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages),
+        TEST(test_r12_name_of_an_ordinary_session_excuses_no_wait),
         TEST(test_r12_postmaster_killed),
         TEST(test_r12_expected_stop_delays_the_verdict_only),
         TEST(test_r12_one_backend_crashed),

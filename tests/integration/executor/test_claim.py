@@ -1,7 +1,9 @@
 """Claims and stamps: a deposed leader reaches no node, and no server is taken for another one (R8)."""
+import contextlib
 import os
 import signal
 
+import psycopg2
 import pytest
 
 from lab.hosts import wait_for
@@ -112,6 +114,19 @@ def test_r8_newer_leader_ends_the_session_of_a_paused_one(servers):
         assert old.result(order)["code"] in ("CLOSED", "CANCELED")  # The latter when its next statement was not sent yet.
         assert old.run("follow", PG2, upstream=PG1)["code"] == "DEPOSED"
         assert servers[PG2].value("SHOW primary_conninfo") == ""
+
+
+def test_r8_an_ordinary_role_neither_holds_a_claim_nor_outlives_a_fence(servers):
+    pg1, key = servers[PG1], "x'7067726567656e74'::bigint"
+    pg1.sql(f"BEGIN; SELECT pg_advisory_xact_lock({key}); PREPARE TRANSACTION 'held'", user="app")
+    with contextlib.closing(pg1.connect(user="app", application_name="pgregent/group/9")) as namesake:
+        with Leader(servers) as leader:
+            with contextlib.closing(pg1.connect()) as rival:  # As another group's session, which got another key.
+                rival.cursor().execute(f"SELECT pg_advisory_lock({key} + 1)")
+                assert leader.run("fence", PG1, deadline_ms=300)["code"] == "TIMEOUT"
+            leader.do("fence", PG1)
+        with pytest.raises(psycopg2.OperationalError):
+            namesake.cursor().execute("SELECT 1")
 
 
 @pytest.mark.parametrize("order, code", [("deposed", "DEPOSED"), ("forget", "CANCELED")])
