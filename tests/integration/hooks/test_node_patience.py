@@ -116,7 +116,10 @@ def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers,
         waits("Mount its disk")
         assert not pg1.pids(), "an old primary that waits must not keep its clients"
     file = pg2.value("SELECT pg_relation_filepath('in_a')")
-    with away(pg2.data / file):
+    pg2.sql("ALTER ROLE rewinder REPLICATION")
+    for setting in "CONNECTION LIMIT 0", "SET local_preload_libraries = missing":  # Its owner's choice stops no search.
+        pg2.sql(f"ALTER DATABASE other {setting}")
+    with away(pg2.data / file), of_root(pg1.data / other / "99999", 0o644):
         waits('pg2 lacks relation "in_a"' if is_agent() else f"pg2 lacks relation file {file}", both)
     pg2.sql("ALTER DATABASE other SET session_preload_libraries = missing")
     with of_root(pg1.data / other / "99999", 0o644):
