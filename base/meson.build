@@ -8,7 +8,7 @@ base = static_library('base', 'clock.c', 'error.c', 'failpoint.c', 'fields.c', '
 base_dep = declare_dependency(link_with: [base, base_pure], dependencies: jansson, include_directories: root)
 
 # What needs the loop: names, and TLS between our own programs.
-net = static_library('net', 'certificate_check.c', 'certificates.c', 'json_stream.c', 'passfile.c',
+net = static_library('net', 'certificate_check.c', 'certificates.c', 'json_stream.c', 'lobby.c', 'passfile.c',
   'passfile_json.c', 'resolve.c', 'revoked.c', 'scram.c', 'tls.c', 'validity.c',
   include_directories: root, dependencies: [base_dep, uv, openssl])
 net_dep = declare_dependency(link_with: net, dependencies: [base_dep, uv, openssl])

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/lobby.h"
 #include "base/log.h"
 #include "raftlog/raftlog.h"
 
@@ -59,6 +60,7 @@ struct peer {
 
 struct link {
     struct tls_stream stream;
+    struct guest guest; /* Until an accepted one is ready. */
     struct links *links;
     struct link *next;
     enum lane lane;
@@ -80,6 +82,7 @@ struct links {
     struct peer peers[PEERS_MAX];
     struct link *all; /* Newest first. */
     struct link *asking;
+    struct lobby lobby;
     uint64_t group_index;
     bool committed, closing;
     uint64_t retry_ms;
@@ -263,6 +266,7 @@ static void on_dialler(struct link *link, const struct hello *hello)
     }
     link->member = hello->member;
     close_older(link);
+    lobby_leave(&link->guest);
     link->ready = true;
     tls_stream_settle(&link->stream);
     struct peer *peer = find_peer(link->links, link->member.id);
@@ -381,6 +385,7 @@ static void on_closed(struct tls_stream *stream, const struct error *why)
         at = &(*at)->next;
     }
     *at = link->next;
+    lobby_leave(&link->guest);
     struct peer *peer = find_peer(links, link->member.id);
     if (link == links->asking) {
         links->asking = NULL;
@@ -463,24 +468,18 @@ static void on_retry(uv_timer_t *timer)
     }
 }
 
-/* Strangers that only hold a connection make room for the next: a controller is through in milliseconds. */
+static void give_way(void *link)
+{
+    refuse(link, "too many connections at once");
+}
+
 static void on_connection(uv_stream_t *listener, int status)
 {
     struct links *links = listener->data;
-    unsigned beginning = 0;
-    struct link *oldest = NULL;
-    for (struct link *l = links->all; l != NULL; l = l->next) {
-        if (!l->dialled && !l->ready && !l->stream.closing) {
-            beginning++;
-            oldest = l;
-        }
-    }
-    if (beginning >= BEGINNING_MAX) {
-        refuse(oldest, "too many connections at once");
-    }
     if (status == 0) {
-        tls_stream_accept(&new_link(links)->stream, links->context, listener, &links->limits,
-                          &stream_callbacks);
+        struct link *link = new_link(links);
+        tls_stream_accept(&link->stream, links->context, listener, &links->limits, &stream_callbacks);
+        lobby_enter_tcp(&links->lobby, &link->guest, &link->stream.tcp, link);
     }
 }
 
@@ -497,7 +496,7 @@ static int listen_on(struct links *links, const char *address, struct error *err
         return error_set(err, ERR_INVALID, "listening on \"%s\": expected an IP address and a port", address);
     }
     int rv = uv_tcp_bind(&links->listener, (const struct sockaddr *)&at, 0);
-    rv = rv == 0 ? uv_listen((uv_stream_t *)&links->listener, 128, on_connection) : rv;
+    rv = rv == 0 ? uv_listen((uv_stream_t *)&links->listener, SOMAXCONN, on_connection) : rv;
     return rv == 0 ? ERR_OK : error_set(err, ERR_IO, "listening on %s: %s", address, uv_strerror(rv));
 }
 
@@ -519,6 +518,7 @@ int links_open(uv_loop_t *loop, struct tls_context *context, const struct links_
     links->limits.timeout_ms = election_ms * 4 > 2000 ? election_ms * 4 : 2000;
     links->limits.silence_ms = election_ms * 2 > 1000 ? election_ms * 2 : 1000;
     links->retry_ms = election_ms / 3 + 1;
+    links->lobby = (struct lobby){.capacity = BEGINNING_MAX, .dismiss = give_way};
     links->handles = 2;
     (void)uv_tcp_init(loop, &links->listener);
     (void)uv_timer_init(loop, &links->retry);

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/lobby.h"
 #include "setup/network.h"
 #include "setup/text.h"
 
@@ -157,44 +158,51 @@ static bool answer_request(int fd, const struct token *token, const struct excha
     return answer != NULL && send_text(ssl, answer) && SSL_shutdown(ssl) >= 0;
 }
 
-/* The processes that may still be in their handshake, oldest first. */
-struct children {
-    pid_t pids[HANDSHAKES_MAX];
-    unsigned n;
+/* A process that may still be in its handshake. */
+struct child {
+    struct guest guest; /* In no lobby: the entry is free. */
+    pid_t pid;
 };
 
-static void forget_child(struct children *children, pid_t pid)
-{
-    unsigned kept = 0;
-    for (unsigned i = 0; i < children->n; i++) {
-        if (children->pids[i] != pid) {
-            children->pids[kept++] = children->pids[i];
-        }
-    }
-    children->n = kept;
-}
+enum { CHILDREN_NR = HANDSHAKES_MAX + 1 };
 
-/* The oldest handshake gives way, so that idle connections cannot keep a host from joining. */
-static void make_room(struct children *children)
+static void give_way(void *data)
 {
     static bool has_complained;
-    if (children->n < HANDSHAKES_MAX) {
-        return;
-    }
+    const struct child *child = data;
     if (!has_complained) {
         (void)fprintf(stderr, "%d connections have not proved the token; closing the oldest\n",
                       HANDSHAKES_MAX);
         has_complained = true;
     }
-    (void)kill(children->pids[0], SIGUSR1);
-    forget_child(children, children->pids[0]);
+    (void)kill(child->pid, SIGUSR1);
+}
+
+static void add_child(struct lobby *lobby, struct child children[CHILDREN_NR], pid_t pid, int fd)
+{
+    struct child *child = children;
+    while (child->guest.lobby != NULL) {
+        child++;
+    }
+    child->pid = pid;
+    lobby_enter(lobby, &child->guest, fd, child);
+}
+
+static void forget_child(struct child children[CHILDREN_NR], pid_t pid)
+{
+    for (struct child *child = children; child < children + CHILDREN_NR; child++) {
+        if (child->pid == pid) {
+            lobby_leave(&child->guest);
+        }
+    }
 }
 
 void exchange_serve(int listener, const struct token *token, const struct exchange_server *server)
 {
     /* The second limit holds if the wall clock is set back. */
     uint64_t tick_ms = clock_now_ms(), end_ms = tick_ms + (uint64_t)(token->expires_s - time(NULL)) * 1000;
-    struct children children = {0};
+    struct lobby lobby = {.capacity = HANDSHAKES_MAX, .dismiss = give_way};
+    struct child children[CHILDREN_NR] = {0};
     bool has_answered = false;
     for (;;) {
         struct pollfd waiting = {.fd = listener, .events = POLLIN};
@@ -209,15 +217,14 @@ void exchange_serve(int listener, const struct token *token, const struct exchan
             (void)alarm(CHILD_LIFE_S);
             _exit(answer_request(fd, token, server) ? 0 : 1);
         }
+        if (child > 0) {
+            add_child(&lobby, children, child, fd);
+        }
         if (fd >= 0) {
             (void)close(fd);
         }
-        if (child > 0) {
-            make_room(&children);
-            children.pids[children.n++] = child;
-        }
         while ((child = waitpid(-1, &status, WNOHANG)) > 0) {
-            forget_child(&children, child);
+            forget_child(children, child);
             has_answered |= status == 0;
         }
         if (has_answered && server->tick != NULL && clock_now_ms() >= tick_ms) {

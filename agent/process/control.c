@@ -18,13 +18,14 @@
 #include "agent/worker/verbs.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/lobby.h"
 #include "base/memory.h"
 #include "cluster/agent_protocol.h"
 #include "cluster/passwords.h"
 #include "cluster/reasons.h"
 
 enum {
-    HANDSHAKES_MAX = 32, /* The oldest gives way, so strangers cannot keep a controller out by waiting. */
+    HANDSHAKES_MAX = 32,
     CLIENTS_MAX = 128,
     REFUSAL_LOG_EVERY_MS = 10000,
 };
@@ -35,6 +36,7 @@ struct client {
     struct client *next; /* Newest first. */
     struct agent *agent;
     struct tls_stream stream;
+    struct guest guest; /* During the handshake. */
     struct json_reader reader;
     enum kind kind;
     struct operation *operation; /* For its request, if one is running. */
@@ -44,8 +46,9 @@ struct client {
 static uv_tcp_t listener;
 static struct client *clients;
 
-static void dismiss(struct client *client)
+static void dismiss(void *data)
 {
+    struct client *client = data;
     client->kind = KIND_DISMISSED;
     tls_stream_close(&client->stream, NULL);
 }
@@ -151,6 +154,18 @@ static bool is_peer(const struct client *client, const struct tls_identity *peer
                                                                                peer->name, name));
 }
 
+/* The oldest of those that wait for no operation give way. */
+static void make_room(void)
+{
+    unsigned n = 0;
+    for (struct client *client = clients; client != NULL; client = client->next) {
+        if (client->kind != KIND_UNKNOWN && client->kind != KIND_DISMISSED && client->operation == NULL &&
+            ++n > CLIENTS_MAX) {
+            dismiss(client);
+        }
+    }
+}
+
 static void on_opened(struct tls_stream *stream)
 {
     struct client *client = stream->data;
@@ -173,6 +188,8 @@ static void on_opened(struct tls_stream *stream)
     char host[RESOLVE_ADDRESS_SIZE];
     direct_admit_host(tls_stream_peer_address(stream, host));
     tls_stream_settle(stream);
+    lobby_leave(&client->guest);
+    make_room();
 }
 
 static void on_received(struct tls_stream *stream, const void *bytes, size_t length)
@@ -197,31 +214,22 @@ static void on_closed(struct tls_stream *stream, const struct error *why)
         link = &(*link)->next;
     }
     *link = client->next;
+    lobby_leave(&client->guest);
     json_reader_release(&client->reader);
     free(client);
-}
-
-static void make_room(void)
-{
-    unsigned n_handshakes = 0, n = 0;
-    for (struct client *client = clients; client != NULL; client = client->next) {
-        if (client->kind == KIND_UNKNOWN ? ++n_handshakes >= HANDSHAKES_MAX
-                                         : client->operation == NULL && ++n >= CLIENTS_MAX) {
-            dismiss(client);
-        }
-    }
 }
 
 static void on_connection(uv_stream_t *server, int status)
 {
     static const struct tls_callbacks callbacks = {on_opened, on_received, on_closed};
     static const struct tls_stream_options options = {.timeout_ms = 5000, .silence_ms = 10000};
+    static struct lobby lobby = {.capacity = HANDSHAKES_MAX, .dismiss = dismiss};
     if (status == 0) {
         struct client *client = allocate(sizeof *client);
-        make_room();
         *client = (struct client){.next = clients, .agent = server->data, .stream.data = client};
         clients = client;
         tls_stream_accept(&client->stream, client->agent->tls, server, &options, &callbacks);
+        lobby_enter_tcp(&lobby, &client->guest, &client->stream.tcp, client);
     }
 }
 

@@ -6,10 +6,11 @@
 #include "agent/process/http.h"
 #include "agent/process/patroni.h"
 #include "base/clock.h"
+#include "base/lobby.h"
 #include "base/memory.h"
 
 enum {
-    CONNECTIONS_MAX = 128, /* The oldest gives way, so idle connections cannot keep a balancer out. */
+    CONNECTIONS_MAX = 128,
     TIMEOUT_MS = 10000,
     HEAD_SIZE = 256,
     SEND_BUFFER_SIZE = 128 * 1024, /* Holds /cluster with the most nodes and tags. */
@@ -23,7 +24,7 @@ struct connection {
     bool has_tls;
     struct tls_stream stream; /* With TLS. */
     uv_tcp_t tcp;             /* Without. */
-    uint64_t accepted_ms;
+    struct guest guest;
     struct http_request request;
 };
 
@@ -42,6 +43,7 @@ static void forget(struct connection *connection)
         link = &(*link)->next;
     }
     *link = connection->next;
+    lobby_leave(&connection->guest);
     free(connection);
 }
 
@@ -50,8 +52,9 @@ static void on_tcp_closed(uv_handle_t *handle)
     forget(handle->data);
 }
 
-static void hang_up(struct connection *connection)
+static void hang_up(void *data)
 {
+    struct connection *connection = data;
     if (connection->state == CLOSING) {
         return;
     }
@@ -62,6 +65,8 @@ static void hang_up(struct connection *connection)
         uv_close((uv_handle_t *)&connection->tcp, on_tcp_closed);
     }
 }
+
+static struct lobby lobby = {.capacity = CONNECTIONS_MAX, .dismiss = hang_up};
 
 /* The answer fits into an empty socket buffer, so it is sent before the connection closes. */
 static void respond(struct connection *connection, int status, const char *body)
@@ -146,18 +151,6 @@ static void on_tls_closed(struct tls_stream *stream, const struct error *why)
     forget(stream->data);
 }
 
-static void drop_old_connections(void)
-{
-    unsigned n = 0;
-    uint64_t now = clock_now_ms();
-    for (struct connection *connection = server.connections; connection != NULL;
-         connection = connection->next) {
-        if (++n >= CONNECTIONS_MAX || now - connection->accepted_ms > TIMEOUT_MS) {
-            hang_up(connection);
-        }
-    }
-}
-
 static void on_connection(uv_stream_t *listener, int status)
 {
     static const struct tls_callbacks callbacks = {on_tls_opened, on_tls_received, on_tls_closed};
@@ -165,15 +158,14 @@ static void on_connection(uv_stream_t *listener, int status)
     if (status != 0) {
         return;
     }
-    drop_old_connections();
     struct connection *connection = allocate(sizeof *connection);
     connection->next = server.connections;
     connection->has_tls = server.agent->config.health_tls;
-    connection->accepted_ms = clock_now_ms();
     server.connections = connection;
     if (connection->has_tls) {
         connection->stream.data = connection;
         tls_stream_accept(&connection->stream, server.agent->public_tls, listener, &options, &callbacks);
+        lobby_enter_tcp(&lobby, &connection->guest, &connection->stream.tcp, connection);
         return;
     }
     (void)uv_tcp_init(listener->loop, &connection->tcp);
@@ -181,7 +173,9 @@ static void on_connection(uv_stream_t *listener, int status)
     if (uv_accept(listener, (uv_stream_t *)&connection->tcp) != 0 ||
         uv_read_start((uv_stream_t *)&connection->tcp, on_allocate, on_read) != 0) {
         hang_up(connection);
+        return;
     }
+    lobby_enter_tcp(&lobby, &connection->guest, &connection->tcp, connection);
 }
 
 static void on_listener_closed(uv_handle_t *handle)
@@ -194,7 +188,7 @@ static void on_listener_closed(uv_handle_t *handle)
 void health_server_open(struct agent *agent, void (*on_request)(void))
 {
     struct sockaddr_storage address;
-    drop_old_connections();
+    lobby_expire(&lobby, TIMEOUT_MS);
     if (server.has_listener || !listen_address_parse(agent->config.health_listen, &address)) {
         return;
     }

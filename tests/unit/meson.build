@@ -8,6 +8,8 @@ test('hooks_prepared', executable('test_hooks_prepared', 'test_hooks_prepared.c'
   suite: 'unit')
 test('address', executable('test_address', 'test_address.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('units', executable('test_units', 'test_units.c', dependencies: [base_dep, cmocka]), suite: 'unit')
+test('lobby', executable('test_lobby', 'test_lobby.c', dependencies: [net_dep, cmocka],
+  link_args: '-Wl,--wrap=getpeername'), suite: 'unit')
 test('log', executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 core_world = static_library('core_world', 'core_world.c', 'entries.c', dependencies: [core_dep, cmocka])
 foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',

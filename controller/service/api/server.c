@@ -6,6 +6,9 @@
  * timeout or a limit and loses its connection; a peer that leaves while its call is being worked on is not
  * waited for. The event stream is an answer without a length, which keeps its connection to the end.
  *
+ * The library's timeouts start anew with each piece, so every connection also waits in a lobby (base/lobby.h), with
+ * one deadline. A stranger stays there until it is closed. A peer with a role leaves while its call is being worked on.
+ *
  * A certificate is asked for and may be missing; one that our CA has not signed ends the handshake. */
 #define _GNU_SOURCE /* accept4, asprintf */
 #include <errno.h>
@@ -20,7 +23,10 @@
 #include <unistd.h>
 
 #include "base/address.h"
+#include "base/clock.h"
+#include "base/lobby.h"
 #include "base/log.h"
+#include "base/memory.h"
 #include "base/revoked.h"
 #include "base/tls.h"
 #include "controller/service/api/internal.h"
@@ -29,13 +35,17 @@
 enum {
     BODY_MAX = 256 * 1024, /* A specification of 16 nodes has 4 KiB. */
     READ_SIZE = 20 * 1024, /* A whole TLS record: with libuv, the library may forget the rest of one. */
-    /* Besides the subscribers: many balancers, and still far from the limit of open files. */
-    CONNECTIONS_MAX = 256,
+    /* Of each lobby: many balancers, and still far from the limit of open files. */
+    WAITING_MAX = 256,
+    WORKING_MAX = 64,    /* Room for the calls that are being worked on, even if all else is full. */
+    STRANGER_MS = 20000, /* For all of a connection without a role. */
+    STRANGER_REUSE_MS =
+        5000,         /* After that, an answer is its last, so that the deadline cuts no call short. */
+    KNOWN_MS = 30000, /* With a role: for a body, or for taking an answer and sending the next headers. */
     HEADERS_MAX = 16 * 1024,
     DISCARD_MAX = 16 << 20, /* Of the body of a refused request. */
     TIMEOUT_S = 5,      /* For a handshake, the headers, each piece of a body, and for taking an answer. */
     KEEPALIVE_S = 10,   /* Between two calls. */
-    BACKLOG = 256,      /* The subscribers of a controller that has died arrive all at once. */
     CLOSING_ROUNDS = 3, /* See on_closing_round(). */
 };
 
@@ -45,6 +55,7 @@ struct server {
     struct lws_vhost *vhost;
     SSL_CTX *tls; /* Of the vhost. */
     int listen_fd;
+    struct lobby strangers, known;
     uv_poll_t acceptable;
     int subscribers_fd; /* An epoll set. */
     uv_poll_t departures;
@@ -55,6 +66,14 @@ struct server {
     void *data;
 };
 
+/* A socket, from its acceptance until the library has closed it. */
+struct caller {
+    struct server *server;
+    struct lws *wsi;
+    struct guest guest;
+    bool is_known; /* It has shown a certificate with a role. */
+};
+
 /* One call on a connection. It lives until both have let go: the connection, and whoever answers. */
 struct visit {
     struct lws *wsi; /* NULL: the peer has left. */
@@ -63,6 +82,7 @@ struct visit {
     char *body;
     size_t expected; /* Bytes of the body. */
     bool is_begun, is_answered, is_headless;
+    bool is_last;        /* The connection closes after its answer. */
     bool has_no_length;  /* A POST that does not say how long its body is: it has none. */
     bool wants_continue; /* The client waits for "100 Continue" before it sends the body. */
     /* Refused by its headers. The body is still read and discarded: closing a socket with unread data resets the
@@ -136,6 +156,41 @@ static void identify(struct lws *wsi, struct api_call *call)
     }
 }
 
+/* --- Waiting */
+
+/* NULL for a stream that the library has made itself, after an upgrade to HTTP/2. */
+static struct caller *find_caller(struct lws *wsi)
+{
+    struct caller *caller = lws_get_opaque_user_data(wsi);
+    return caller != NULL && caller->wsi == wsi ? caller : NULL;
+}
+
+/* With a reset, or the library and then the kernel would wait for the peer to take what they have buffered. */
+static void dismiss(void *data)
+{
+    const struct caller *caller = data;
+    const int fd = lws_get_socket_fd(caller->wsi);
+    (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
+    (void)shutdown(fd, SHUT_RDWR);
+}
+
+/* Starts a deadline. That of a stranger runs on. */
+static void await_peer(struct caller *caller)
+{
+    if (caller->is_known) {
+        lobby_enter(&caller->server->known, &caller->guest, lws_get_socket_fd(caller->wsi), caller);
+    }
+}
+
+static void forget_caller(struct caller *caller)
+{
+    if (caller != NULL) {
+        lobby_leave(&caller->guest);
+        lws_set_opaque_user_data(caller->wsi, NULL);
+        free(caller);
+    }
+}
+
 /* --- Calls */
 
 static void visit_free(struct visit *visit)
@@ -178,8 +233,7 @@ static void compose(struct visit *visit, int status, const char *body)
                  "%s%s%s\r\n%s",
                  LWS_PRE, "", status, status == 200 ? "OK" : "Refused",
                  is_json ? "application/json" : "text/plain; version=0.0.4; charset=utf-8", strlen(body),
-                 stale, allow, visit->has_no_length || visit->is_refused ? "Connection: close\r\n" : "",
-                 visit->is_headless ? "" : body);
+                 stale, allow, visit->is_last ? "Connection: close\r\n" : "", visit->is_headless ? "" : body);
     if (length < 0) {
         visit->answer = NULL;
         return;
@@ -199,6 +253,10 @@ static void on_answer(void *ctx, int status, const char *body)
         subscriber_start(&visit->subscriber);
         return;
     }
+    struct caller *caller = find_caller(visit->wsi);
+    visit->is_last = visit->has_no_length || visit->is_refused ||
+                     (!caller->is_known && clock_now_ms() - caller->guest.entered_ms > STRANGER_REUSE_MS);
+    await_peer(caller);
     compose(visit, status, body);
     lws_set_timeout(visit->wsi, PENDING_TIMEOUT_HTTP_CONTENT, TIMEOUT_S);
     (void)lws_callback_on_writable(visit->wsi);
@@ -207,7 +265,11 @@ static void on_answer(void *ctx, int status, const char *body)
 static int begin(struct visit *visit)
 {
     /* However long the answer takes: whoever works on it has a deadline. */
+    struct caller *caller = find_caller(visit->wsi);
     lws_set_timeout(visit->wsi, NO_PENDING_TIMEOUT, 0);
+    if (caller->is_known) {
+        lobby_leave(&caller->guest);
+    }
     visit->is_begun = true;
     visit->call.body = visit->body;
     api_handle(visit->api, &visit->call, on_answer, visit);
@@ -349,10 +411,12 @@ static bool read_request(struct visit *visit)
 
 static int on_request(struct server *server, struct lws *wsi, struct connection *connection)
 {
+    struct caller *caller = find_caller(wsi);
     /* A request that is pipelined behind a stream can never be answered. */
-    struct visit *visit = connection->visit != NULL && connection->visit->subscriber.is_streaming
-                              ? NULL
-                              : calloc(1, sizeof *visit);
+    if (caller == NULL || (connection->visit != NULL && connection->visit->subscriber.is_streaming)) {
+        return -1;
+    }
+    struct visit *visit = calloc(1, sizeof *visit);
     if (visit == NULL) {
         return -1;
     }
@@ -367,6 +431,8 @@ static int on_request(struct server *server, struct lws *wsi, struct connection 
         return -1;
     }
     identify(wsi, &visit->call);
+    caller->is_known = *visit->call.role != '\0';
+    await_peer(caller);
     subscriber_init(&visit->subscriber, wsi, server->subscribers_fd);
     visit->call.subscription =
         strcmp(visit->call.method, "GET") == 0 ? &visit->subscriber.subscription : NULL;
@@ -434,7 +500,7 @@ static int on_writable(struct lws *wsi, struct connection *connection)
     if (visit == NULL || !visit->is_answered || visit->is_sent) {
         return 0; /* The library asks more often than it is told to. */
     }
-    bool is_last = visit->has_no_length || visit->is_refused;
+    bool is_last = visit->is_last;
     bool is_sent =
         visit->answer != NULL && lws_write(wsi, (unsigned char *)visit->answer + LWS_PRE, visit->length,
                                            LWS_WRITE_HTTP_FINAL) == (int)visit->length;
@@ -458,6 +524,7 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
     case LWS_CALLBACK_HTTP_WRITEABLE: return on_writable(wsi, connection);
     case LWS_CALLBACK_HTTP_DROP_PROTOCOL:
     case LWS_CALLBACK_CLOSED_HTTP: leave(connection); return 0;
+    case LWS_CALLBACK_WSI_DESTROY: forget_caller(find_caller(wsi)); return 0;
     default: return 0;
     }
 }
@@ -470,8 +537,13 @@ static void on_acceptable(uv_poll_t *poll, int status, int events)
     int fd = status == 0 && (events & UV_READABLE) != 0
                  ? accept4(server->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)
                  : -1;
-    if (fd >= 0) {
-        (void)lws_adopt_socket_vhost(server->vhost, fd); /* Closes it when it cannot. */
+    struct lws *wsi =
+        fd < 0 ? NULL : lws_adopt_socket_vhost(server->vhost, fd); /* Closes it when it cannot. */
+    if (wsi != NULL) {
+        struct caller *caller = allocate(sizeof *caller);
+        *caller = (struct caller){.server = server, .wsi = wsi};
+        lws_set_opaque_user_data(wsi, caller);
+        lobby_enter(&server->strangers, &caller->guest, fd, caller);
     }
 }
 
@@ -491,7 +563,7 @@ static int open_listener(const char *address, int *ret_fd, struct error *err)
     }
     int one = 1, fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     bool is_open = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) == 0 &&
-                   bind(fd, found->ai_addr, found->ai_addrlen) == 0 && listen(fd, BACKLOG) == 0;
+                   bind(fd, found->ai_addr, found->ai_addrlen) == 0 && listen(fd, SOMAXCONN) == 0;
     int reason = errno;
     freeaddrinfo(found);
     if (!is_open) {
@@ -508,7 +580,9 @@ static int open_listener(const char *address, int *ret_fd, struct error *err)
 
 static void on_tick(uv_timer_t *timer)
 {
-    const struct server *server = timer->data;
+    struct server *server = timer->data;
+    lobby_expire(&server->strangers, STRANGER_MS);
+    lobby_expire(&server->known, KNOWN_MS);
     stream_tick(server->api);
 }
 
@@ -539,7 +613,7 @@ static int create_context(struct server *server, uv_loop_t *loop, struct error *
                    LWS_SERVER_OPTION_CREATE_VHOST_SSL_CTX,
         .foreign_loops = loops,
         .user = server,
-        .fd_limit_per_thread = CONNECTIONS_MAX + SUBSCRIBERS_MAX,
+        .fd_limit_per_thread = 2 * WAITING_MAX + WORKING_MAX + SUBSCRIBERS_MAX,
         .pt_serv_buf_size = READ_SIZE,
         .max_http_header_data = HEADERS_MAX,
         .timeout_secs = TIMEOUT_S,
@@ -564,6 +638,7 @@ int server_new(uv_loop_t *loop, const struct api_options *options, struct api *a
         return error_set(err, ERR_NOMEM, "%s", error_text(ERR_NOMEM));
     }
     server->api = api;
+    server->strangers = server->known = (struct lobby){.capacity = WAITING_MAX, .dismiss = dismiss};
     server->subscribers_fd = epoll_create1(EPOLL_CLOEXEC);
     if (server->subscribers_fd < 0) {
         int reason = errno;
