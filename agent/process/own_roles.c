@@ -4,8 +4,10 @@
  * tells whether a rotation has survived a failover, and an operator's later change is left alone.
  *
  * Every cluster from `pgregent init` has the same roles, so the output of another one's pg_dumpall sets their passwords.
- * Controllers and standbys would be locked out at their next login. Only pgregent makes verifiers of one iteration, which
- * tells such a restore from an operator's change. That is only reported, if it leaves the passfile behind. */
+ * Controllers and standbys would be locked out at their next login. An operator's change must never be taken for that,
+ * so a restore needs all of its signs within RESTORE_MS: both roles get a verifier of one iteration, as pgregent makes
+ * them, each gets only one, and the settings of the controllers' role are written again. Any other change is final, and
+ * is only reported, if it leaves the passfile behind. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +23,7 @@
 
 #define COMMENT "Passwords of generation "
 
-enum { TIMEOUT_MS = 2500, SQL_SIZE = 2048, ORDER_MS = 3000 };
+enum { TIMEOUT_MS = 2500, SQL_SIZE = 2048, ORDER_MS = 3000, RESTORE_MS = 15000 };
 
 enum role { CONTROLLER, REPLICATOR, PROBE, ROLE_NR };
 static const char *const role_names[ROLE_NR] = {INIT_CONTROLLER_ROLE, INIT_REPLICATION_ROLE, PROBE_ROLE};
@@ -34,12 +36,13 @@ static const char greeting[] =
     " SET log_transaction_sample_rate = 0; SET debug_print_parse = off; SET track_activities = off;"
     " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none";
 
-enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, COLUMN_NR };
+enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, SETTINGS, COLUMN_NR };
 static const char state_sql[] =
     "SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
     "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
     " substring(shobj_description(oid, 'pg_authid') FROM '^" COMMENT "([0-9]{1,15})$'),"
-    " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END"
+    " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END,"
+    " (SELECT s.xmin FROM pg_db_role_setting s WHERE setrole = pg_authid.oid AND setdatabase = 0)"
     " FROM pg_authid WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE
     "') ORDER BY rolname";
 
@@ -49,7 +52,8 @@ struct state {
     int64_t generation;
     int64_t expires_s; /* The first VALID UNTIL; 0: none. */
     enum role expiring;
-    char sql[SQL_SIZE]; /* Sets all passwords as they are. Empty: the state is unknown. */
+    uint64_t settings_xid; /* Which last wrote the settings of the controllers' role. */
+    char sql[SQL_SIZE];    /* Sets all passwords as they are. Empty: the state is unknown. */
 };
 
 static struct {
@@ -57,7 +61,10 @@ static struct {
     const struct agent *agent;
     bool is_busy, has_complained;
     bool is_locked_out; /* The replication role has another password than the passfile. */
-    struct state last, good;
+    struct state last;
+    struct state good;   /* To go back to after a restore. All zeroes: none. */
+    uint64_t changed_ms; /* Since when the roles differ from that; 0: they do not. */
+    int64_t commented;   /* The generation that the comment last named. */
     struct {
         int64_t generation;
         char verifiers[ROLE_NR][SCRAM_TEXT_SIZE];
@@ -120,6 +127,22 @@ void own_roles_rotate(int64_t generation, const json_t *verifiers)
     roles.order.until_ms = clock_now_ms() + ORDER_MS;
 }
 
+static void on_commented(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    (void)err; /* The next tick tries again. */
+    roles.is_busy = false;
+}
+
+/* An operator has replaced the comment, or the whole role. Rotating again would replace the operator's passwords. */
+static void restore_comment(void)
+{
+    *roles.order.sql = '\0';
+    append_comment(roles.order.sql, roles.commented);
+    roles.is_busy = true;
+    asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.order.sql, on_commented);
+}
+
 /* --- A restore */
 
 /* Remembers its last answer: an operator's verifier has thousands of iterations, and this is asked every second. */
@@ -155,6 +178,35 @@ static void on_restored(const PGresult *result, const struct error *err)
     roles.is_busy = false;
 }
 
+static bool has_changed(const struct state *from, const struct state *to, enum role role)
+{
+    return strcmp(from->verifiers[role], to->verifiers[role]) != 0;
+}
+
+static bool has_foreign_verifier(const struct state *now, enum role role)
+{
+    return has_changed(&roles.good, now, role) && starts_with(now->verifiers[role], SCRAM_PREFIX "1:");
+}
+
+/* Before @now becomes roles.last. Once a change cannot be a restore, no later one brings the former passwords back. */
+static void follow_change(const struct state *now)
+{
+    if (strcmp(now->sql, roles.good.sql) == 0) {
+        roles.good = *now;
+        roles.changed_ms = 0;
+        return;
+    }
+    roles.changed_ms = roles.changed_ms != 0 ? roles.changed_ms : clock_now_ms();
+    bool is_final = clock_now_ms() - roles.changed_ms > RESTORE_MS;
+    for (enum role role = 0; role < ROLE_NR; role++) {
+        is_final |= has_changed(&roles.good, now, role) && has_changed(&roles.last, now, role) &&
+                    (has_changed(&roles.good, &roles.last, role) || !has_foreign_verifier(now, role));
+    }
+    if (is_final) {
+        roles.good = (struct state){0};
+    }
+}
+
 static void undo_restore(const struct state *now, bool is_steady)
 {
     struct passfile passfile;
@@ -162,12 +214,11 @@ static void undo_restore(const struct state *now, bool is_steady)
     const enum fit fit = compare(&passfile, now->verifiers[REPLICATOR]);
     /* Until the roles have caught up with a rotation, the standbys use a spare. */
     roles.is_locked_out = fit == FIT_NO && is_steady && now->generation >= passfile.generation;
-    if (strcmp(now->sql, roles.good.sql) == 0) {
-        return;
-    }
-    if (fit == FIT_YES) {
-        roles.good = is_steady ? *now : roles.good;
-    } else if (starts_with(now->verifiers[REPLICATOR], SCRAM_PREFIX "1:") &&
+    if (fit == FIT_YES && is_steady) {
+        roles.good = *now;
+        roles.changed_ms = 0;
+    } else if (fit != FIT_YES && has_foreign_verifier(now, CONTROLLER) &&
+               has_foreign_verifier(now, REPLICATOR) && now->settings_xid != roles.good.settings_xid &&
                compare(&passfile, roles.good.verifiers[REPLICATOR]) == FIT_YES) {
         roles.is_busy = true;
         asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.good.sql, on_restored);
@@ -182,6 +233,9 @@ static void read_role(const PGresult *result, int row, enum role role, struct st
     state->exists[role] = true;
     (void)text_format(state->verifiers[role], SCRAM_TEXT_SIZE, "%s", PQgetvalue(result, row, VERIFIER));
     append(state->sql, PQgetvalue(result, row, ALTER));
+    if (role == CONTROLLER) {
+        state->settings_xid = strtoull(PQgetvalue(result, row, SETTINGS), NULL, 10);
+    }
     if (role == REPLICATOR) {
         state->generation = strtoll(PQgetvalue(result, row, REMARK), NULL, 10);
     }
@@ -215,8 +269,12 @@ static void on_state(const PGresult *result, const struct error *err)
         return;
     }
     bool is_steady = strcmp(now.sql, roles.last.sql) == 0; /* A restore changes one role after another. */
+    follow_change(&now);
     roles.last = now;
-    if (now.generation < roles.order.generation && clock_now_ms() < roles.order.until_ms) {
+    roles.commented = now.generation != 0 ? now.generation : roles.commented;
+    if (now.generation < roles.commented && roles.order.generation <= roles.commented) {
+        restore_comment();
+    } else if (now.generation < roles.order.generation && clock_now_ms() < roles.order.until_ms) {
         rotate(&now);
     } else {
         *roles.order.trouble = '\0';
@@ -236,6 +294,7 @@ void own_roles_tick(const struct agent *agent)
     if (!routing_is_primary(health_routing(), clock_now_ms()) || !path_exists(INIT_REPLICATION_PASSFILE)) {
         asker_hang_up(&roles.asker);
         roles.is_locked_out = false;
+        roles.commented = 0;
         roles.last = (struct state){0};
         roles.good = (struct state){0}; /* It would miss what an operator changes on another primary. */
         return;
