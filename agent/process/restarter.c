@@ -20,8 +20,10 @@ enum {
     ATTEMPTS_WINDOW_MS = 600000,
     RETRY_FIRST_MS = 15000,
     RETRY_SECOND_MS = 60000,
-    BUSY_MS = 2000,       /* Another operation was running. */
-    RECHECK_MS = 30000,   /* It looked like a crash, but was none. */
+    BUSY_MS = 2000, /* Another operation was running. */
+    /* It looked like a crash, but was none. That may change, as when systemd has yet to notice. The pause doubles. */
+    RECHECK_FIRST_MS = 500,
+    RECHECK_MOST_MS = 30000,
     LEADERLESS_MS = 5000, /* Longer than an election. */
     START_TIMEOUT_MS = 3600000,
     ROOM_BYTES = 32 << 20, /* Two WAL segments. */
@@ -33,7 +35,7 @@ static struct {
     bool has_handover; /* That leader's release knows of planned stops. */
     bool has_crashed, is_working, is_starting;
     bool lacks_room; /* The last attempt was made on a disk that is still full. */
-    uint64_t due_ms;
+    uint64_t due_ms, recheck_ms;
     uint64_t attempts_ms[ATTEMPTS_MAX]; /* The newest first; 0: none. */
     unsigned n_failures;                /* In a row. */
     char error[512];
@@ -46,6 +48,13 @@ static void forget_crash(void)
     restarter.n_failures = 0;
     restarter.due_ms = 0;
     *restarter.error = '\0';
+}
+
+static void recheck_later(void)
+{
+    const uint64_t pause_ms = restarter.recheck_ms == 0 ? RECHECK_FIRST_MS : 2 * restarter.recheck_ms;
+    restarter.recheck_ms = pause_ms < RECHECK_MOST_MS ? pause_ms : RECHECK_MOST_MS;
+    restarter.due_ms = clock_now_ms() + restarter.recheck_ms;
 }
 
 static bool has_used_attempts(uint64_t now)
@@ -96,12 +105,13 @@ static void on_done(void *data, const json_t *answer)
     const json_t *result = json_object_get(answer, "result");
     (void)data;
     restarter.is_working = restarter.is_starting = false;
-    if (result == NULL) {
-        restarter.due_ms =
-            clock_now_ms() + (json_count_at(answer, "code") == AGENT_TRY_LATER ? BUSY_MS : RECHECK_MS);
+    if (result == NULL && json_count_at(answer, "code") == AGENT_TRY_LATER) {
+        restarter.due_ms = clock_now_ms() + BUSY_MS;
+    } else if (result == NULL) {
+        recheck_later();
     } else if (!json_is_true(json_object_get(result, "crashed"))) {
         forget_crash();
-        restarter.due_ms = clock_now_ms() + RECHECK_MS;
+        recheck_later();
     } else {
         restarter.has_crashed = true;
         if (json_is_true(json_object_get(result, "started"))) {
@@ -123,6 +133,7 @@ static void look_for_crash(void)
     if (health_is_connected() || postmaster_read(config->data_dir, &postmaster) ||
         planned_stop_read(config, NULL) != STOP_NONE) {
         forget_crash();
+        restarter.recheck_ms = 0;
         return;
     }
     bool starts = may_start(now);
