@@ -1,5 +1,6 @@
 #include "agent/process/gate.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -47,9 +48,24 @@ void gate_remove(const struct agent_config *config)
     (void)unlink(GATE_PATH(config));
 }
 
+static bool remembers_takeover(const struct agent_config *config)
+{
+    json_t *memory = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
+    const bool does = json_object_get(memory, "taken_over_from") != NULL;
+    json_decref(memory);
+    return does;
+}
+
 bool gate_await(const struct agent_config *config)
 {
     struct guard guard = {.state = GUARD_OPEN}; /* If no agent has run since the boot. */
+    if (*config->pooler_routes != '\0' && !path_exists(GATE_PATH(config)) && remembers_takeover(config)) {
+        (void)fputs(
+            "pgregent-agent: PgBouncer stays closed: another site has taken over. Start pgregent-agent, "
+            "and run \"pgregent join\"\n",
+            stderr);
+        return false;
+    }
     uint64_t end_ms = clock_now_ms() + AWAIT_MS;
     while (*config->pooler_routes != '\0' && !(gate_read(config, &guard) && guard.state == GUARD_OPEN) &&
            clock_now_ms() < end_ms) {

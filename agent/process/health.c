@@ -249,8 +249,7 @@ void health_open(struct agent *agent)
                                       .session_name = AGENT_SESSION_NAME};
     json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, agent->config.state_dir), 0, NULL);
     routing_load(&health.routing, saved);
-    json_decref(saved);
-    health.saved = routing_save(&health.routing);
+    health.saved = saved; /* The next save() drops what no longer holds. */
     health.ticked_ms = health.awake_ms = clock_now_ms();
     (void)uv_timer_init(agent->loop, &health.timer);
     (void)uv_timer_start(&health.timer, on_tick, TICK_MS, TICK_MS);

@@ -82,6 +82,9 @@ void routing_load(struct routing *routing, const json_t *saved)
     routing->is_asynchronous = is_true(saved, "asynchronous");
     routing->has_no_reads = is_true(saved, "no_reads");
     routing->is_startable = is_true(saved, "startable");
+    const char *former = json_string_value(json_object_get(saved, "taken_over_from"));
+    /* `join` gives the agent the new group, and restarts it. */
+    routing->is_taken_over = former != NULL && strcmp(former, routing->config->group) == 0;
     const char *server = json_text_at(saved, "server");
     (void)text_format(routing->server, sizeof routing->server, "%s",
                       fits(server, PEER_ADDRESS_SIZE) ? server : "");
@@ -94,10 +97,11 @@ json_t *routing_save(const struct routing *routing)
         (void)json_array_append_new(peers, json_pack("{s:s, s:s, s:s}", "name", peer->name, "address",
                                                      peer->address, "server", peer->server));
     }
-    return json_pack("{s:o, s:s, s:I, s:b, s:b, s:b, s:b, s:s}", "peers", peers, "primary", routing->primary,
-                     "epoch", (json_int_t)routing->primary_epoch, "settled", routing->is_settled,
-                     "asynchronous", routing->is_asynchronous, "no_reads", routing->has_no_reads, "startable",
-                     routing->is_startable, "server", routing->server);
+    return json_pack("{s:o, s:s, s:I, s:b, s:b, s:b, s:b, s:s, s:s*}", "peers", peers, "primary",
+                     routing->primary, "epoch", (json_int_t)routing->primary_epoch, "settled",
+                     routing->is_settled, "asynchronous", routing->is_asynchronous, "no_reads",
+                     routing->has_no_reads, "startable", routing->is_startable, "server", routing->server,
+                     "taken_over_from", routing->is_taken_over ? routing->config->group : NULL);
 }
 
 static void take_notes(struct leader_notes *notes, const json_t *view)
@@ -124,7 +128,9 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
         routing->is_startable = is_true(view, "startable");
         routing->is_primary_up = is_true(view, "primary_up");
         routing->is_avoided = is_true(view, "avoided");
-        routing->is_taken_over = is_true(view, "taken_over");
+        /* A leader that cannot reach the other site knows no better. */
+        routing->is_taken_over =
+            is_true(view, "taken_over") || (routing->is_taken_over && !is_true(view, "no_takeover"));
         take_notes(&routing->notes, json_object_get(view, "notes"));
     }
     routing->controller_ms = is_true(view, "settled") ? now_ms : 0;

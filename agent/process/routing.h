@@ -110,11 +110,11 @@ struct routing {
     bool is_asynchronous; /* acks is 0: a primary without standbys can be replaced automatically. */
     bool has_no_reads;    /* By the specification, a drain, a restart, or because it lacks data. */
     bool is_startable;    /* After a crash, the server may be started without a leader. */
+    bool is_taken_over;   /* A leader has seen the stamp of a successor of this group on some node (R16). */
 
     uint64_t leader_ms; /* When a leader last reported anything. */
     bool is_primary_up; /* By that report. */
     bool is_avoided;    /* Likewise: this host's network keeps failing, and the primary's does not. */
-    bool is_taken_over; /* Likewise: some node has the stamp of a successor of this group (R16). */
     struct leader_notes notes;
 
     uint64_t

@@ -110,18 +110,19 @@ bool node_is_silent(const struct core *core, uint32_t slot)
            (node_is_down(core, slot) || node_recent_answer(core, slot) == NULL);
 }
 
-uint32_t nodes_find_taken_over(const struct core *core, const char *group)
+const char *nodes_find_taken_over(const struct core *core, const char *group, const json_t *memo)
 {
-    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+    const char *name = json_string_value(json_object_get(memo, group));
+    for (uint32_t slot = 0; name == NULL && slot < NODES_MAX; slot++) {
         struct node_status status;
         struct stamp stamp;
         core_node_status(core, slot, &status);
         if (status.latest != NULL && stamp_parse(status.latest->observation.stamp, &stamp) &&
             group_succeeds(stamp.group, group)) {
-            return slot;
+            name = core->record.nodes[slot].spec.name;
         }
     }
-    return NO_NODE;
+    return name;
 }
 
 unsigned nodes_count_able(const struct core *core)

@@ -2,6 +2,8 @@
 #ifndef DIAGNOSIS_NODES_H
 #define DIAGNOSIS_NODES_H
 
+#include <jansson.h>
+
 #include "controller/core/core.h"
 
 /* primary, standby, down, unknown, fenced or quarantined */
@@ -13,8 +15,11 @@ bool node_lag(const struct core *core, const struct node_status *status, uint64_
 /* NULL: the node has not answered any controller within the last two probes. */
 const struct observation *node_recent_answer(const struct core *core, uint32_t slot);
 
-/* A node that last showed the stamp of a group which has taken over from @group (R16); NO_NODE: there is none. */
-uint32_t nodes_find_taken_over(const struct core *core, const char *group);
+/* {GROUP: NODE}: that node has shown the stamp of a group which has taken over from that one (R16). */
+#define TAKEOVER_MEMO "takeover"
+
+/* The name of such a node for @group, by @memo, which may be NULL, or else by its last answer. NULL: there is none. */
+const char *nodes_find_taken_over(const struct core *core, const char *group, const json_t *memo);
 
 /* Down or hung, by the majority. */
 bool node_is_down(const struct core *core, uint32_t slot);

@@ -94,11 +94,11 @@ static void report_cluster(struct report *report)
 /* It replaces all other problems, whose hints would have an operator work against the new group. */
 static void report_takeover(struct report *report)
 {
-    const uint32_t slot = nodes_find_taken_over(report->core, report->input->raft->group);
-    if (slot == NO_NODE) {
+    const char *name =
+        nodes_find_taken_over(report->core, report->input->raft->group, report->input->takeover);
+    if (name == NULL) {
         return;
     }
-    const char *name = report->record->nodes[slot].spec.name;
     (void)json_array_clear(report->problems);
     problem_list_add(
         report->problems, REPORT_ERROR, NULL,

@@ -16,7 +16,8 @@ struct diagnosis_input {
     const struct members *members;
     const struct readiness *readiness;
     const struct writes *writes;
-    bool is_stopped; /* On purpose, so servers that are down are no problem. */
+    const json_t *takeover; /* TAKEOVER_MEMO; may be NULL. */
+    bool is_stopped;        /* On purpose, so servers that are down are no problem. */
     /* From the reconcilers: their problems, and their members of each node's JSON, by its name. */
     json_t *reported_problems;
     const json_t *reported_nodes;

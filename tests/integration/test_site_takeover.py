@@ -64,6 +64,27 @@ def bring_back(installation, machines, output):
     return {hook["event"] for hook in installation.history()[-1]["hooks"] if hook["event"] in ("rejoin", "reclone")}
 
 
+def check_a_restart_forgets_nothing(site, db1, db2):
+    """Their own servers have no new stamp, and they cannot see the one in the other site any more."""
+    for machine in db1, db2:
+        wait_for(lambda at=machine: "taken_over" in at.run("cat /var/lib/pgregent-agent/cluster.json"),
+                 f"the agent of {machine.name} was told", every=0.5)
+    with site.cut_off():
+        db2.power_off()
+        db1.run("systemctl restart pgregentd pgregent-agent")
+        db2.host.lab.heal(db2.host, db1.host)
+        db2.power_on()
+        wait_for(lambda: db1.status()["leader"] and all(
+            node["agent"] for node in db1.status()["nodes"] if node["name"] != "db3"), "the east has a leader again",
+                 60, every=0.5)
+        for machine in db1, db2:
+            wait_for(lambda at=machine: {problem["reason_code"] for problem in at.status()["problems"]}
+                     == {"taken_over"}, f"the controller of {machine.name} remembers", every=0.5)
+            assert "has taken over" in machine.run("cat /run/pgregent-agent/pooler")
+            assert machine.run("systemctl is-active pgbouncer", expect=None).strip() != "active"
+    db2.host.lab.heal()
+
+
 @pytest.mark.timeout(900)
 @pytest.mark.sanitized
 @pytest.mark.on_request
@@ -129,5 +150,6 @@ def test_the_old_site_closes_although_the_new_group_cannot_log_in_there():
             output = db3.run(f"{TAKEOVER} --accept-data-loss")
             assert "server-ca.crt" in output
         wait_told_to_join(db3, db1)
+        check_a_restart_forgets_nothing(east, db1, db2)
         bring_back(installation, [db1, db2], output)
         installation.client().wait_write(db3.address)

@@ -11,7 +11,6 @@
 #include "cluster/full_disk.h"
 #include "controller/act/action/engine.h"
 #include "controller/core/status.h"
-#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -185,8 +184,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
                                           compose_view(core, node, needs_peers ? list_peers(watch) : NULL)};
     add_orders(order.arguments, contact, starts, is_startable(core, node));
     (void)json_object_set(order.arguments, "revoked", revoked_list()); /* For agent/process/revocations.h. */
-    (void)json_object_set_new(order.arguments, "taken_over",
-                              json_boolean(nodes_find_taken_over(core, watch->group) != NO_NODE));
+    takeover_tell(watch, core, order.arguments);
     (void)json_object_set_new(order.arguments, "notes", compose_notes(core, node));
     (void)json_object_set_new(
         order.arguments, "hosts",
@@ -284,6 +282,7 @@ static void tick(void *self, const struct core *core)
                                 watch_find_lockout(watch, core, &ignored) ? NODE_BIT(core->n_slots) - 1 : 0);
     handover_tick(watch, core);
     discarded_tick(watch, core);
+    takeover_tick(watch, core);
     vip_tick(watch, core, uv_now(watch->host->loop));
 }
 

@@ -107,6 +107,7 @@ struct watch {
     uint64_t evacuation_due_ms;
     bool has_discarded_news; /* The memo may lack some. */
     uint64_t discarded_due_ms;
+    uint64_t takeover_due_ms;
     nodeset vip_holders; /* These and the primary have been the same since @vip_since_ms. */
     uint32_t vip_primary;
     uint64_t vip_since_ms;
@@ -114,6 +115,10 @@ struct watch {
 
 /* news.c: takes in the result of a `status` request. */
 void news_read(struct contact *contact, const json_t *result, uint64_t now_ms);
+
+/* takeover.c: keeps TAKEOVER_MEMO, and adds what it says to the arguments of a `status` request. */
+void takeover_tick(struct watch *watch, const struct core *core);
+void takeover_tell(const struct watch *watch, const struct core *core, json_t *view);
 
 /* handover.c: moves the primary away from a host that stops it or has no disk space left, and answers planned stops. */
 void handover_tick(struct watch *watch, const struct core *core);

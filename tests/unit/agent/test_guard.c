@@ -149,6 +149,19 @@ static void test_a_takeover_that_only_the_former_leader_has_seen_closes_it(void 
     assert_int_equal(after(1000), GUARD_OPEN);
     leader = "{'settled': true, 'primary': 'pg1', 'epoch': 3, 'taken_over': true}";
     assert_int_equal(after(1100), GUARD_MISROUTED);
+
+    json_t *saved = routing_save(&routing);
+    (void)as_primary(state); /* The agent has restarted, and so has the leader. */
+    routing_load(&routing, saved);
+    assert_int_equal(after(5000), GUARD_MISROUTED);
+    assert_int_equal(direct.state, GUARD_MISROUTED);
+    leader = "{'settled': true, 'primary': 'pg1', 'epoch': 5, 'no_takeover': true}";
+    assert_int_equal(after(100), GUARD_OPEN);
+
+    routing.config = &(struct agent_config){.node = "pg1", .group = "successor"};
+    routing_load(&routing, saved);
+    assert_false(routing.is_taken_over);
+    json_decref(saved);
 }
 
 static void test_the_new_primarys_agent_is_evidence_enough(void **state)
