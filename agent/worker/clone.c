@@ -21,6 +21,7 @@
 #include "agent/worker/source.h"
 #include "agent/worker/standby_copy.h"
 #include "base/json_stream.h"
+#include "base/memory.h"
 
 /* The primary keeps no WAL for a finished copy, so an old one would never catch up. */
 enum { COPY_KEPT_S = 600 };
@@ -220,6 +221,39 @@ static void verify_copy(struct job *job, struct primary *primary, const struct i
     inventory_release(&copied);
 }
 
+/* A node that has lost its rules must not get those of a backup, which may admit clients who were shut out since. */
+static enum copy_outcome restore_with_current_rules(struct job *job, struct copy *copy,
+                                                    struct primary *primary)
+{
+    static const char *const names[] = {"pg_hba.conf", "pg_ident.conf"};
+    enum copy_outcome outcome = copy_restore(job, copy);
+    for (size_t i = 0; outcome == COPY_COMPLETE && i < sizeof names / sizeof names[0]; i++) {
+        const char *path = TEXT("%s/new/%s", job->work, names[i]);
+        struct program program;
+        const char *used = server_show(job, i == 0 ? "hba_file" : "ident_file", &program);
+        if (!path_exists(path) || path_exists(TEXT("%s/%s", job->data, names[i])) ||
+            (used != NULL && path_exists(used))) {
+            continue;
+        }
+        char *escaped =
+            primary_ask(job, primary, TEXT("SELECT pg_catalog.pg_read_binary_file('%s')", names[i]));
+        size_t length = 0;
+        unsigned char *bytes = escaped == NULL ? NULL : PQunescapeBytea((unsigned char *)escaped, &length);
+        if (bytes == NULL) {
+            job_say(job, "using pg_basebackup instead of clone.command: could not read %s on %s: %s",
+                    names[i], primary->name, primary->error);
+            outcome = COPY_UNUSABLE;
+        } else {
+            char *text = memcpy(allocate(length + 1), bytes, length);
+            job_require(job, file_replace(path, text, true), "write", path);
+            free(text);
+        }
+        PQfreemem(bytes);
+        free(escaped);
+    }
+    return outcome;
+}
+
 static void remove_failed_copy(struct job *job)
 {
     backoff_note_failure(job);
@@ -236,7 +270,7 @@ static void make_copy(struct job *job, struct primary *primary, bool uses_standb
     job->on_failure = remove_failed_copy;
     for (;;) {
         begin_copy(job);
-        enum copy_outcome outcome = restores       ? copy_restore(job, &copy)
+        enum copy_outcome outcome = restores       ? restore_with_current_rules(job, &copy, primary)
                                     : uses_standby ? standby_copy_make(job, &copy)
                                                    : copy_base_backup(job, &copy);
         if (outcome == COPY_COMPLETE) {

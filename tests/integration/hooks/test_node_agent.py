@@ -244,8 +244,12 @@ def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers,
     pg1.stop()
     promote(pg2)
 
-    # The backup is from the timeline before.
+    # The backup is from the timeline before, and lacks a rule. The node has lost its own.
+    with open(pg2.data / "pg_hba.conf", "a", encoding="utf-8") as rules:
+        rules.write("host all former all reject\n")
+    (pg3.data / "pg_hba.conf").unlink()
     assert act(pg3, "reclone", 3, pg2) == 0
+    assert "former" in (pg3.data / "pg_hba.conf").read_text()
     assert_follows(pg3, pg2, 3)
     assert "BASE_BACKUP" not in (pg2.host.directory / "postgres.log").read_text()
     assert f"--pg1-path={pg3.data} " in pg3.value("SHOW restore_command")
