@@ -73,7 +73,7 @@ bool trial_is_guarded(const json_t *trial)
 bool trial_awaits_start(const json_t *trial)
 {
     return trial_has(trial, "proven") || trial_has(trial, "pending") || trial_has(trial, "confirm_by") ||
-           trial_has(trial, "held_for_start") || trial_is_guarded(trial);
+           trial_has(trial, "held_for_start") || trial_has(trial, "spared") || trial_is_guarded(trial);
 }
 
 char *trial_name_postmaster(const char *data, char ret_name[POSTMASTER_NAME_SIZE])

@@ -17,6 +17,7 @@
  *   postmaster  The one that was last judged; see trial_name_postmaster().
  *   logins      Those that worked before the change (agent/worker/local.h).
  *   since       A moment. Starts that failed before it prove nothing about the files.
+ *   spared      The kinds of edits by hand (cluster/way_back.h) that a rollback has left, until a start has worked.
  *   reviving    The agent has begun to start the server.
  *   failed, cause, reason, edits: as in the answer to `status`. */
 #ifndef AGENT_TRIAL_H

@@ -8,5 +8,5 @@ declaration_dep = declare_dependency(link_with: declaration, dependencies: base_
 admission = static_library('admission', 'admission.c', dependencies: net_dep)
 admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)
 policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settings.c', 'pooled_rules.c',
-  dependencies: [net_dep, pg_dep])
+  'way_back.c', dependencies: [net_dep, pg_dep])
 policy_dep = declare_dependency(link_with: policy, dependencies: [net_dep, pg_dep])

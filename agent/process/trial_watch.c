@@ -11,6 +11,7 @@
 #include "agent/worker/snapshot.h"
 #include "base/clock.h"
 #include "base/container.h"
+#include "cluster/way_back.h"
 
 enum {
     SETTLE_TIMEOUT_MS = 60000,
@@ -29,8 +30,9 @@ static struct {
 
     struct asker asker;
     bool is_copying;
-    uint64_t snapshot_ms; /* Not before. */
-    char *text;           /* That is being saved. */
+    uint64_t snapshot_ms; /* Not before, unless the server has reloaded. */
+    uint64_t reloaded_us;
+    char *text; /* That is being saved. */
     char path[PATH_MAX];
     uv_work_t saving;
 } watch;
@@ -92,13 +94,22 @@ static void on_saved(uv_work_t *work, int status)
     watch.is_copying = false;
 }
 
+enum column { LOADED, AGE, HAS_ERROR, COLUMN_NR };
+
 static void on_checked(const PGresult *result, const struct error *err)
 {
     const struct agent_config *config = &watch.agent->config;
     json_t *last = snapshot_load(config), *snapshot = NULL;
-    if (err == NULL && PQntuples(result) == 1 && PQnfields(result) == 2 &&
-        (last == NULL || strtoll(PQgetvalue(result, 0, 1), NULL, 10) >= PROBATION_MS)) {
-        snapshot = snapshot_take(config, strtoull(PQgetvalue(result, 0, 0), NULL, 10));
+    if (err == NULL && PQntuples(result) == 1 && PQnfields(result) == COLUMN_NR) {
+        const uint64_t loaded_us = strtoull(PQgetvalue(result, 0, LOADED), NULL, 10);
+        if (*PQgetvalue(result, 0, HAS_ERROR) == 'f' &&
+            (last == NULL || strtoll(PQgetvalue(result, 0, AGE), NULL, 10) >= PROBATION_MS)) {
+            snapshot = snapshot_take(config, loaded_us);
+        }
+        /* Rules count as soon as they are in force, so that no rollback leads to earlier ones. */
+        if (snapshot == NULL && last != NULL && snapshot_adopt(config, last, GUARDS_RULES, loaded_us)) {
+            snapshot = json_incref(last);
+        }
     }
     watch.snapshot_ms = clock_now_ms() + (last == NULL && err == NULL ? FIRST_SNAPSHOT_MS : PROBATION_MS);
     watch.text = json_dumps(snapshot, JSON_COMPACT);
@@ -116,18 +127,21 @@ static void look_at_files(const json_t *trial)
 {
     static const char sql[] =
         "SET search_path = pg_catalog; SELECT (extract(epoch FROM loaded) * 1000000)::bigint,"
-        " (extract(epoch FROM now() - loaded) * 1000)::bigint FROM pg_conf_load_time() AS loaded"
-        " WHERE NOT EXISTS (SELECT FROM pg_file_settings WHERE error IS NOT NULL"
-        "  AND sourcefile NOT LIKE '%/" DECLARED_FILE "')"
-        " AND NOT EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL)";
+        " (extract(epoch FROM now() - loaded) * 1000)::bigint, EXISTS (SELECT FROM pg_file_settings"
+        "  WHERE error IS NOT NULL AND sourcefile NOT LIKE '%/" DECLARED_FILE "')"
+        " FROM pg_conf_load_time() AS loaded"
+        " WHERE NOT EXISTS (SELECT FROM pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL)";
     const struct agent_config *config = &watch.agent->config;
     char name[POSTMASTER_NAME_SIZE];
-    if (watch.is_copying || clock_now_ms() < watch.snapshot_ms || trial_is_guarded(trial) ||
-        trial_has(trial, "writing") || *trial_name_postmaster(config->data_dir, name) == '\0') {
+    const uint64_t reloaded_us = health_routing()->local.reloaded_us;
+    if (watch.is_copying || (clock_now_ms() < watch.snapshot_ms && reloaded_us == watch.reloaded_us) ||
+        trial_is_guarded(trial) || trial_has(trial, "spared") || trial_has(trial, "writing") ||
+        *trial_name_postmaster(config->data_dir, name) == '\0') {
         return;
     }
     json_t *last = snapshot_load(config), *now = snapshot_take(config, UINT64_MAX);
     watch.is_copying = !json_equal(last, now);
+    watch.reloaded_us = reloaded_us;
     watch.snapshot_ms = clock_now_ms() + PROBATION_MS;
     json_decref(last);
     json_decref(now);

@@ -415,6 +415,7 @@ static void guard(struct job *job, json_t *trial)
     struct declared_paths paths;
     find_paths(job, trial, &paths);
     note_server(job, trial);
+    (void)json_object_del(trial, "spared");
     (void)json_object_set_new(trial, "edits",
                               json_pack("{s:s, s:o}", "state", "guarded", "until", moment_in(GUARD_MS)));
     rollback_save(job, trial);
@@ -427,7 +428,8 @@ static void restore(struct job *job, json_t *trial)
     if (!trial_has(trial, "paths")) {
         find_paths(job, trial, &paths);
     }
-    if (!rollback_edits(job, trial, *reason != '\0' ? reason : "a controller asked for that") &&
+    if (!rollback_edits(job, trial, local_is_running(job),
+                        *reason != '\0' ? reason : "a controller asked for that") &&
         strcmp(json_text_at(json_object_get(trial, "edits"), "state"), "restored") != 0) {
         job_refuse(job, PROBLEM(.code = "request_invalid",
                                 .message = "the agent has no earlier configuration files to restore"));

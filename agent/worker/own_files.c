@@ -23,6 +23,7 @@ struct search {
     const char *data;
     struct names *own;
     struct names visited; /* Files may include each other. */
+    bool skips_rules;
 };
 
 static void keep_name(struct search *search, const char *name)
@@ -93,8 +94,9 @@ static void keep_named(struct search *search, const char *directory, const struc
                             : starts_with(name, "include") ? directory
                                                            : search->data,
                             value);
+    bool names_rules = strcmp(name, "hba_file") == 0 || strcmp(name, "ident_file") == 0;
     if (strcmp(name, "include") == 0 || strcmp(name, "include_if_exists") == 0 ||
-        strcmp(name, "hba_file") == 0 || strcmp(name, "ident_file") == 0) {
+        (names_rules && !search->skips_rules)) {
         keep_configuration(search, path, depth + 1);
     } else if (strcmp(name, "include_dir") == 0) {
         keep_path(search, path);
@@ -173,13 +175,16 @@ void own_files_list(const char *data, const char *config_file, struct names *ret
     names_release(&search.visited);
 }
 
-void own_files_list_configuration(const char *data, const char *config_file, struct names *ret_paths)
+void own_files_list_configuration(const char *data, const char *config_file, bool has_rules,
+                                  struct names *ret_paths)
 {
     struct names own = {0};
-    struct search search = {.data = data, .own = &own};
+    struct search search = {.data = data, .own = &own, .skips_rules = !has_rules};
     keep_configuration(&search, config_file, 0);
-    keep_configuration(&search, TEXT("%s/pg_hba.conf", data), 0);
-    keep_configuration(&search, TEXT("%s/pg_ident.conf", data), 0);
+    if (has_rules) {
+        keep_configuration(&search, TEXT("%s/pg_hba.conf", data), 0);
+        keep_configuration(&search, TEXT("%s/pg_ident.conf", data), 0);
+    }
     names_release(&own);
     *ret_paths = search.visited;
 }

@@ -8,7 +8,9 @@
 /* Top-level names in @data, which has no links in it. Some may not exist. @config_file may be NULL. */
 void own_files_list(const char *data, const char *config_file, struct names *ret_own);
 
-/* The paths of @config_file, pg_hba.conf, pg_ident.conf and all that they include, wherever those are. */
-void own_files_list_configuration(const char *data, const char *config_file, struct names *ret_paths);
+/* The paths of @config_file and all that it includes, wherever those are. With @has_rules, the same for pg_hba.conf and
+ * pg_ident.conf. */
+void own_files_list_configuration(const char *data, const char *config_file, bool has_rules,
+                                  struct names *ret_paths);
 
 #endif

@@ -12,6 +12,8 @@
 #include "agent/worker/staging.h"
 #include "agent/worker/unit.h"
 #include "base/json_stream.h"
+#include "cluster/passwords.h"
+#include "cluster/way_back.h"
 
 enum { SHUTDOWN_MS = 40000 };
 
@@ -116,11 +118,22 @@ static bool hold_limits(struct job *job, json_t *trial)
     return trial_has(trial, "held");
 }
 
+/* The last good files, but with the edits of the kinds @spared. NULL: there are none. */
+static json_t *load_good_files(const struct job *job, unsigned spared)
+{
+    json_t *snapshot = snapshot_load(job->config);
+    if (snapshot != NULL) {
+        (void)snapshot_adopt(job->config, snapshot, spared, UINT64_MAX);
+    }
+    return snapshot;
+}
+
 /* The same after edits by hand, where nothing may be declared. */
 static void restore_files(struct job *job, json_t *trial)
 {
     char path[PATH_MAX];
-    const char *failed = snapshot_restore(job->config, snapshot_load(job->config), path);
+    const char *failed =
+        snapshot_restore(job->config, load_good_files(job, (unsigned)json_count_at(trial, "spared")), path);
     job_require(job, failed == NULL, "restore", path);
     job_step(job, "settings.restored");
     struct declared_paths paths;
@@ -200,19 +213,46 @@ static void go_back(struct job *job, json_t *trial, json_t *state, const char *c
     }
 }
 
-void rollback_to_previous(struct job *job, json_t *trial, const char *cause, const char *reason)
+/* A new copy of @state with what cluster/way_back.h leaves of @failed. That is no version any more, if it differs. */
+static json_t *compose_state(const json_t *state, const json_t *failed, unsigned kept, const char *reason)
 {
-    go_back(job, trial, json_object_get(trial, "previous"), cause, reason);
+    json_t *copy = json_deep_copy(state);
+    json_t *settings = way_back_compose(json_object_get(state, "settings"), failed, kept, reason), *value;
+    const char *name;
+    json_object_foreach(json_object_get(settings, "parameters"), name, value)
+    {
+        if ((kept & GUARDS_PARAMETERS) != 0 && way_back_is_guard(name)) { /* ALTER SYSTEM would hide it. */
+            (void)json_object_del(json_object_get(copy, "undo"), name);
+        }
+    }
+    if (!json_equal(settings, json_object_get(state, "settings"))) {
+        set(copy, "version", json_integer(0));
+        set(copy, "settings", settings);
+    }
+    return copy;
 }
 
-bool rollback_edits(struct job *job, json_t *trial, const char *reason)
+/* The leader sends what is to stay of a version that has failed. After a timeout there may be none. Then only the roles
+ * of `init` are known not to be among those that the version shuts out. */
+void rollback_to_previous(struct job *job, json_t *trial, const char *cause, const char *reason)
 {
-    json_t *snapshot = snapshot_load(job->config), *altered = NULL;
+    json_t *state = json_object_get(trial, "previous");
+    if (strcmp(cause, "timeout") == 0 && path_exists(INIT_REPLICATION_PASSFILE)) {
+        state = compose_state(state, settings_of(trial, "current"), 0, reason);
+    }
+    go_back(job, trial, state, cause, reason);
+}
+
+static bool restore_edits(struct job *job, json_t *trial, unsigned spared, const char *reason)
+{
+    json_t *snapshot = load_good_files(job, spared), *altered = NULL;
     json_t *kept = snapshot == NULL ? NULL : snapshot_compare(job->config, snapshot, &altered);
     char list[PHRASE_SIZE] = "";
     if (json_array_size(kept) == 0) {
         return false;
     }
+    bool spares = spared != 0 && !json_equal(snapshot, load_good_files(job, 0));
+    set(trial, "spared", spares ? json_integer(spared) : NULL);
     if (json_object_size(altered) > 0) {
         const char *path = TEXT("%s/" AUTO_CONF, job->data), *copy = TEXT("%s" REJECTED_SUFFIX, path);
         job_require(job, settings_edit(path, copy, &(struct setting_edit){0}), "write", copy);
@@ -231,22 +271,32 @@ bool rollback_edits(struct job *job, json_t *trial, const char *reason)
     return true;
 }
 
-/* Gives up one thing that is on trial. Rules that were confirmed cannot keep a server from starting, so they stay. */
+/* Edits that decide who gets in go only if @reason points to them, or if nothing else can explain it. */
+bool rollback_edits(struct job *job, json_t *trial, bool is_lockout, const char *reason)
+{
+    const unsigned on_trial =
+        trial_has(trial, "spared") ? (unsigned)json_count_at(trial, "spared") : GUARDS_ALL;
+    const unsigned spared = on_trial & ~way_back_blames(reason);
+    /* PostgreSQL's last line does not name an invalid parameter. */
+    const unsigned innocent = is_lockout                                  ? 0
+                              : strstr(reason, "contains errors") != NULL ? spared & GUARDS_RULES
+                                                                          : spared;
+    return restore_edits(job, trial, spared, reason) ||
+           (innocent != spared && restore_edits(job, trial, innocent, reason));
+}
+
+/* Gives up one thing that is on trial. Rules that were confirmed have worked with the proven parameters, so they stay. */
 static bool give_up(struct job *job, json_t *trial, const char *cause, const char *reason)
 {
-    if (trial_is_guarded(trial) && rollback_edits(job, trial, reason)) {
+    if ((trial_is_guarded(trial) || trial_has(trial, "spared")) &&
+        rollback_edits(job, trial, strcmp(cause, "login") == 0, reason)) {
         return true;
     }
-    json_t *state = json_deep_copy(json_object_get(trial, "proven"));
-    if (state != NULL && strcmp(cause, "start") == 0) {
-        json_t *settings =
-            json_copy(settings_of(trial, trial_has(trial, "confirm_by") ? "previous" : "current"));
-        (void)json_object_set(settings, "parameters",
-                              json_object_get(settings_of(trial, "proven"), "parameters"));
-        if (!json_equal(settings, settings_of(trial, "proven"))) {
-            set(state, "version", json_integer(0));
-            set(state, "settings", settings);
-        }
+    json_t *state = json_object_get(trial, "proven");
+    if (state != NULL) {
+        state =
+            compose_state(state, settings_of(trial, trial_has(trial, "confirm_by") ? "previous" : "current"),
+                          GUARDS_RULES | (GUARDS_PARAMETERS & ~way_back_blames(reason)), reason);
     }
     if (state == NULL && !trial_has(trial, "confirm_by")) {
         return false;
@@ -289,7 +339,7 @@ bool rollback_after_failure(struct job *job, enum start_outcome outcome, const c
     if (outcome != START_SET_TOO_LOW) {
         return give_up(job, trial, "start", reason);
     }
-    if (trial_is_guarded(trial) && rollback_edits(job, trial, reason)) {
+    if (trial_is_guarded(trial) && rollback_edits(job, trial, false, reason)) {
         return true;
     }
     /* The version is not at fault: the primary has yet to lower its limit, or this node has yet to get the higher one. */
@@ -348,6 +398,7 @@ static void judge_start(struct job *job, json_t *trial)
         return;
     }
     set(trial, "reviving", NULL);
+    set(trial, "spared", NULL);
     if (trial_is_guarded(trial)) {
         if (answers) {
             keep_snapshot(job);

@@ -30,8 +30,8 @@ void rollback_put_in_force(struct job *job, json_t *trial);
 
 void rollback_to_previous(struct job *job, json_t *trial, const char *cause, const char *reason);
 
-/* False: the files are those with which the server last ran well, or it has not run well yet. */
-bool rollback_edits(struct job *job, json_t *trial, const char *reason);
+/* Undoes edits by hand. False: there is none that could explain @reason, or the server has not run well yet. */
+bool rollback_edits(struct job *job, json_t *trial, bool is_lockout, const char *reason);
 
 /* Starts the server if it is down. Restarts a standby that still locks logins out, but never a primary. */
 void rollback_revive(struct job *job);

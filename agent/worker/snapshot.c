@@ -10,6 +10,7 @@
 #include "agent/settings.h"
 #include "agent/worker/own_files.h"
 #include "base/memory.h"
+#include "cluster/way_back.h"
 
 /* A file may be in any encoding, so each byte becomes one character. */
 static json_t *encode(const char *bytes)
@@ -48,17 +49,21 @@ static bool is_newer(const char *path, uint64_t than_us)
 json_t *snapshot_take(const struct agent_config *config, uint64_t loaded_us)
 {
     char config_file[PATH_MAX], declared[PATH_MAX];
-    struct names paths;
-    json_t *files = json_object();
-    json_t *snapshot =
-        json_pack("{s:o, s:o}", "files", files, "altered", parameters_read_altered(config->data_dir));
+    struct names paths, parameter_paths;
+    json_t *files = json_object(), *rules = json_object();
+    json_t *snapshot = json_pack("{s:o, s:o, s:o}", "files", files, "altered",
+                                 parameters_read_altered(config->data_dir), "rules", rules);
     bool is_loaded = !is_newer(TEXT("%s/" AUTO_CONF, config->data_dir), loaded_us);
-    own_files_list_configuration(config->data_dir, declared_find_config(config, config_file), &paths);
+    own_files_list_configuration(config->data_dir, declared_find_config(config, config_file), true, &paths);
+    own_files_list_configuration(config->data_dir, config_file, false, &parameter_paths);
     (void)path_beside(config_file, DECLARED_FILE, declared);
     for (size_t i = 0; i < paths.n; i++) {
         char *text = path_is_same(paths.list[i], declared) ? NULL : file_load(paths.list[i]);
         if (text != NULL) {
             char *rest = declared_block_put(text, "", true);
+            if (!names_have(&parameter_paths, paths.list[i])) {
+                (void)json_object_set_new(rules, path_normalize(paths.list[i]), json_true());
+            }
             (void)json_object_set_new(files, path_normalize(paths.list[i]), encode(rest));
             is_loaded &= !is_newer(paths.list[i], loaded_us);
             free(rest);
@@ -66,6 +71,7 @@ json_t *snapshot_take(const struct agent_config *config, uint64_t loaded_us)
         free(text);
     }
     names_release(&paths);
+    names_release(&parameter_paths);
     if (!is_loaded) {
         json_decref(snapshot);
         return NULL;
@@ -104,6 +110,124 @@ static json_t *find_changes(json_t *from, json_t *to)
     }
     return changes;
 }
+
+/* --- What a rollback spares */
+
+static bool is_of_rules(const json_t *snapshot, const char *path)
+{
+    return json_object_get(json_object_get(snapshot, "rules"), path) != NULL;
+}
+
+static void adopt_rules(json_t *snapshot, const json_t *now)
+{
+    json_t *files = json_object_get(snapshot, "files"), *value;
+    const char *path;
+    json_object_foreach(json_object_get(snapshot, "rules"), path, value)
+    {
+        (void)json_object_del(files, path);
+    }
+    json_object_foreach(json_object_get(now, "rules"), path, value)
+    {
+        (void)json_object_set(files, path, json_object_get(json_object_get(now, "files"), path));
+    }
+    (void)json_object_set(snapshot, "rules", json_object_get(now, "rules"));
+}
+
+static size_t measure_line(const char *line)
+{
+    const size_t length = strcspn(line, "\n");
+    return length + (line[length] == '\n');
+}
+
+/* A new object of the last line in @text for each guard. */
+static json_t *read_guards(const char *text)
+{
+    json_t *lines = json_object();
+    struct setting_line setting;
+    for (const char *line = text; *line != '\0'; line += measure_line(line)) {
+        if (setting_parse(line, &setting) && way_back_is_guard(setting.name)) {
+            (void)json_object_set_new(lines, setting.name, json_stringn(line, strcspn(line, "\n")));
+        }
+    }
+    return lines;
+}
+
+/* @good is NULL for a new file. A changed line takes the place of the old one, since a later include may override it. */
+static json_t *adopt_lines(const json_t *good, const json_t *edited)
+{
+    const char *old = good != NULL ? json_string_value(good) : "", *name;
+    json_t *before = read_guards(old), *after = read_guards(json_string_value(edited));
+    json_t *changes = find_changes(before, after), *result = NULL, *value;
+    struct setting_line setting;
+    char *text = NULL;
+    size_t length;
+    FILE *out = json_object_size(changes) > 0 ? open_memstream(&text, &length) : NULL;
+    if (out != NULL) {
+        for (const char *line = old; *line != '\0'; line += measure_line(line)) {
+            value = setting_parse(line, &setting) ? json_object_get(changes, setting.name) : NULL;
+            if (value == NULL) {
+                (void)fprintf(out, "%.*s\n", (int)strcspn(line, "\n"), line);
+            } else if (json_is_string(value)) {
+                (void)fprintf(out, "%s\n", json_string_value(value));
+            }
+        }
+        json_object_foreach(changes, name, value)
+        {
+            if (json_object_get(before, name) == NULL) {
+                (void)fprintf(out, "%s\n", json_string_value(value));
+            }
+        }
+        result = fclose(out) == 0 ? json_string(text) : NULL;
+    }
+    free(text);
+    json_decref(before);
+    json_decref(after);
+    json_decref(changes);
+    return result;
+}
+
+static void adopt_parameters(json_t *snapshot, const json_t *now)
+{
+    json_t *files = json_object_get(snapshot, "files"), *altered = json_object_get(snapshot, "altered");
+    json_t *changes = find_changes(altered, json_object_get(now, "altered")), *value;
+    const char *name;
+    json_object_foreach(changes, name, value)
+    {
+        if (way_back_is_guard(name)) {
+            (void)(json_is_null(value) ? json_object_del(altered, name)
+                                       : json_object_set(altered, name, value));
+        }
+    }
+    json_decref(changes);
+    json_object_foreach(json_object_get(now, "files"), name, value)
+    {
+        json_t *text = is_of_rules(now, name) ? NULL : adopt_lines(json_object_get(files, name), value);
+        if (text != NULL) {
+            (void)json_object_set_new(files, name, text);
+        }
+    }
+}
+
+bool snapshot_adopt(const struct agent_config *config, json_t *snapshot, unsigned kinds, uint64_t loaded_us)
+{
+    json_t *now = snapshot_take(config, UINT64_MAX), *ignored;
+    const char *path;
+    bool is_loaded = true;
+    json_object_foreach(json_object_get(now, "rules"), path, ignored)
+    {
+        is_loaded &= !is_newer(path, loaded_us);
+    }
+    if (is_loaded && (kinds & GUARDS_RULES) != 0) {
+        adopt_rules(snapshot, now);
+    }
+    if (is_loaded && (kinds & GUARDS_PARAMETERS) != 0) {
+        adopt_parameters(snapshot, now);
+    }
+    json_decref(now);
+    return is_loaded;
+}
+
+/* --- Restoring */
 
 static json_t *find_changes_in(const struct agent_config *config, const json_t *snapshot, const char *member)
 {

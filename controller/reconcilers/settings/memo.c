@@ -8,6 +8,7 @@
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
 #include "cluster/pool_settings.h"
+#include "cluster/way_back.h"
 
 enum { HISTORY_ENTRIES_MAX = 50, HISTORY_BYTES_MAX = 128 * 1024 };
 
@@ -274,24 +275,66 @@ static json_t *give_up_restart(const json_t *trial, const json_t *good)
     return is_valid ? normal : NULL;
 }
 
-/* What has been in effect while the version waited, such as a rule that keeps somebody out, stays. No node has had the
- * result before, so it is a new version. So is the empty declaration, because version 0 cannot be tried. */
-static void choose_way_back(json_t *memo, const json_t *trial, json_t *entry)
+/* What is to be declared in place of @trial, which has failed for @reason. @is_proven: it has worked on all nodes. */
+static json_t *find_way_back(const json_t *memo, const json_t *trial, bool is_proven, const char *reason)
 {
-    const json_t *good = json_object_get(json_object_get(memo, "good"), "declaration");
-    const bool has_waited = json_is_true(json_object_get(trial, "has_waited"));
-    const int64_t version = (int64_t)json_count_at(memo, "last") + 1;
-    if (good != NULL && !has_waited) {
-        return;
+    const json_t *good = json_object_get(memo_fallback(memo), "declaration");
+    json_t *normal = NULL;
+    struct error err;
+    if (is_proven && json_is_true(json_object_get(trial, "has_waited"))) {
+        normal = give_up_restart(trial, good);
     }
-    json_t *kept = has_waited ? give_up_restart(trial, good) : NULL;
-    kept = kept != NULL ? kept : good != NULL ? json_deep_copy(good) : json_object();
+    if (normal == NULL) {
+        const unsigned kept = is_proven ? GUARDS_ALL & ~(way_back_blames(reason) & GUARDS_PARAMETERS) : 0;
+        json_t *composed = way_back_compose(good, json_object_get(trial, "declaration"), kept, reason);
+        if (declaration_read(composed, &normal, &err) != ERR_OK) { /* It is too large. */
+            normal = good != NULL ? json_deep_copy(good) : json_object();
+        }
+        json_decref(composed);
+    }
+    return normal;
+}
+
+/* The version that waits for its restart goes on waiting as @version, with @declaration. */
+static void renew_previous(json_t *memo, json_t *previous, int64_t version, json_t *declaration)
+{
+    json_t *entry = json_deep_copy(find_entry(memo, memo_version(previous)));
+    if (entry != NULL) {
+        set_text(find_entry(memo, memo_version(previous)), "state", version_state_names[VERSION_SUPERSEDED]);
+        set_number(entry, "version", version);
+        (void)json_object_set_new(
+            entry, "changes", declaration_differences(json_object_get(previous, "declaration"), declaration));
+        append_entry(memo, entry);
+    }
+    set_number(previous, "version", version);
+    (void)json_object_set_new(previous, "declaration", declaration);
+}
+
+/* What keeps clients out stays (cluster/way_back.h), and so does all that has been in effect while the version waited. No
+ * node has had the result before, so it is a new version. So is the empty declaration after a restart, because version 0
+ * cannot be tried. */
+static void choose_way_back(json_t *memo, json_t *trial, json_t *entry, bool is_proven)
+{
+    const json_t *good = json_object_get(memo_fallback(memo), "declaration");
+    const bool has_waited = is_proven && json_is_true(json_object_get(trial, "has_waited"));
+    const int64_t version = (int64_t)json_count_at(memo, "last") + 1;
+    json_t *kept = find_way_back(memo, trial, is_proven, json_text_at(entry, "reason"));
     if (good != NULL ? !json_equal(kept, good) : json_object_size(kept) > 0) {
         set_text(entry, "reason",
-                 PHRASE("%s. What needs no restart stays in effect, as version %lld",
-                        json_text_at(entry, "reason"), (long long)version));
+                 PHRASE("%s. %s in effect, as version %lld", json_text_at(entry, "reason"),
+                        has_waited  ? "What needs no restart stays"
+                        : is_proven ? "Its rules and its parameters of access stay"
+                                    : "The changes of rules that only shut named roles out stay",
+                        (long long)version));
+    } else if (!has_waited && (good != NULL || !is_proven)) {
+        json_decref(kept);
+        return;
     }
     set_number(memo, "last", version);
+    if (json_object_get(trial, "previous") != NULL) {
+        renew_previous(memo, json_object_get(trial, "previous"), version, kept);
+        return;
+    }
     (void)json_object_set_new(
         memo, "good",
         json_pack("{s:I, s:o, s:b}", "version", (json_int_t)version, "declaration", kept, "restores", true));
@@ -320,9 +363,7 @@ json_t *memo_enter(const json_t *memo, const struct transition *to)
             trial, "restarts",
             json_boolean(before == VERSION_RESTARTING || (before != VERSION_TRYING && to->meets_restart)));
         set_number(trial, "at_ms", 0);
-        if (before != VERSION_TRYING) {
-            choose_way_back(next, trial, entry);
-        }
+        choose_way_back(next, trial, entry, before != VERSION_TRYING);
         return next;
     }
     supersede_previous(next, trial);

@@ -220,6 +220,32 @@ def test_edits_by_hand_are_undone_and_kept(server):
     assert status(server)["edits"]["kept"] == [f"{server.data}/postgresql.auto.conf.rejected"]
 
 
+@pytest.mark.on_request
+def test_undoing_edits_by_hand_admits_nobody_who_was_shut_out(server):
+    status(server)
+    good = agent_of(server).state / "last-good-files.json"
+    wait_for(good.exists, "the agent has seen the server run")
+
+    def restart():
+        assert configure(server, "guard")["code"] == send(server, "demote")["code"] == 0
+        assert send(server, "start")["problem"]["reason_code"] == "settings_rolled_back"
+        assert server.value("SHOW shared_buffers") == "16MB"
+        assert server.value("SHOW ssl_min_protocol_version") == "TLSv1.3"
+        return read_files(server)["pg_hba.conf"]
+
+    append(server, "pg_hba.conf", "host all first all reject")
+    append(server, "postgresql.conf", f"ssl_min_protocol_version = 'TLSv1.3'\nshared_buffers = {HUGE}")
+    assert "first" in restart()
+
+    append(server, "pg_hba.conf", "host all second all reject")
+    server.sql("SELECT pg_reload_conf()")
+    wait_for(lambda: "second" in good.read_text(), "the agent has seen the rule in force", 70)
+    append(server, "pg_hba.conf", "host all third all rejetc")
+    append(server, "postgresql.conf", f"shared_buffers = {HUGE}")
+    rules = restart()
+    assert "first" in rules and "second" in rules and "third" not in rules
+
+
 def die_at(server, step, request):
     """Kills the agent and its worker once @request has reached @step."""
     agent = agent_of(server)

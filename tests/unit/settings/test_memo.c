@@ -146,6 +146,65 @@ static void test_a_later_start_that_fails_gives_up_only_what_waited_for_it(void 
     assert_int_equal(settings_version(memo), 4);
 }
 
+static void test_a_failed_restart_leaves_the_rules_and_tls_as_they_are(void **state)
+{
+    (void)state;
+    declare("{\"hba\": [\"host all all 10.5.0.0/16 md5\"], \"ident\": [\"staff bob app\"]}", NULL);
+    enter(VERSION_APPLIED);
+    declare(
+        "{\"parameters\": {\"huge_pages\": \"on\", \"jit\": \"off\", \"ssl_min_protocol_version\": \"TLSv1.3\"},"
+        " \"nodes\": {\"db2\": {\"hba\": [\"host all all 10.6.0.0/16 reject\"]}}}",
+        "huge_pages");
+    enter(VERSION_RESTARTING);
+    enter(VERSION_ROLLING_BACK);
+    expect_declared("{\"parameters\": {\"ssl_min_protocol_version\": \"TLSv1.3\"},"
+                    " \"nodes\": {\"db2\": {\"hba\": [\"host all all 10.6.0.0/16 reject\"]}}}");
+    assert_int_equal(settings_version(memo), 3);
+}
+
+#define ALLOW(role)  "\"host all " role " 10.0.0.0/8 md5\""
+#define REJECT(role) "\"host all " role " all reject\""
+
+static void test_rules_that_fail_their_trial_leave_what_only_shuts_other_roles_out(void **state)
+{
+    static const struct {
+        const char *good, *failed, *left;
+    } cases[] = {
+        {ALLOW("app"), REJECT("former") "," REJECT("all"), REJECT("former")},
+        {ALLOW("app"), REJECT("pgregent_probe") "," REJECT("+staff") "," ALLOW("app"), ALLOW("app")},
+        {ALLOW("app") "," ALLOW("former"), ALLOW("app") "," ALLOW("new"), ALLOW("app")},
+        /* None of these may lock app out, which both lists admit. */
+        {ALLOW("app"), ALLOW("all") "," REJECT("app"), ALLOW("app")},
+        {ALLOW("app"), ALLOW("app") "," REJECT("app"), ALLOW("app")},
+        {ALLOW("app"), ALLOW("app,new"), ALLOW("app")},
+        {ALLOW("app") "," REJECT("app"), ALLOW("new"), ALLOW("app") "," REJECT("app")},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        declare(PHRASE("{\"hba\": [%s]}", cases[i].good), NULL);
+        enter(VERSION_APPLIED);
+        declare(PHRASE("{\"hba\": [%s]}", cases[i].failed), NULL);
+        enter(VERSION_ROLLING_BACK);
+        expect_declared(PHRASE("{\"hba\": [%s]}", cases[i].left));
+        assert_int_equal(settings_version(memo), strcmp(cases[i].good, cases[i].left) == 0 ? 1 : 3);
+        (void)tear_down(state);
+    }
+}
+
+static void test_a_pending_version_gets_the_reject_of_a_failed_one(void **state)
+{
+    (void)state;
+    declare("{\"parameters\": {\"huge_pages\": \"on\"}}", "huge_pages");
+    enter(VERSION_RESTART_PENDING);
+    declare("{\"parameters\": {\"huge_pages\": \"on\", \"jit\": \"off\"}, \"hba\": [" REJECT("former") "]}",
+            NULL);
+    enter(VERSION_ROLLING_BACK);
+    enter(VERSION_ROLLED_BACK);
+    expect_declared("{\"parameters\": {\"huge_pages\": \"on\"}, \"hba\": [" REJECT("former") "]}");
+    assert_int_equal(memo_version(memo_trial(memo)), 3);
+    assert_int_equal(state_of(1), VERSION_SUPERSEDED);
+    assert_int_equal(state_of(3), VERSION_RESTART_PENDING);
+}
+
 static void test_the_history_is_bounded(void **state)
 {
     char value[DECLARATION_VALUE_MAX] = "";
@@ -168,6 +227,10 @@ int main(void)
         cmocka_unit_test_teardown(test_another_change_keeps_the_time_of_the_restart, tear_down),
         cmocka_unit_test_teardown(test_a_version_that_fails_at_once_is_given_up_whole, tear_down),
         cmocka_unit_test_teardown(test_a_later_start_that_fails_gives_up_only_what_waited_for_it, tear_down),
+        cmocka_unit_test_teardown(test_a_failed_restart_leaves_the_rules_and_tls_as_they_are, tear_down),
+        cmocka_unit_test_teardown(test_rules_that_fail_their_trial_leave_what_only_shuts_other_roles_out,
+                                  tear_down),
+        cmocka_unit_test_teardown(test_a_pending_version_gets_the_reject_of_a_failed_one, tear_down),
         cmocka_unit_test_teardown(test_the_history_is_bounded, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
