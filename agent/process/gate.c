@@ -59,17 +59,17 @@ static bool remembers_takeover(const struct agent_config *config)
 bool gate_await(const struct agent_config *config)
 {
     struct guard guard = {.state = GUARD_OPEN}; /* If no agent has run since the boot. */
+    uint64_t end_ms = clock_now_ms() + AWAIT_MS;
+    while (*config->pooler_routes != '\0' && !(gate_read(config, &guard) && guard.state == GUARD_OPEN) &&
+           clock_now_ms() < end_ms) {
+        uv_sleep(LOOK_EVERY_MS);
+    }
     if (*config->pooler_routes != '\0' && !path_exists(GATE_PATH(config)) && remembers_takeover(config)) {
         (void)fputs(
             "pgregent-agent: PgBouncer stays closed: another site has taken over. Start pgregent-agent, "
             "and run \"pgregent join\"\n",
             stderr);
         return false;
-    }
-    uint64_t end_ms = clock_now_ms() + AWAIT_MS;
-    while (*config->pooler_routes != '\0' && !(gate_read(config, &guard) && guard.state == GUARD_OPEN) &&
-           clock_now_ms() < end_ms) {
-        uv_sleep(LOOK_EVERY_MS);
     }
     if (guard.state != GUARD_OPEN) {
         (void)fprintf(

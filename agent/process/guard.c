@@ -126,7 +126,8 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
     bool is_released = routing->local.is_running && routing->local.epoch == 0 &&
                        !routing_is_fresh(routing->leader_ms, now_ms);
     bool is_unreachable = facts->is_unreachable && guard_needs_probe(routing, facts->route);
-    if (routing->local.is_taken_over || routing->is_taken_over) { /* The hook here obeys the former group. */
+    /* The hook here obeys the former group. */
+    if (routing->local.is_taken_over || routing_is_taken_over(routing)) {
         (void)text_format(ret_reason, GUARD_REASON_SIZE,
                           "another site has taken over, and this host has yet to run \"pgregent join\"");
         return GUARD_MISROUTED;

@@ -106,6 +106,10 @@ static void on_sample(void)
 {
     uint64_t now = health.sampled_ms = clock_now_ms();
     bool is_primary = routing_is_primary(&health.routing, now);
+    if (health.routing.local.is_taken_over && !routing_is_taken_over(&health.routing)) {
+        routing_note_takeover(&health.routing);
+        save();
+    }
     health_server_answer(&health.routing);
     if (is_primary != health.was_primary && serves_checks()) {
         log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"",

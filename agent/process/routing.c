@@ -74,6 +74,17 @@ static void set_primary(struct routing *routing, const char *name, uint32_t epoc
     routing->is_settled |= is_settled;
 }
 
+void routing_note_takeover(struct routing *routing)
+{
+    routing->has_former_group = true;
+    (void)memcpy(routing->former_group, routing->config->group, NAME_SIZE);
+}
+
+bool routing_is_taken_over(const struct routing *routing)
+{
+    return routing->has_former_group && strcmp(routing->former_group, routing->config->group) == 0;
+}
+
 void routing_load(struct routing *routing, const json_t *saved)
 {
     set_peers(routing, json_object_get(saved, "peers"));
@@ -83,8 +94,8 @@ void routing_load(struct routing *routing, const json_t *saved)
     routing->has_no_reads = is_true(saved, "no_reads");
     routing->is_startable = is_true(saved, "startable");
     const char *former = json_string_value(json_object_get(saved, "taken_over_from"));
-    /* `join` gives the agent the new group, and restarts it. */
-    routing->is_taken_over = former != NULL && strcmp(former, routing->config->group) == 0;
+    routing->has_former_group = former != NULL;
+    (void)text_format(routing->former_group, NAME_SIZE, "%s", former != NULL ? former : "");
     const char *server = json_text_at(saved, "server");
     (void)text_format(routing->server, sizeof routing->server, "%s",
                       fits(server, PEER_ADDRESS_SIZE) ? server : "");
@@ -101,7 +112,7 @@ json_t *routing_save(const struct routing *routing)
                      routing->primary, "epoch", (json_int_t)routing->primary_epoch, "settled",
                      routing->is_settled, "asynchronous", routing->is_asynchronous, "no_reads",
                      routing->has_no_reads, "startable", routing->is_startable, "server", routing->server,
-                     "taken_over_from", routing->is_taken_over ? routing->config->group : NULL);
+                     "taken_over_from", routing_is_taken_over(routing) ? routing->former_group : NULL);
 }
 
 static void take_notes(struct leader_notes *notes, const json_t *view)
@@ -128,9 +139,11 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
         routing->is_startable = is_true(view, "startable");
         routing->is_primary_up = is_true(view, "primary_up");
         routing->is_avoided = is_true(view, "avoided");
-        /* A leader that cannot reach the other site knows no better. */
-        routing->is_taken_over =
-            is_true(view, "taken_over") || (routing->is_taken_over && !is_true(view, "no_takeover"));
+        if (is_true(view, "taken_over")) {
+            routing_note_takeover(routing);
+        } else if (is_true(view, "no_takeover")) { /* Not from a leader that cannot reach the other site. */
+            routing->has_former_group = false;
+        }
         take_notes(&routing->notes, json_object_get(view, "notes"));
     }
     routing->controller_ms = is_true(view, "settled") ? now_ms : 0;

@@ -106,11 +106,12 @@ struct routing {
     char server[PEER_ADDRESS_SIZE]; /* This node's, as in a peer. */
     char primary[NAME_SIZE];        /* The newest primary known. */
     uint32_t primary_epoch;
-    bool is_settled;      /* A controller has named it. */
-    bool is_asynchronous; /* acks is 0: a primary without standbys can be replaced automatically. */
-    bool has_no_reads;    /* By the specification, a drain, a restart, or because it lacks data. */
-    bool is_startable;    /* After a crash, the server may be started without a leader. */
-    bool is_taken_over;   /* A leader has seen the stamp of a successor of this group on some node (R16). */
+    bool is_settled;       /* A controller has named it. */
+    bool is_asynchronous;  /* acks is 0: a primary without standbys can be replaced automatically. */
+    bool has_no_reads;     /* By the specification, a drain, a restart, or because it lacks data. */
+    bool is_startable;     /* After a crash, the server may be started without a leader. */
+    bool has_former_group; /* Some node has had the stamp of a successor of that group (R16). */
+    char former_group[NAME_SIZE];
 
     uint64_t leader_ms; /* When a leader last reported anything. */
     bool is_primary_up; /* By that report. */
@@ -131,6 +132,10 @@ void routing_hear_controller(struct routing *routing, const json_t *view, uint64
 /* What routing_describe() gave on the node @name. */
 void routing_hear_peer(struct routing *routing, const char *name, const json_t *state, uint64_t now_ms);
 json_t *routing_describe(const struct routing *routing, uint64_t now_ms);
+
+/* The memory of a takeover holds until `join` gives the agent the certificate of the new group. */
+void routing_note_takeover(struct routing *routing);
+bool routing_is_taken_over(const struct routing *routing);
 
 json_t *routing_save(const struct routing *routing);
 void routing_load(struct routing *routing, const json_t *saved);

@@ -160,7 +160,7 @@ static void test_a_takeover_that_only_the_former_leader_has_seen_closes_it(void 
 
     routing.config = &(struct agent_config){.node = "pg1", .group = "successor"};
     routing_load(&routing, saved);
-    assert_false(routing.is_taken_over);
+    assert_false(routing_is_taken_over(&routing));
     json_decref(saved);
 }
 
