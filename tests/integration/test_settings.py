@@ -141,6 +141,17 @@ def test_a_failed_boot_keeps_what_was_in_effect_and_restarts_no_other_server(sit
     site.machines[0].run("pgregent restart --pending --yes")
 
 
+@pytest.mark.on_request
+def test_a_failed_restart_keeps_the_rules(site):
+    rule = "host all all 192.0.2.0/24 reject"
+    with site.undisturbed():
+        assert "Its rules" in site.config(f"set shared_buffers=4000GB --hba '{rule}' --restart", expect=1)
+    for machine in site.machines:
+        assert rule in machine.path(f"{machine.etc}/pg_hba.conf").read_text()
+    assert "4000GB" not in site.config("get")
+    site.config(f"unset --hba '{rule}'")
+
+
 def test_a_rule_that_rejects_everyone(site):
     with site.undisturbed():
         assert "rejects connection" in site.config(f"set --hba '{REJECT_ALL}'", expect=1)
