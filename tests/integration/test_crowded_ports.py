@@ -80,7 +80,9 @@ def test_strangers_hold_no_port(lab):
                 check.request("GET", "/livez")
             answer = check.getresponse()
             assert answer.status == 200 and answer.read()
-            return not trickle(slow, b" ") + trickle([polling], METRICS) and not is_open(deaf)
+            # A client that reads nothing cannot see the end, so the server's kernel is asked.
+            return (not trickle(slow, b" ") + trickle([polling], METRICS)
+                    and not db1.run(f"ss -Htn dst {stranger.address}:{deaf.getsockname()[1]}").strip())
 
         wait_for(have_all_ended, "each connection has met its deadline", LONGEST_S + 10, every=1)
         assert time.monotonic() - begun > LONGEST_S / 2 and is_open(events)

@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <libwebsockets.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -542,6 +543,8 @@ static void on_acceptable(uv_poll_t *poll, int status, int events)
     if (wsi != NULL) {
         struct caller *caller = allocate(sizeof *caller);
         *caller = (struct caller){.server = server, .wsi = wsi};
+        /* The kernel would keep an answer that is not taken long after the library has closed the socket. */
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){STRANGER_MS}, sizeof(int));
         lws_set_opaque_user_data(wsi, caller);
         lobby_enter(&server->strangers, &caller->guest, fd, caller);
     }
