@@ -23,24 +23,11 @@ static bool mentions(const char *reason, const char *const *words)
 
 unsigned way_back_blames(const char *reason)
 {
-    static const char *const rules[] = {"hba", "pg_ident", "authentication failed", "authentication method",
-                                        NULL};
-    static const char *const parameters[] = {"ssl_",
-                                             "\"ssl\"",
-                                             "krb_",
-                                             "certificate",
-                                             "private key",
-                                             "cipher",
-                                             "ECDH",
-                                             "group names",
-                                             "DH parameters",
-                                             "SSL protocol",
-                                             "SSL error",
-                                             "password_encryption",
-                                             "scram_iterations",
-                                             "authentication_timeout",
-                                             "oauth_validator",
-                                             NULL};
+    /* From PostgreSQL 16 on, a failed start gives the path of hba_file, which may have any name. */
+    static const char *const rules[] = {"pg_hba", "could not load /", "authentication failed", NULL};
+    static const char *const parameters[] = {
+        "ssl_",        "krb_",          "certificate file", "private key",     "cipher",    "ECDH",
+        "group names", "DH parameters", "SSL protocol",     "SSL certificate", "SSL error", NULL};
     return (mentions(reason, rules) ? GUARDS_RULES : 0) |
            (mentions(reason, parameters) ? GUARDS_PARAMETERS : 0);
 }

@@ -7,7 +7,8 @@ from lab.waits import wait_for
 
 pytestmark = pytest.mark.on_request
 
-ROLES = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname ~ '^pgregent' ORDER BY 1"
+ROLES = ("SELECT string_agg(format('ALTER ROLE %I PASSWORD %L', rolname, rolpassword), ';' ORDER BY rolname)"
+         " FROM pg_authid WHERE rolname ~ '^pgregent'")
 GENERATION = "SELECT shobj_description('pgregent_replicator'::regrole, 'pg_authid')"
 
 
@@ -43,20 +44,20 @@ def wait_locked_out(machine, is_so=True):
 
 def test_replaced_passwords_stay_replaced(db1):
     db1.run("pgregent rotate passwords")
-    rotated, comment = db1.sql(ROLES), db1.value(GENERATION)
+    rotated, comment = db1.value(ROLES), db1.value(GENERATION)
     set_passwords(db1, "A")
-    chosen = db1.sql(ROLES)
+    chosen = db1.value(ROLES)
     wait_locked_out(db1)
     db1.sql("COMMENT ON ROLE pgregent_replicator IS 'replaced after a leak'")
     wait_for(lambda: db1.value(GENERATION) == comment, "the agent has its comment back", every=0.3)
-    assert db1.sql(ROLES) == chosen
+    assert db1.value(ROLES) == chosen
 
-    db1.sql("".join(f"ALTER ROLE {role} PASSWORD '{verifier}';" for role, verifier in rotated))
+    db1.sql(rotated)
     wait_locked_out(db1, False)
     db1.sql("COMMENT ON ROLE pgregent_replicator IS NULL")  # Its return shows that the agent has looked again.
     wait_for(lambda: db1.value(GENERATION) == comment, "the agent has its comment back", every=0.3)
     restore_another_cluster(db1, "Q")
-    wait_for(lambda: db1.sql(ROLES) == rotated, "the agent has undone the restore", every=0.3)
+    wait_for(lambda: db1.value(ROLES) == rotated, "the agent has undone the restore", every=0.3)
 
 
 def test_a_crash_that_is_unclear_at_first_is_repaired_within_seconds(db1):

@@ -19,6 +19,8 @@ NOT_OURS = {
         "the database system is", "does not exist", "file ", "pg_hba", "pg_hba.conf", "authentication failed",
         "is a lower setting than on the ", " is a lower setting", "postgres ", "base",
         "prepared transactions", "lock file", "could not write", "listening on",
+        "contains errors", "could not load ", "certificate file", "private key", "group names", "DH parameters",
+        "SSL protocol", "SSL certificate", "SSL error",
         "command line", "configuration file", "io worker", "too many c", "out of shared memory"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery"],
