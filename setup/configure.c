@@ -31,6 +31,10 @@ static bool plan_settings(struct setup *setup)
     plan_add(setup, "Add to %s%s:%s", setup->host.config_file,
              setup->host.fate == DATA_KEPT ? "" : " the cluster's settings and this host's own",
              list_settings(setup->host.settings, "\n", ""));
+    if (json_object_size(setup->host.carried) > 0) {
+        plan_add(setup, "Keep what only the server's command line has, by those lines: %s.",
+                 text_list_keys(setup->host.carried));
+    }
     if (setup->host.fate != DATA_KEPT && json_object_size(setup->bundle.declared) > 0) {
         plan_add(setup, "Write the declared parameters to " DECLARED_FILE " beside it:%s",
                  list_settings(setup->bundle.declared, "\n", ""));
@@ -189,18 +193,6 @@ static bool plan_restart(struct setup *setup)
     return true;
 }
 
-/* postgresql.auto.conf would override our lines. */
-static void reset_overrides(const struct setup *setup, struct session *session)
-{
-    for (const char **name = session_column(session, "SELECT DISTINCT lower(name) FROM pg_file_settings"
-                                                     " WHERE sourcefile LIKE '%%/postgresql.auto.conf'");
-         *name != NULL; name++) {
-        if (json_object_get(setup->host.settings, *name) != NULL && strcmp(*name, "pgregent.stamp") != 0) {
-            (void)session_run(session, "ALTER SYSTEM RESET %s", *name);
-        }
-    }
-}
-
 /* The postmaster has reloaded when this session has, since it passes the signal on. */
 static void reload(struct session *session)
 {
@@ -222,7 +214,7 @@ static int run_restart(struct setup *setup, struct error *err)
     }
     struct session session = session_open(setup, "postgres", err);
     if (host->fate == DATA_KEPT) {
-        reset_overrides(setup, &session);
+        reset_overrides(&session, host->settings);
     }
     reload(&session);
     /* An interrupted run may have restarted it already. A command line hides a pending restart. */

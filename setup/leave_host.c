@@ -11,6 +11,7 @@
 #include "setup/permission.h"
 #include "setup/pooler.h"
 #include "setup/server.h"
+#include "setup/server_unit.h"
 
 #define UNIT_DIR   "/etc/systemd/system"
 #define AGENT_HOME "/var/lib/pgregent-agent"
@@ -61,6 +62,10 @@ int leave_load(struct leave *leave, bool *ret_is_begun, struct error *err)
     int rv = setup_load(&leave->setup, err);
     leave->has_state = rv == ERR_OK;
     rv = rv == ERR_NOT_FOUND ? load_from_traces(leave, err) : rv;
+    if (rv == ERR_OK && !leave->setup.host.is_witness && server_unit_is_unused(&leave->setup)) {
+        leave->has_unused_unit = true;
+        leave->setup.host.service = "";
+    }
     *ret_is_begun = rv == ERR_OK && file_get(LEAVE_FILE, &text, NULL) == ERR_OK;
     if (*ret_is_begun) {
         json_t *state = keep_json(json_loads(text, 0, NULL));
@@ -113,6 +118,10 @@ static bool plan_services(struct leave *leave)
              leave->setup.host.is_witness ? ""
              : path_exists(SUDO_RULE)     ? " and its sudo rule"
                                           : " and its polkit rule");
+    if (!leave->setup.host.is_witness && server_unit_is_own(&leave->setup)) {
+        plan_add(&leave->setup, "Keep the unit %s, which runs PostgreSQL and starts it at boot.",
+                 leave->setup.host.service);
+    }
     if (leave->outcome == OUTCOME_ALONE && leave->setup.bundle.vip != NULL) {
         plan_warn(
             &leave->setup,
@@ -182,6 +191,7 @@ static int run_services(struct leave *leave, struct error *err)
                                         "pgregent-agent"};
     int rv = remove_file(POLKIT_RULE, err);
     rv = rv == ERR_OK ? remove_file(SUDO_RULE, err) : rv;
+    rv = rv == ERR_OK && leave->has_unused_unit ? server_unit_remove(&leave->setup, err) : rv;
     if (leave->setup.host.is_witness) { /* Only a drop-in ties it to the controller. */
         (void)SYSTEMCTL(NULL, "stop", "pgregent-certificates.socket");
     }

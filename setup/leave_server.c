@@ -215,7 +215,13 @@ static int undo_main_file(const struct leave *leave, struct error *err)
         return rv == ERR_NOT_FOUND ? ERR_OK : rv;
     }
     rv = keep_declared(setup, &text, err);
-    text = undo_settings(text, setup->host.settings, setup->host.fate != DATA_KEPT);
+    json_t *written = setup->host.settings == NULL ? NULL : keep_json(json_copy(setup->host.settings)), *value;
+    const char *name;
+    json_object_foreach(setup->host.carried, name, value) /* These are the operator's. */
+    {
+        (void)json_object_del(written, name);
+    }
+    text = undo_settings(text, written, setup->host.fate != DATA_KEPT);
     rv = rv == ERR_OK ? file_edit_as(&setup->postgres, setup->host.config_file, text, err) : rv;
     return rv == ERR_OK ? keep_certificate(leave, text, err) : rv;
 }

@@ -10,6 +10,7 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'leave_host.c', 'leave_pooler.c', 'leave_server.c', 'undo.c',
   'plan.c', 'pooler.c', 'pooler_ini.c', 'pooler_limits.c', 'pooler_lists.c', 'pooler_policy.c',
   'client_access.c',
+  'command_line.c', 'server_unit.c',
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'permission.c', 'pooler_user.c', 'rpm_servers.c',

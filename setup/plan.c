@@ -60,6 +60,7 @@ int setup_load(struct setup *setup, struct error *err)
     setup->host.site = json_text_at(state, "site");
     setup->host.needs_admission = json_is_true(json_object_get(state, "needs_admission"));
     setup->host.commits_elsewhere = json_is_true(json_object_get(state, "commits_elsewhere"));
+    setup->host.carried = json_object_get(state, "carried");
     setup->host.former = json_object_get(state, "former");
     setup->host.imported = json_object_get(state, "imported");
     if (failed != 0 || !json_is_object(setup->done) ||
@@ -87,6 +88,9 @@ int setup_save(const struct setup *setup, struct error *err)
                   bundle_encode(&setup->bundle)));
     if (state == NULL) {
         return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
+    }
+    if (setup->host.carried != NULL) {
+        (void)json_object_set(state, "carried", setup->host.carried);
     }
     int rv = path_exists(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
     return rv == ERR_OK

@@ -12,6 +12,7 @@
 #include "base/failpoint.h"
 #include "cluster/reasons.h"
 #include "setup/rpm_servers.h"
+#include "setup/server_unit.h"
 
 #define DEBIAN_CONFIG "/etc/postgresql"
 
@@ -36,9 +37,14 @@ static const char *read_lock(const struct setup *setup, unsigned index)
     return *line == NULL ? "" : *line;
 }
 
-static const char *process_file(const struct setup *setup, const char *name)
+long server_pid(const struct setup *setup)
 {
-    return text_printf("/proc/%ld/%s", strtol(read_lock(setup, LOCK_PID), NULL, 10), name);
+    return strtol(read_lock(setup, LOCK_PID), NULL, 10);
+}
+
+const char *server_process_file(const struct setup *setup, const char *name)
+{
+    return text_printf("/proc/%ld/%s", server_pid(setup), name);
 }
 
 bool server_has_data(const struct setup *setup)
@@ -52,13 +58,13 @@ bool server_has_data(const struct setup *setup)
 /* After a reboot, another process may have the pid. */
 bool server_is_running(const struct setup *setup)
 {
-    return path_is_same(process_file(setup, "cwd"), setup->host.data_dir);
+    return path_is_same(server_process_file(setup, "cwd"), setup->host.data_dir);
 }
 
 bool server_is_in_service(const struct setup *setup)
 {
     const char *groups;
-    (void)file_get(process_file(setup, "cgroup"), &groups, NULL);
+    (void)file_get(server_process_file(setup, "cgroup"), &groups, NULL);
     return *setup->host.service != '\0' &&
            strstr(groups, text_printf("/%s.service", setup->host.service)) != NULL;
 }
@@ -187,7 +193,8 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
             PROBLEM(.code = "wrong_owner",
                     .message = text_printf("%s does not belong to a PostgreSQL user", host->data_dir)));
     }
-    if (server_is_running(setup) && readlink(process_file(setup, "exe"), program, sizeof program - 1) > 0) {
+    host->service = server_unit_choose(setup);
+    if (server_is_running(setup) && readlink(server_process_file(setup, "exe"), program, sizeof program - 1) > 0) {
         host->bin_dir = path_parent(program);
     } else if (!path_exists(host->bin_dir)) {
         host->bin_dir = text_printf("/usr/pgsql-%d/bin", version);

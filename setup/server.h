@@ -15,6 +15,9 @@ bool server_find_successor(const struct setup *setup, struct setup *ret_setup);
 int server_check_files(const struct setup *setup, struct error *err);
 bool server_has_data(const struct setup *setup);
 bool server_is_running(const struct setup *setup);
+/* The postmaster's, and its file in /proc. Only while it runs. */
+long server_pid(const struct setup *setup);
+const char *server_process_file(const struct setup *setup, const char *name);
 /* Whether its unit started it, and so can stop it. */
 bool server_is_in_service(const struct setup *setup);
 const char *server_program(const struct setup *setup, const char *name);

@@ -60,11 +60,12 @@ struct host {
     int commits_elsewhere; /* The first specification has `durability.site: other`. */
     const char *owner;     /* Of the data directory. */
     const char *data_dir, *config_file, *hba_file, *ident_file, *bin_dir;
-    const char *service; /* The systemd unit; "": pg_ctl. */
+    const char *service; /* The systemd unit; "" in a container, and on some hosts of earlier releases. */
     int port;
     int fate; /* enum data_fate */
     const char *aside;
     json_t *settings;    /* For postgresql.conf. */
+    json_t *carried;     /* Those of them that were on the server's command line; or NULL. */
     const char *restart; /* Why the running server needs one; "": it does not. */
     int is_delayed, has_archive;
     int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
@@ -182,6 +183,7 @@ void link_rotation_units(void);
 int agent_launch(const struct setup *setup, struct error *err);
 
 /* The steps, in their order. */
+extern const struct step server_unit_step;
 extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, clone_step,
     unpack_step, settings_step, access_step, restart_step, roles_step, application_step, probe_step,
     login_step, grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step,

@@ -8,12 +8,14 @@
 #include "cluster/reasons.h"
 #include "cluster/declaration.h"
 #include "setup/client_access.h"
+#include "setup/command_line.h"
 #include "setup/console.h"
 #include "setup/hba.h"
 #include "setup/network.h"
 #include "setup/permission.h"
 #include "setup/pooler.h"
 #include "setup/server_tls.h"
+#include "setup/server_unit.h"
 #include "setup/takeover.h"
 #include "setup/tuning.h"
 #include "yaml/tree.h"
@@ -138,12 +140,6 @@ static void check_running_server(struct setup *setup, struct session *session)
         host->is_delayed = session_number(session, "recovery_min_apply_delay") > 0;
         host->has_archive = *session_setting(session, "restore_command") != '\0';
     }
-    if (*host->service == '\0' && !container_is_here()) {
-        plan_warn(setup, PROBLEM(.code = "unit_unverified",
-                                 .message = "No systemd unit is known for PostgreSQL, so pgregent "
-                                            "uses pg_ctl, and nothing starts it at boot.",
-                                 .hint = "If it has a unit, name it with --service."));
-    }
 }
 
 /* --- The first host */
@@ -254,7 +250,7 @@ static const char *suggest_start(const struct setup *setup)
     const char *service = setup->host.service;
     const char *script = program_find(server_program(setup, text_printf("%s-setup", service)));
     if (server_has_data(setup)) {
-        return *service == '\0' ? "Start it." : text_printf("Run \"systemctl start %s\".", service);
+        return server_unit_is_unused(setup) ? "Start it." : text_printf("Run \"systemctl start %s\".", service);
     }
     /* RHEL's script takes an option where that of PostgreSQL's own RPMs takes a verb. */
     return script == NULL ? "Create a cluster there with initdb, and start it."
@@ -287,9 +283,11 @@ int survey_founder(struct setup *setup, struct error *err)
     }
     rv = session_close(&session);
     rv = rv == ERR_OK ? server_check_files(setup, err) : rv;
+    rv = rv == ERR_OK ? server_unit_survey(setup, err) : rv;
     rv = rv == ERR_OK ? server_tls_survey(setup, NULL, err) : rv;
     rv = rv == ERR_OK ? pooler_survey(setup, err) : rv;
-    return rv == ERR_OK ? client_access_survey(setup, NULL, err) : rv;
+    rv = rv == ERR_OK ? client_access_survey(setup, NULL, err) : rv;
+    return rv == ERR_OK ? command_line_survey(setup, err) : rv;
 }
 
 /* --- The other hosts */
@@ -456,6 +454,7 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
     int rv = begin(setup, setup->bundle.version, err);
     rv = rv == ERR_OK ? try_primary(setup, ca_file, &primary, err) : rv;
     rv = rv == ERR_OK ? survey_data(setup, err) : rv;
+    rv = rv == ERR_OK ? server_unit_survey(setup, err) : rv;
     rv = rv == ERR_OK ? server_tls_survey(setup, primary, err) : rv;
     PQfinish(primary);
     if (rv != ERR_OK) {
@@ -468,7 +467,8 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
     const char *login = text_printf("%s replication=false dbname=postgres options=-csearch_path=pg_catalog",
                                     primary_login(setup, ca_file));
     rv = pooler_survey(setup, err);
-    return rv == ERR_OK ? client_access_survey(setup, login, err) : rv;
+    rv = rv == ERR_OK ? client_access_survey(setup, login, err) : rv;
+    return rv == ERR_OK ? command_line_survey(setup, err) : rv;
 }
 
 /* --- What the next host gets from this one */

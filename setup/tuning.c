@@ -38,7 +38,7 @@ bool setting_is_local(const char *name)
            starts_with(name, "recovery_target");
 }
 
-static json_t *read_pairs(const char **pairs)
+json_t *read_pairs(const char **pairs)
 {
     json_t *settings = keep_json(json_object());
     for (; *pairs != NULL; pairs++) {
@@ -151,14 +151,6 @@ static void tune_for_restart(struct setup *setup, struct session *session)
     if (!is(session, "cluster_name", setup->bundle.name) && *setup->host.restart != '\0') {
         set(setup, "cluster_name", setup->bundle.name);
     }
-    if (*setup->host.restart != '\0' && !server_is_in_service(setup)) { /* Its command line will be gone. */
-        json_t *given = read_pairs(session_column(
-            session,
-            "SELECT name || '=' || current_setting(name) FROM pg_settings WHERE source = 'command line'"
-            " AND name NOT IN ('config_file', 'data_directory') AND NOT EXISTS (SELECT FROM"
-            " pg_file_settings AS f WHERE f.name = pg_settings.name AND f.setting = pg_settings.setting)"));
-        (void)json_object_update_missing(setup->host.settings, given);
-    }
 }
 
 static void tune_wal_retention(struct setup *setup, struct session *session)
@@ -259,6 +251,17 @@ void tune_running_server(struct setup *setup, struct session *session)
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);
+    }
+}
+
+void reset_overrides(struct session *session, const json_t *settings)
+{
+    for (const char **name = session_column(session, "SELECT DISTINCT lower(name) FROM pg_file_settings"
+                                                     " WHERE sourcefile LIKE '%%/postgresql.auto.conf'");
+         *name != NULL; name++) {
+        if (json_object_get(settings, *name) != NULL && strcmp(*name, "pgregent.stamp") != 0) {
+            (void)session_run(session, "ALTER SYSTEM RESET %s", *name);
+        }
     }
 }
 

@@ -21,4 +21,10 @@ json_t *portable_settings(struct session *session);
 json_t *portable_declared_settings(struct session *session);
 bool setting_is_local(const char *name);
 
+/* Removes @settings from postgresql.auto.conf, which would override their lines in postgresql.conf. */
+void reset_overrides(struct session *session, const json_t *settings);
+
+/* An object of the rows "name=value". */
+json_t *read_pairs(const char **pairs);
+
 #endif

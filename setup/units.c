@@ -8,6 +8,7 @@
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/pooler_user.h"
+#include "setup/server_unit.h"
 #include "setup/units.h"
 
 #define DROP_IN_NAME "pgregent.conf"
@@ -82,11 +83,11 @@ int units_retire(const char *unit, struct error *err)
     return SYSTEMCTL(err, "daemon-reload");
 }
 
-/* After a failure, systemd would skip ExecStop= and kill an archiver in the middle of a file. Some releases of the unit
- * also restart the server, regardless of a pause or of settings that have to go back. Debian's unit does neither. */
-static const char *rpm_unit_settings(const char *unit_text)
+/* After a failure, systemd would skip ExecStop= and kill an archiver in the middle of a file. Some releases of the
+ * RPMs' unit also restart the server, regardless of a pause or of settings that have to go back. Debian's unit does neither. */
+static const char *crash_settings(const char *unit_text)
 {
-    return strstr(unit_text, "-check-db-dir ") == NULL
+    return strstr(unit_text, "-check-db-dir ") == NULL && strstr(unit_text, SERVER_UNIT_HEADING) == NULL
                ? ""
                : "# The agent restarts a crashed server, and lets its archiver finish the current file.\n"
                  "Restart=no\n"
@@ -107,7 +108,7 @@ static const char *server_drop_in(const struct setup *setup)
         "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
         "ExecStop=\n"
         "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT " --before-stop\n%s",
-        setup->bundle.vip == NULL ? "" : " pgregent-vip.service", rpm_unit_settings(unit_text), owner,
+        setup->bundle.vip == NULL ? "" : " pgregent-vip.service", crash_settings(unit_text), owner,
         (unsigned)setup->postgres.gid, unit_stop_commands(unit_text));
 }
 

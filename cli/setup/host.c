@@ -13,12 +13,13 @@
 #include "setup/layout.h"
 #include "setup/network.h"
 #include "setup/patroni.h"
+#include "setup/server_unit.h"
 #include "setup/spec_edit.h"
 
 enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 
 static const struct step *const steps[] = {
-    &site_step,    &major_upgrade_step, &start_step,     &credentials_step,   &admit_step,
+    &site_step,    &major_upgrade_step, &server_unit_step, &start_step,     &credentials_step,   &admit_step,
     &aside_step,   &copy_step,          &unpack_step,    &settings_step,      &access_step,
     &restart_step, &hosts_step,         &roles_step,     &application_step,   &probe_step,
     &login_step,   &refit_step,         &grant_step,     &pooler_step,        &pools_step,
@@ -30,7 +31,7 @@ enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 static bool is_step_of(const struct host *host, const struct step *step)
 {
     if (!host->is_witness) {
-        return step != &witness_units_step && (step != &units_step || !container_is_here());
+        return step != &witness_units_step && ((step != &units_step && step != &server_unit_step) || !container_is_here());
     }
     return step == &site_step || step == &credentials_step || step == &admit_step || step == &probe_step ||
            step == &witness_units_step || step == &controller_step || step == &member_step ||
@@ -408,6 +409,7 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
     json_t *cluster;
     if (!setup->host.is_witness) {
         survey_major_upgrade(setup);
+        server_unit_survey_again(setup);
     }
     use_credentials(cli, setup);
     setup->primary_host = setup->bundle.address;
