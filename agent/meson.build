@@ -3,7 +3,7 @@ subdir('process')
 subdir('supervisor')
 subdir('worker')
 
-agent_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, vip_dep]
+agent_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, server_files_dep, vip_dep]
 agent_library = static_library('agent', agent_process_sources, agent_supervisor_sources, agent_worker_sources,
   agent_barrier_sources,
   'activity.c', 'anchor.c', 'answer.c', 'config.c', 'declared.c', 'files.c', 'lock.c', 'postmaster.c',

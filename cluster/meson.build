@@ -10,3 +10,7 @@ admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)
 policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settings.c', 'pooled_rules.c',
   'way_back.c', dependencies: [net_dep, pg_dep])
 policy_dep = declare_dependency(link_with: policy, dependencies: [net_dep, pg_dep])
+
+# What the agent and the set-up commands both check of a server's files.
+server_files = static_library('server_files', 'copy_obstacles.c', 'server_programs.c', dependencies: base_dep)
+server_files_dep = declare_dependency(link_with: server_files, dependencies: base_dep)

@@ -8,76 +8,16 @@
 #include <unistd.h>
 
 #include "agent/settings.h"
+#include "agent/worker/forecast.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "cluster/reasons.h"
+#include "cluster/server_programs.h"
 
 /* A controller of release 0.2.0 looks for these words instead of the code. */
 #define WOULD_NOT_START "the server would not start: "
-
-/* pg_basebackup and pg_rewind fail on an entry that the source cannot read. */
-static void check_entries(struct job *job)
-{
-    struct names names;
-    char mount_point[PATH_MAX];
-    (void)directory_list(job->data, &names);
-    for (size_t i = 0; i < names.n; i++) {
-        const char *path = TEXT("%s/%s", job->data, names.list[i]);
-        if (!path_is_link(path) && path_exists(path) && access(path, R_OK) != 0) {
-            job_warn(
-                job,
-                PROBLEM(.code = "file_access_failed",
-                        .message = TEXT(
-                            "PostgreSQL cannot read %s, so no node can be rewound or cloned from this one",
-                            path),
-                        .hint = "Change its owner, or remove it if it is not needed."));
-        }
-    }
-    names_release(&names);
-    if (journal_find_mount_point(job, mount_point) != NULL) {
-        job_warn(job, PROBLEM(.code = "data_layout_unsupported",
-                              .message = TEXT("%s is a mount point, so the node cannot be rewound or cloned",
-                                              mount_point),
-                              .hint = "Mount that disk elsewhere and link to it."));
-    }
-}
-
-/* Debian and upstream's layouts. Empty if neither fits: libraries are then not checked. */
-static char *find_library_directory(const struct job *job, char ret_directory[PATH_MAX])
-{
-    static const char *const places[] = {"lib", "lib/postgresql", "lib64/pgsql"};
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        (void)text_format(ret_directory, PATH_MAX, "%s/../%s", job->bin, places[i]);
-        if (path_exists(TEXT("%s/plpgsql.so", ret_directory))) {
-            return ret_directory;
-        }
-    }
-    return text_format(ret_directory, PATH_MAX, "%s", "");
-}
-
-static bool is_library(const char *libdir, const char *path)
-{
-    path = starts_with(path, "$libdir") ? TEXT("%s%s", libdir, path + strlen("$libdir")) : path;
-    return *path != '/' || path_exists(TEXT("%s.so", path)) ||
-           (path_exists(path) && !path_exists(TEXT("%s/.", path)));
-}
-
-static bool finds_library(const char *libdir, const char *search_path, const char *name)
-{
-    char *rest = NULL;
-    if (strchr(name, '/') != NULL) {
-        return is_library(libdir, name);
-    }
-    char *directories = TEXT("%s", search_path);
-    for (const char *at = strtok_r(directories, ":", &rest); at != NULL; at = strtok_r(NULL, ":", &rest)) {
-        if (is_library(libdir, TEXT("%s/%s", at, name))) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* False: the files cannot be parsed. */
 static bool check_libraries(struct job *job, const char *const *options, const char *parameter,
@@ -91,13 +31,13 @@ static bool check_libraries(struct job *job, const char *const *options, const c
         return false;
     }
     setting_split_list(list, &libraries);
-    const char *search_path = libraries.n == 0 || *find_library_directory(job, libdir) == '\0' ? NULL
+    const char *search_path = libraries.n == 0 || *programs_find_libdir(job->bin, libdir) == '\0' ? NULL
                               : starts_with(parameter, "local")
                                   ? "$libdir/plugins"
                                   : server_show_with(job, "dynamic_library_path", options, &program);
     for (size_t i = 0; search_path != NULL && i < libraries.n; i++) {
         const char *name = libraries.list[i];
-        if (strcmp(name, FENCE_LIBRARY) != 0 && !finds_library(libdir, search_path, name)) {
+        if (strcmp(name, FENCE_LIBRARY) != 0 && !programs_have_library(libdir, search_path, name)) {
             names_add(faults, TEXT("%slibrary %s of %s is missing",
                                    starts_with(parameter, "shared") ? WOULD_NOT_START
                                                                     : "the server would refuse every login: ",
@@ -206,6 +146,6 @@ void verb_check(struct job *job)
         return;
     }
     node_verify_programs(job);
-    check_entries(job);
+    forecast_repairs(job);
     check_configuration(job);
 }

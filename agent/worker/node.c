@@ -16,6 +16,7 @@
 #include "agent/worker/wal.h"
 #include "base/json_stream.h"
 #include "cluster/reasons.h"
+#include "cluster/server_programs.h"
 
 #define CHECK_DATA_DIR "Check postgres.data_dir in its agent.yaml"
 
@@ -194,14 +195,15 @@ void node_verify(struct job *job)
 
 void node_verify_programs(struct job *job)
 {
-    static const char *const programs[] = {"postgres",  "pg_ctl",        "pg_controldata",
-                                           "pg_rewind", "pg_basebackup", "pg_waldump"};
-    for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
-        if (access(TEXT("%s/%s", job->bin, programs[i]), X_OK) != 0) {
-            job_try_later(job, PROBLEM(.code = "program_missing",
-                                       .message = TEXT("%s/%s does not exist", job->bin, programs[i]),
-                                       .hint = "Check postgres.bin_dir in agent.yaml."));
-        }
+    char advice[PHRASE_SIZE];
+    const char *missing = programs_find_missing(job->bin);
+    if (missing != NULL) {
+        const bool has_server = strcmp(missing, "postgres") != 0;
+        job_try_later(job, PROBLEM(.code = "program_missing",
+                                   .message = TEXT("%s/%s does not exist", job->bin, missing),
+                                   .hint = has_server && programs_advise(job->bin, missing, advice) != NULL
+                                               ? advice
+                                               : "Check postgres.bin_dir in agent.yaml."));
     }
     struct program program = {.arguments = ARGUMENTS(TEXT("%s/postgres", job->bin), "--version")};
     const char *version = program_run(job, &program) == 0 ? strstr(program.output, ") ") : NULL;

@@ -90,6 +90,15 @@ static void read_places(const struct job *job, struct names *ret_places)
     }
 }
 
+char *places_find_disk(char *place)
+{
+    char *earlier = strstr(place, PLACE_PREFIX);
+    if (earlier != NULL) {
+        *earlier = '\0';
+    }
+    return place;
+}
+
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX])
 {
     char disk[PATH_MAX];
@@ -98,11 +107,7 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
     if (*job->place == '\0' || !link_read(job->place, link, disk)) {
         (void)text_format(disk, sizeof disk, "%s", location);
     }
-    char *earlier = strstr(disk, PLACE_PREFIX);
-    if (earlier != NULL) {
-        *earlier = '\0';
-    }
-    places_require_mounted(job, disk);
+    places_require_mounted(job, places_find_disk(disk));
     if (starts_with(TEXT("%s/", disk), TEXT("%s/", job->data))) {
         job_refuse(job,
                    PROBLEM(.code = "data_layout_unsupported",
@@ -141,8 +146,7 @@ uint64_t places_free_bytes(const struct job *job)
     return bytes;
 }
 
-/* "pg_wal" and "pg_tblspc/OID", where they are links. */
-static void list_links(const char *directory, struct names *ret_links)
+void places_list_links(const char *directory, struct names *ret_links)
 {
     struct names spaces;
     *ret_links = (struct names){0};
@@ -163,7 +167,7 @@ static bool is_in_use(const struct job *job, const char *place)
 {
     struct names links;
     bool found = false;
-    list_links(job->data, &links);
+    places_list_links(job->data, &links);
     for (size_t i = 0; i < links.n; i++) {
         found |= path_is_same(place, TEXT("%s/%s", job->data, links.list[i]));
     }
@@ -207,7 +211,7 @@ void places_clear_old(struct job *job)
     struct names links;
     char place[PATH_MAX];
     const char *old = TEXT("%s/old", job->work);
-    list_links(old, &links);
+    places_list_links(old, &links);
     for (size_t i = 0; i < links.n; i++) {
         if (link_read(old, links.list[i], place) && !is_in_use(job, place)) {
             clear_place(job, place);
@@ -219,7 +223,7 @@ void places_clear_old(struct job *job)
 void places_sync(struct job *job, const char *directory)
 {
     struct names links;
-    list_links(directory, &links);
+    places_list_links(directory, &links);
     names_add(&links, ".");
     for (size_t i = 0; i < links.n; i++) {
         const char *path = TEXT("%s/%s", directory, links.list[i]);

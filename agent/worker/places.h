@@ -16,6 +16,12 @@ void places_require_mounted(struct job *job, const char *place);
 const char *places_find_unmounted(const char *place, const char *wanted, const char *mounted,
                                   char ret_path[PATH_MAX]);
 
+/* "pg_wal" and "pg_tblspc/OID", where they are links in @directory. */
+void places_list_links(const char *directory, struct names *ret_links);
+
+/* Shortens the target of such a link to the directory in which a clone makes its own. */
+char *places_find_disk(char *place);
+
 /* Records a new directory, not yet created, where the node's @link leads. If the node has no such link, it is in
  * @location, where the primary has it. */
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);

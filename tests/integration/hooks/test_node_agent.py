@@ -112,6 +112,39 @@ def test_check_finds_what_would_keep_a_server_from_starting(servers, capsys):
     assert 'FATAL:  could not access file "absent"' in capsys.readouterr().out.strip().splitlines()[-1]
 
 
+def test_check_finds_what_would_stop_a_repair(servers, capsys):
+    pg1, pg2, _ = servers
+    wal, data = pg2.host.directory / "wal", pg2.data
+    place = wal / "pgregent-clone.1"  # As after a clone.
+    pg2.stop()
+    wal.mkdir()
+    postgres.give(wal)
+    (data / "pg_wal").rename(place)
+    (data / "pg_wal").symlink_to(place)
+    pg2.start()
+    (data / "own.conf").touch(mode=0o644)  # It stays with the node.
+
+    def warnings():
+        assert act(pg2, "check", 1, pg1) == 0
+        return [line for line in capsys.readouterr().out.splitlines() if "warning" in line]
+
+    assert warnings() == []
+    for path, make, finding in (
+            (data / "pg_wal/lost+found", lambda path: path.mkdir(mode=0o700), "cannot read"),
+            (data / "base/1/roots", lambda path: path.touch(mode=0o644), "cannot write to"),
+            (data / "pipe", os.mkfifo, "socket, pipe or device"),
+            (data / "notes", lambda path: path.symlink_to(data / "PG_VERSION"), "symbolic link"),
+            (data / f"{'x' * 100}.log", lambda path: path.touch(mode=0o644), "as long as"),
+            (data / "pg_tblspc/9", lambda path: path.symlink_to(wal / "absent"), "target of")):
+        make(path)
+        (warning,) = warnings()
+        assert f"{finding} {path}" in warning
+        (os.rmdir if path.is_dir() else os.unlink)(path)
+    wal.chmod(0o500)
+    (warning,) = warnings()
+    assert f"cannot write to {wal}, where a clone puts pg_wal" in warning
+
+
 @pytest.mark.versions
 def test_a_rewind_on_a_mount_point_is_killed_at_each_step(servers):
     pg1, pg2, pg3 = servers
