@@ -66,8 +66,11 @@ static int read_line(const char *variable, const char *path, const char **ret_li
     const char *text;
     struct error why;
     if (file_get(path, &text, &why) != ERR_OK) {
-        return refuse(text_printf("%s: %s", variable, why.message),
-                      "Mount that file, and let the user postgres of the container read it.", err);
+        return refuse(
+            text_printf("%s: %s", variable, why.message),
+            "Mount that file, and let the user postgres of the container read it. Under SELinux, also "
+            "run \"chcon -t container_file_t\" on the host's file.",
+            err);
     }
     size_t length = strlen(text);
     while (length > 0 && (text[length - 1] == '\n' || text[length - 1] == '\r')) {

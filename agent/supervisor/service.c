@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,6 +28,10 @@ static _Noreturn void execute(const struct service *service)
     (void)signal(SIGINT, SIG_DFL);
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    if (service
+            ->lends_sockets) { /* Yama then admits the supervisor's descendants. It lasts through execv(). */
+        (void)prctl(PR_SET_PTRACER, getppid());
+    }
     (void)execv(arguments[0], arguments);
     (void)dprintf(STDERR_FILENO, "could not execute %s: %s\n", arguments[0], strerror(errno));
     _exit(127);

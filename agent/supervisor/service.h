@@ -12,7 +12,8 @@ struct service {
     const char *name;
     const char *const *arguments; /* The first is a path. */
     int stop_signal;
-    uint64_t stop_ms; /* Then it is killed. */
+    uint64_t stop_ms;   /* Then it is killed. */
+    bool lends_sockets; /* To the agent, by pidfd_getfd(). */
 
     bool is_wanted;
     pid_t pid; /* 0: it does not run. */

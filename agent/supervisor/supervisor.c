@@ -43,7 +43,8 @@ static struct service services[PROCESSES_NR] = {
     [SERVICE_POOLER] = {.name = SERVICE_POOLER_NAME,
                         .arguments = (const char *const[]){"/bin/sh", "-c", POOLER_SCRIPT, NULL},
                         .stop_signal = SIGINT,
-                        .stop_ms = 2000},
+                        .stop_ms = 2000,
+                        .lends_sockets = true},
     /* It can be killed at any point, and continues in its next run. */
     [SETUP] = {.name = "set-up",
                .arguments = (const char *const[]){PGREGENT_BINDIR "/pgregent", "container", NULL},
@@ -234,6 +235,8 @@ int supervisor_main(void)
     (void)umask(077);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* Under `docker run --init` it is the second process. */
     (void)prctl(PR_SET_NAME, "pgregent-init");
+    /* Podman hands out what the Compose file adds only for Docker's seccomp profile. */
+    (void)prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0);
     if (!listen_to_signals() || !lock_volume() || !forget_last_run() || !listen_to_requests()) {
         return EXIT_MISCONFIGURED;
     }

@@ -16,14 +16,14 @@ x-node: &node
   healthcheck:
     test: [CMD, pgregent-agent, --check-health]
     interval: 5s
-    start_period: 1h # A new standby first copies the primary.
+    start_period: 1h # A new standby first copies the primary. So give `up --wait` a --wait-timeout.
   logging: {driver: json-file, options: {max-size: 50m, max-file: "5"}} # By default Docker keeps all of it.
   shm_size: 1g # For parallel queries.
   read_only: true
   tmpfs: ["/run:mode=1777", "/tmp:mode=1777"]
   cap_drop: [ALL]
-  # No process gets it, since none is root. But without it Docker's seccomp profile denies pidfd_getfd(), by which the
-  # agent closes PgBouncer's connections to a lost host.
+  # Without it, Docker's seccomp profile denies pidfd_getfd(), by which the agent closes PgBouncer's connections to a
+  # lost host. Docker gives it to no process, since none is root. Podman does, and the first process passes it to none.
   cap_add: [SYS_PTRACE]
   security_opt: ["no-new-privileges:true"]
 
@@ -52,5 +52,7 @@ volumes:
 secrets:
   cluster:
     file: secrets/cluster
+    x-podman.relabel: z # For SELinux.
   app:
     file: secrets/app
+    x-podman.relabel: z

@@ -24,9 +24,9 @@ def fixture_lab():
 def enter(compose, line):
     """Does what Compose would do for one line of the page."""
     match shlex.split(line):
-        case ["docker", "compose", "up", "--wait"]:
+        case ["docker", "compose", "up", "--wait", "--wait-timeout", _]:
             compose.up()
-        case ["docker", "compose", "up", "--wait", "--force-recreate", name]:
+        case ["docker", "compose", "up", "--wait", "--wait-timeout", _, "--force-recreate", name]:
             compose[name].stop()
             compose.up()
         case ["docker", "compose", "down"]:
