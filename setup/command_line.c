@@ -11,29 +11,29 @@
 
 /* pg_settings knows short options such as -p, and PGPORT. But it hides what this session overrides, the paths of the
  * files, and the settings of extensions that are not loaded. postmaster.opts has those. */
-#define GIVEN_SQL                                                                                            \
-    "WITH words AS (SELECT n, CASE lag(word) OVER (ORDER BY n) WHEN '-c' THEN '--' ELSE '' END || word AS word"  \
+#define GIVEN_SQL                                                                                                 \
+    "WITH words AS (SELECT n, CASE lag(word) OVER (ORDER BY n) WHEN '-c' THEN '--' ELSE '' END || word AS word"   \
     "  FROM regexp_split_to_table(regexp_replace(pg_read_file('postmaster.opts'), '^[^\"]*\"|\"\\s*$', '', 'g')," \
-    "  '\" \"') WITH ORDINALITY AS split (word, n)),"                                                        \
-    " given AS (SELECT * FROM (SELECT n, translate(lower(pair[1]), '-', '_') AS name, pair[2] AS value"      \
-    "  FROM words, regexp_match(word, '^(?:--|-c)([^=]+)=(.*)$') AS pair WHERE pair IS NOT NULL"             \
-    "  UNION ALL SELECT 0, lower(name), current_setting(name) FROM pg_settings WHERE source = 'command line'" \
-    "  OR source = 'environment variable' AND name <> 'max_stack_depth' AND %s) AS both_kinds"               \
-    "  WHERE name NOT IN ('config_file', 'data_directory')),"                                                \
-    " last AS (SELECT DISTINCT ON (name) name, value FROM given ORDER BY name, n DESC)"                      \
+    "  '\" \"') WITH ORDINALITY AS split (word, n)),"                                                             \
+    " given AS (SELECT * FROM (SELECT n, translate(lower(pair[1]), '-', '_') AS name, pair[2] AS value"           \
+    "  FROM words, regexp_match(word, '^(?:--|-c)([^=]+)=(.*)$') AS pair WHERE pair IS NOT NULL"                  \
+    "  UNION ALL SELECT 0, lower(name), current_setting(name) FROM pg_settings WHERE source = 'command line'"     \
+    "  OR source = 'environment variable' AND name <> 'max_stack_depth' AND %s) AS both_kinds"                    \
+    "  WHERE name NOT IN ('config_file', 'data_directory')),"                                                     \
+    " last AS (SELECT DISTINCT ON (name) name, value FROM given ORDER BY name, n DESC)"                           \
     " SELECT name || '=' || value FROM last WHERE %s ORDER BY name"
 #define FILE_VALUE(name)                                                                                     \
     "(SELECT setting FROM pg_file_settings AS f WHERE lower(f.name) = " name " ORDER BY seqno DESC LIMIT 1)"
 
 /* They must be able to change these by ALTER SYSTEM. */
-#define CONTROLLERS_SETTINGS                                                                                 \
+#define CONTROLLERS_SETTINGS                                                                                  \
     "synchronous_standby_names,primary_conninfo,primary_slot_name,restore_command,session_preload_libraries," \
     "default_transaction_read_only,recovery_min_apply_delay,synchronized_standby_slots"
 
 /* What the server, its extensions and the usual archiving tools read. */
 #define VARIABLE_PREFIXES "PG,LD_,KRB5,LDAP,ODBC,ORACLE_,TNS_,PYTHON,PERL,WALG_,WALE_,AWS_,AZURE_,GOOGLE_,GS_"
 /* pg_ctl, Patroni or the unit set these, or they have become settings. */
-#define HARMLESS_VARIABLES                                                                                   \
+#define HARMLESS_VARIABLES                                                                                       \
     "PGDATA,PGPORT,PGHOST,PGUSER,PGDATABASE,PGPASSFILE,PGDATESTYLE,PGSYSCONFDIR,PGLOCALEDIR,PG_GRANDPARENT_PID," \
     "PG_OOM_ADJUST_FILE,PG_OOM_ADJUST_VALUE,PYTHONUNBUFFERED"
 
@@ -82,7 +82,8 @@ static void warn_of_environment(struct setup *setup, struct session *session)
         const char *name = text_printf("%.*s", (int)strcspn(entry, "="), entry);
         bool is_needed = matters(name);
         if (strcmp(name, "PATH") == 0 && *program != '\0' && program_find(program) == NULL) {
-            for (char **directory = text_split(entry + strlen("PATH="), ':'); *directory != NULL; directory++) {
+            for (char **directory = text_split(entry + strlen("PATH="), ':'); *directory != NULL;
+                 directory++) {
                 is_needed |= path_exists(text_printf("%s/%s", *directory, program));
             }
         }
@@ -95,13 +96,14 @@ static void warn_of_environment(struct setup *setup, struct session *session)
         (void)fclose(file);
     }
     if (json_object_size(names) > 0) {
-        plan_warn(setup, PROBLEM(.code = "environment_lost",
-                                 .message = text_printf("The restart drops these variables from the server's "
-                                                        "environment: %.300s.",
-                                                        text_list_keys(names)),
-                                 .hint = text_printf("If archive_command or an extension needs them, first set "
-                                                     "them in /etc/systemd/system/%s.service.d/environment.conf.",
-                                                     setup->host.service)));
+        plan_warn(setup,
+                  PROBLEM(.code = "environment_lost",
+                          .message = text_printf("The restart drops these variables from the server's "
+                                                 "environment: %.300s.",
+                                                 text_list_keys(names)),
+                          .hint = text_printf("If archive_command or an extension needs them, first set "
+                                              "them in /etc/systemd/system/%s.service.d/environment.conf.",
+                                              setup->host.service)));
     }
 }
 

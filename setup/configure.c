@@ -204,6 +204,31 @@ static void reload(struct session *session)
     }
 }
 
+/* A reload reports no error, and applies nothing if a file has one. */
+static int verify_settings(const struct setup *setup, struct error *err)
+{
+    json_t *failed = keep_json(json_object());
+    struct session session = session_open(setup, "postgres", err);
+    for (const char **name = session_column(
+             &session,
+             "SELECT name FROM (SELECT DISTINCT ON (lower(name)) lower(name) AS name, applied"
+             " FROM pg_file_settings WHERE name IS NOT NULL ORDER BY lower(name), seqno DESC) AS last"
+             " WHERE NOT applied");
+         *name != NULL; name++) {
+        if (json_object_get(setup->host.settings, *name) != NULL) {
+            (void)json_object_set_new(failed, *name, json_true());
+        }
+    }
+    int rv = session_close(&session);
+    return rv != ERR_OK || json_object_size(failed) == 0
+               ? rv
+               : error_report(err, ERR_REJECTED,
+                              PROBLEM(.code = "setting_overridden",
+                                      .message = text_printf("PostgreSQL has not put %.300s into effect",
+                                                             text_list_keys(failed)),
+                                      .hint = "Look at the column \"error\" of pg_file_settings."));
+}
+
 static int run_restart(struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
@@ -225,7 +250,8 @@ static int run_restart(struct setup *setup, struct error *err)
         (void)session_run(&session, "CHECKPOINT"); /* While clients can still work. */
     }
     rv = session_close(&session);
-    return rv == ERR_OK && needs_restart ? server_restart(setup, err) : rv;
+    rv = rv == ERR_OK && needs_restart ? server_restart(setup, err) : rv;
+    return rv == ERR_OK && host->fate == DATA_KEPT ? verify_settings(setup, err) : rv;
 }
 
 const struct step restart_step = {"restart", plan_restart, run_restart, false};

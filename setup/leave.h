@@ -18,7 +18,7 @@ enum outcome {
 
 struct leave {
     struct setup setup;
-    bool has_state; /* false: ETC_DIR is gone, and the host is known only from its other files. */
+    bool has_state;       /* false: ETC_DIR is gone, and the host is known only from its other files. */
     bool has_unused_unit; /* An interrupted set-up has written it. The server does without. */
     enum outcome outcome;
 };

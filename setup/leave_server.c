@@ -215,7 +215,8 @@ static int undo_main_file(const struct leave *leave, struct error *err)
         return rv == ERR_NOT_FOUND ? ERR_OK : rv;
     }
     rv = keep_declared(setup, &text, err);
-    json_t *written = setup->host.settings == NULL ? NULL : keep_json(json_copy(setup->host.settings)), *value;
+    json_t *written = setup->host.settings == NULL ? NULL : keep_json(json_copy(setup->host.settings)),
+           *value;
     const char *name;
     json_object_foreach(setup->host.carried, name, value) /* These are the operator's. */
     {

@@ -1,6 +1,6 @@
 configure_file(output: 'install_paths.h', configuration: paths_header)
 
-setup_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, vip_dep]
+setup_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, server_files_dep, vip_dep]
 setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c', 'console.c',
   'container_peers.c', 'container_variables.c', 'container_volume.c',
   'credentials.c', 'exchange.c', 'exposure.c',
@@ -11,6 +11,7 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'plan.c', 'pooler.c', 'pooler_ini.c', 'pooler_limits.c', 'pooler_lists.c', 'pooler_policy.c',
   'client_access.c',
   'command_line.c', 'server_unit.c',
+  'data_files.c', 'kernel.c', 'prerequisites.c', 'prerequisites_copy.c',
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'permission.c', 'pooler_user.c', 'rpm_servers.c',

@@ -24,6 +24,22 @@ static int check_for_sudo(const char *service, struct error *err)
                                       .hint = "Give the cluster a name of letters, digits, _ and -."));
 }
 
+static int check_polkit(struct error *err)
+{
+    const char *state = "";
+    (void)account_run(&root_account,
+                      ARGUMENTS("systemctl", "show", "--property=LoadState", "--value", "polkit"), &state,
+                      NULL);
+    return strcmp(state, "masked") != 0
+               ? ERR_OK
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "unit_not_permitted",
+                             .message =
+                                 "polkit is masked, and the agent needs it to start and stop PostgreSQL",
+                             .hint = "Run \"systemctl unmask polkit\"."));
+}
+
 int permission_survey(const struct setup *setup, struct error *err)
 {
     const char *service = setup->host.service;
@@ -41,7 +57,7 @@ int permission_survey(const struct setup *setup, struct error *err)
                             : host_has_dnf() ? "Run \"dnf install polkit\"."
                                              : "Run \"apt install polkitd\"."));
     }
-    return needs_sudo ? check_for_sudo(service, err) : ERR_OK;
+    return needs_sudo ? check_for_sudo(service, err) : check_polkit(err);
 }
 
 static const char *polkit_rule(const char *service)

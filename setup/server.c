@@ -194,7 +194,8 @@ static int use_plain_directory(struct setup *setup, int version, struct error *e
                     .message = text_printf("%s does not belong to a PostgreSQL user", host->data_dir)));
     }
     host->service = server_unit_choose(setup);
-    if (server_is_running(setup) && readlink(server_process_file(setup, "exe"), program, sizeof program - 1) > 0) {
+    if (server_is_running(setup) &&
+        readlink(server_process_file(setup, "exe"), program, sizeof program - 1) > 0) {
         host->bin_dir = path_parent(program);
     } else if (!path_exists(host->bin_dir)) {
         host->bin_dir = text_printf("/usr/pgsql-%d/bin", version);
@@ -303,9 +304,10 @@ static bool find_debian_successor(const struct setup *setup, struct setup *ret_s
     return false;
 }
 
-static bool find_rpm_successor(const struct setup *setup, struct setup *ret_setup)
+/* @unit NULL: among those of the packages. */
+static bool find_rpm_successor(const struct setup *setup, const char *unit, struct setup *ret_setup)
 {
-    for (const struct rpm_server *server = rpm_servers_list(NULL); server->unit != NULL; server++) {
+    for (const struct rpm_server *server = rpm_servers_list(unit); server->unit != NULL; server++) {
         *ret_setup = *setup;
         ret_setup->wishes.data_dir = NULL;
         if (consider_rpm_server(ret_setup, server) && is_successor(setup, ret_setup)) {
@@ -320,8 +322,10 @@ bool server_find_successor(const struct setup *setup, struct setup *ret_setup)
     if (server_is_running(setup) || *setup->host.service == '\0') {
         return false;
     }
-    return starts_with(setup->host.config_file, DEBIAN_CONFIG "/") ? find_debian_successor(setup, ret_setup)
-                                                                   : find_rpm_successor(setup, ret_setup);
+    return starts_with(setup->host.config_file, DEBIAN_CONFIG "/")
+               ? find_debian_successor(setup, ret_setup)
+               : find_rpm_successor(setup, setup->host.service, ret_setup) ||
+                     find_rpm_successor(setup, NULL, ret_setup);
 }
 
 /* --- Running it */

@@ -169,7 +169,8 @@ static int check_own(const struct setup *setup, struct error *err)
     const char *reason =
         !is_plain(host->data_dir) || !is_plain(host->bin_dir) || !is_plain(host->config_file)
             ? "A path of its data, programs or configuration has a quote, \\, $, % or a control character."
-        : *old != '\0' && strstr(old, text_printf("%s\n", quote(text_printf("PGDATA=%s", host->data_dir)))) == NULL
+        : *old != '\0' &&
+                strstr(old, text_printf("%s\n", quote(text_printf("PGDATA=%s", host->data_dir)))) == NULL
             ? text_printf("%s runs another data directory.", own_path(setup))
         : access(path_parent(own_path(setup)), W_OK) != 0 ? "/etc/systemd/system is read-only."
                                                           : NULL;
@@ -194,7 +195,8 @@ int server_unit_survey(struct setup *setup, struct error *err)
     return error_report(
         err, ERR_REFUSED,
         PROBLEM(.code = "unit_failed", .subject = unit,
-                .message = text_printf("systemd cannot start PostgreSQL's unit %s: it is %.100s", unit, state),
+                .message =
+                    text_printf("systemd cannot start PostgreSQL's unit %s: it is %.100s", unit, state),
                 .hint = strcmp(state, "masked") == 0 ? text_printf("Run \"systemctl unmask %s\".", unit)
                         : setup->wishes.service != NULL
                             ? "Correct --service. Without it, pgregent writes a unit if the server has none."
@@ -216,7 +218,8 @@ void server_unit_survey_again(struct setup *setup)
     struct error why = {0};
     converted.host.service = own_name(setup);
     struct session session = session_open(setup, "postgres", NULL);
-    bool may_restart = session_holds(&session, "pg_is_in_recovery() OR NOT EXISTS (SELECT " FROM_STANDBYS ")");
+    bool may_restart =
+        session_holds(&session, "pg_is_in_recovery() OR NOT EXISTS (SELECT " FROM_STANDBYS ")");
     (void)session_close(&session);
     if (may_restart && server_unit_is_own(&converted) && check_own(&converted, &why) == ERR_OK &&
         permission_survey(&converted, &why) == ERR_OK) {
@@ -249,12 +252,15 @@ static bool needs_writing(const struct setup *setup)
 
 static bool plan_unit(struct setup *setup)
 {
-    if (!server_unit_is_own(setup) || (setup_has_done(setup, server_unit_step.name) && !needs_writing(setup))) {
+    if (!server_unit_is_own(setup) ||
+        (setup_has_done(setup, server_unit_step.name) && !needs_writing(setup))) {
         return false;
     }
     if (needs_writing(setup)) {
-        plan_add(setup, "Write a systemd unit for PostgreSQL: %s. It starts the server at boot, and its "
-                        "standard error goes to the journal.", own_path(setup));
+        plan_add(setup,
+                 "Write a systemd unit for PostgreSQL: %s. It starts the server at boot, and its "
+                 "standard error goes to the journal.",
+                 own_path(setup));
     }
     if (is_conversion(setup)) {
         plan_add(setup,
@@ -270,13 +276,12 @@ static int tell_agent(const struct setup *setup, struct error *err)
     const char *yaml = file_text(AGENT_FILE);
     const char *section = text_printf("\npostgres:\n  service: %s\n%s", quote_yaml(setup->host.service),
                                       permission_needs_sudo() ? SUDO_KEY : "");
-    int rv = agent_has_unit() ? ERR_OK
-                              : file_edit(AGENT_FILE, text_replace(yaml, "\npostgres:\n", section), err);
+    int rv =
+        agent_has_unit() ? ERR_OK : file_edit(AGENT_FILE, text_replace(yaml, "\npostgres:\n", section), err);
     if (rv == ERR_OK && !agent_has_unit()) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.message = "the section postgres of " AGENT_FILE " was edited",
-                    .hint = text_printf("Add \"service: %s\" to it.", setup->host.service)));
+        return error_report(err, ERR_REFUSED,
+                            PROBLEM(.message = "the section postgres of " AGENT_FILE " was edited",
+                                    .hint = text_printf("Add \"service: %s\" to it.", setup->host.service)));
     }
     return rv == ERR_OK ? agent_launch(setup, err) : rv;
 }

@@ -1,6 +1,8 @@
 /* The steps that configure and start the agent and the controller, and this host's part of the specification. */
 #include <string.h>
+#include <unistd.h>
 
+#include "base/clock.h"
 #include "cluster/reasons.h"
 #include "setup/console.h"
 #include "setup/install_paths.h"
@@ -9,6 +11,8 @@
 #include "setup/pooler_ini.h"
 #include "setup/spec_edit.h"
 #include "setup/units.h"
+
+enum { AGENT_START_MS = 30000, POLL_US = 20000 };
 
 const char *node_members(const struct setup *setup)
 {
@@ -100,12 +104,29 @@ int agent_launch(const struct setup *setup, struct error *err)
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
 }
 
+/* systemd reports success once the program is executed. */
+static int await_agent(const struct setup *setup, struct error *err)
+{
+    const char *loopback = strchr(setup->bundle.address, ':') == NULL ? "127.0.0.1" : setup->bundle.address;
+    for (uint64_t start_ms = clock_now_ms(); clock_now_ms() - start_ms < AGENT_START_MS;
+         (void)usleep(POLL_US)) {
+        int fd = network_connect(loopback, HEALTH_PORT);
+        if (close_keeping_errno(fd, fd >= 0)) {
+            return ERR_OK;
+        }
+    }
+    return error_report(err, ERR_TIMEOUT,
+                        PROBLEM(.code = "unit_failed", .message = "pgregent-agent has not opened its ports",
+                                .hint = "See \"journalctl -u pgregent-agent\"."));
+}
+
 static int run_agent(struct setup *setup, struct error *err)
 {
     const char *text = agent_configuration(setup);
     int rv = file_put(AGENT_FILE, units_guard_pooler(setup) ? agent_file_guard_pooler(text) : text, 0, 0,
                       0644, err);
-    return rv == ERR_OK ? agent_launch(setup, err) : rv;
+    rv = rv == ERR_OK ? agent_launch(setup, err) : rv;
+    return rv == ERR_OK ? await_agent(setup, err) : rv;
 }
 
 const struct step agent_step = {"agent", plan_agent, run_agent, false};

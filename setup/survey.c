@@ -14,6 +14,7 @@
 #include "setup/network.h"
 #include "setup/permission.h"
 #include "setup/pooler.h"
+#include "setup/prerequisites.h"
 #include "setup/server_tls.h"
 #include "setup/server_unit.h"
 #include "setup/takeover.h"
@@ -75,18 +76,7 @@ static int begin(struct setup *setup, int version, struct error *err)
                                            setup->host.data_dir, setup->host.owner),
                     .hint = "Set this host up by hand, as in docs/manual.md."));
     }
-    if (permission_survey(setup, err) != ERR_OK) {
-        return ERR_REFUSED;
-    }
-    struct account owner;
-    if (account_owning(text_printf("%s/lost+found", setup->host.data_dir), &owner) && owner.uid == 0) {
-        plan_warn(setup, PROBLEM(.code = "file_access_failed",
-                                 .message = text_printf(
-                                     "PostgreSQL cannot read %s/lost+found, so this node cannot be cloned.",
-                                     setup->host.data_dir),
-                                 .hint = "Remove it."));
-    }
-    return ERR_OK;
+    return permission_survey(setup, err);
 }
 
 static void refuse_if(struct session *session, const char *condition, struct problem problem)
@@ -250,7 +240,8 @@ static const char *suggest_start(const struct setup *setup)
     const char *service = setup->host.service;
     const char *script = program_find(server_program(setup, text_printf("%s-setup", service)));
     if (server_has_data(setup)) {
-        return server_unit_is_unused(setup) ? "Start it." : text_printf("Run \"systemctl start %s\".", service);
+        return server_unit_is_unused(setup) ? "Start it."
+                                            : text_printf("Run \"systemctl start %s\".", service);
     }
     /* RHEL's script takes an option where that of PostgreSQL's own RPMs takes a verb. */
     return script == NULL ? "Create a cluster there with initdb, and start it."
@@ -287,7 +278,8 @@ int survey_founder(struct setup *setup, struct error *err)
     rv = rv == ERR_OK ? server_tls_survey(setup, NULL, err) : rv;
     rv = rv == ERR_OK ? pooler_survey(setup, err) : rv;
     rv = rv == ERR_OK ? client_access_survey(setup, NULL, err) : rv;
-    return rv == ERR_OK ? command_line_survey(setup, err) : rv;
+    rv = rv == ERR_OK ? command_line_survey(setup, err) : rv;
+    return rv == ERR_OK ? prerequisites_check(setup, err) : rv;
 }
 
 /* --- The other hosts */
@@ -468,7 +460,9 @@ int survey_joiner(struct setup *setup, const char *ca_file, struct error *err)
                                     primary_login(setup, ca_file));
     rv = pooler_survey(setup, err);
     rv = rv == ERR_OK ? client_access_survey(setup, login, err) : rv;
-    return rv == ERR_OK ? command_line_survey(setup, err) : rv;
+    rv = rv == ERR_OK ? command_line_survey(setup, err) : rv;
+    rv = rv == ERR_OK ? prerequisites_check(setup, err) : rv;
+    return rv == ERR_OK ? prerequisites_check_copy(setup, login, err) : rv;
 }
 
 /* --- What the next host gets from this one */

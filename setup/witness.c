@@ -1,5 +1,6 @@
 /* A witness has only a controller. Its host needs no PostgreSQL server, and has no user postgres to run an agent. */
 #include "setup/install_paths.h"
+#include "setup/prerequisites.h"
 #include "setup/setup.h"
 
 #define HEADING "# Written by pgregent join, which replaces it. See " PGREGENT_DOCDIR "/docs/rotation.md.\n"
@@ -13,7 +14,8 @@ int survey_witness(struct setup *setup, const char *ca_file, struct error *err)
     host->service = host->aside = host->restart = "";
     host->settings = keep_json(json_object());
     setup->postgres = root_account;
-    return survey_primary(setup, ca_file, err);
+    int rv = survey_primary(setup, ca_file, err);
+    return rv == ERR_OK ? prerequisites_check(setup, err) : rv;
 }
 
 /* --- The controller takes the agent's part in a rotation of certificates. */

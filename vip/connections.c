@@ -1,10 +1,12 @@
 #include "vip/connections.h"
 
+#include <errno.h>
 #include <linux/inet_diag.h>
 #include <linux/sock_diag.h>
 #include <netinet/tcp.h>
 #include <string.h>
 
+#include "base/log.h"
 #include "vip/netlink.h"
 
 struct walk {
@@ -13,6 +15,7 @@ struct walk {
     unsigned only_port;
     bool has[VIP_PORTS_NR];
     unsigned n_aborted;
+    int error; /* Of a connection that is still there. */
 };
 
 static struct inet_diag_req_v2 select_open(const struct vip_config *config)
@@ -38,7 +41,9 @@ static void visit_socket(struct nlmsghdr *item, void *data)
         struct inet_diag_req_v2 body = select_open(walk->config);
         body.id = entry->id;
         const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
-        walk->n_aborted += netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL) == 0;
+        const int error = netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL);
+        walk->n_aborted += error == 0;
+        walk->error = error == 0 || error == ENOENT || error == ESTALE ? walk->error : error;
     }
 }
 
@@ -61,6 +66,14 @@ void connections_find(const struct vip_config *config, bool ret_has[VIP_PORTS_NR
 unsigned connections_abort(const struct vip_config *config, unsigned port)
 {
     struct walk walk = {.config = config, .aborts = true, .only_port = port};
+    static bool has_complained;
     (void)visit_all(&walk);
+    if (walk.error != 0 && !has_complained) {
+        log_warning("vip.failed",
+                    "reason_code=kernel_feature_missing message=\"%s\" hint=\"The kernel needs "
+                    "CONFIG_INET_DIAG_DESTROY.\" msg=\"cannot reset the connections to the virtual address\"",
+                    strerror(walk.error));
+        has_complained = true;
+    }
     return walk.n_aborted;
 }

@@ -7,7 +7,10 @@ static enum omission change_with_only_node(const struct cli *cli)
     return cli->n_arguments == 1 ? OMISSION_IN_CHANGE : OMISSION_NONE;
 }
 
-#define USE_FORCE_RULES USE_AS(FORCE, "go on even if a rule of pg_hba.conf locks PgBouncer or clients out")
+#define USE_FORCE_RULES                                                                                      \
+    USE_AS(                                                                                                  \
+        FORCE,                                                                                               \
+        "go on even if a rule of pg_hba.conf locks PgBouncer or clients out, port 8008 is in use, or an SELinux label is unexpected")
 
 const struct command setup_commands[] = {
     {.name = "init",

@@ -5,6 +5,7 @@
 
 #include "cli/setup/internal.h"
 #include "setup/install_paths.h"
+#include "setup/kernel.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
@@ -159,6 +160,14 @@ static void warn_of_host(struct setup *setup)
                   PROBLEM(.code = "vip_not_served",
                           .message = text_printf("This host's PgBouncer cannot be relied on at %s.", vip),
                           .hint = "It needs listen_addr = *, and entries that follow the primary."));
+    }
+    if (!kernel_resets_connections()) {
+        plan_warn(setup,
+                  PROBLEM(.code = "kernel_feature_missing",
+                          .message = "The kernel does not offer CONFIG_INET_DIAG_DESTROY, so a move of the "
+                                     "virtual address resets no connection.",
+                          .detail = "Its clients then hang until their keepalives end.",
+                          .hint = "Upgrade the kernel. RHEL has that option from 9.3."));
     }
     if (filter_find_program() == NULL) {
         plan_warn(setup, PROBLEM(.code = "vip_unfiltered", .message = "The program nft is not installed.",
