@@ -63,7 +63,7 @@ int leave_load(struct leave *leave, bool *ret_is_begun, struct error *err)
     leave->has_state = rv == ERR_OK;
     rv = rv == ERR_NOT_FOUND ? load_from_traces(leave, err) : rv;
     if (rv == ERR_OK && !leave->setup.host.is_witness && server_unit_is_unused(&leave->setup)) {
-        leave->has_unused_unit = true;
+        leave->has_unused_unit = leave->has_state;
         leave->setup.host.service = "";
     }
     *ret_is_begun = rv == ERR_OK && file_get(LEAVE_FILE, &text, NULL) == ERR_OK;

@@ -84,7 +84,9 @@ bool server_unit_is_new(const struct setup *setup)
 
 bool server_unit_is_unused(const struct setup *setup)
 {
-    return server_unit_is_new(setup) && SYSTEMCTL(NULL, "is-enabled", setup->host.service) != ERR_OK;
+    return server_unit_is_new(setup) &&
+           (!path_exists(own_path(setup)) || (!setup_has_done(setup, restart_step.name) &&
+                                              SYSTEMCTL(NULL, "is-enabled", setup->host.service) != ERR_OK));
 }
 
 int server_unit_remove(const struct setup *setup, struct error *err)

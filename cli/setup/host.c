@@ -481,15 +481,18 @@ static void show_outcome(const struct setup *setup, const json_t *cluster)
 static int finish(struct cli *cli, struct setup *setup, uint64_t lifetime_ms, json_t *answer,
                   struct error *err)
 {
-    json_t *invitation = NULL;
+    json_t *invitation = NULL, *cluster = await_readiness(cli, setup);
+    int rv = vip_await(setup, cluster, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
     if (setup->host.is_founder && !setup_has_done(setup, "invitation")) {
-        int rv = invitation_open(cli, setup, lifetime_ms, &invitation, err);
+        rv = invitation_open(cli, setup, lifetime_ms, &invitation, err);
         if (rv != ERR_OK) {
             return rv;
         }
         (void)json_object_update(answer, invitation);
     }
-    json_t *cluster = await_readiness(cli, setup);
     (void)json_object_set_new(answer, "applied", json_true());
     if (!print_answer(cli, answer)) {
         show_outcome(setup, cluster);

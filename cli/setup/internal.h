@@ -136,6 +136,8 @@ extern const struct step admit_step, hosts_step, site_step;
 /* Checks --vip, and puts it into the bundle. */
 int vip_choose(struct cli *cli, struct setup *setup, struct error *err);
 extern const struct step vip_step;
+/* Waits until the address is here, if this host has the primary of @cluster. */
+int vip_await(const struct setup *setup, const json_t *cluster, struct error *err);
 
 /* --- clone_standby.c */
 

@@ -3,9 +3,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "cli/setup/internal.h"
 #include "setup/install_paths.h"
 #include "setup/kernel.h"
+#include "setup/network.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
 #include "setup/server.h"
@@ -15,7 +17,7 @@
 #define VIP_FILE ETC_DIR "/" VIP_FILE_NAME
 #define VIP_UNIT "pgregent-vip"
 
-enum { PROBES = 5, PROBE_EVERY_US = 200000 };
+enum { PROBES = 5, PROBE_EVERY_US = 200000, PATIENCE_MS = 30000 };
 
 /* --- The option */
 
@@ -227,3 +229,26 @@ static int run_vip(struct setup *setup, struct error *err)
 }
 
 const struct step vip_step = {"vip", plan_vip, run_vip, true};
+
+int vip_await(const struct setup *setup, const json_t *cluster, struct error *err)
+{
+    const char *vip = setup->bundle.vip;
+    struct vip_address address;
+    struct interface interface;
+    struct error why;
+    if (vip == NULL || strcmp(text_of(cluster, "primary"), setup->bundle.name) != 0 ||
+        !vip_address_parse(vip, &address) || interface_find(&address, &interface, &why) != ERR_OK) {
+        return ERR_OK;
+    }
+    for (uint64_t start_ms = clock_now_ms(); network_of(vip) == NULL;) {
+        if (!pause_within(start_ms, PATIENCE_MS)) {
+            return error_report(
+                err, ERR_TIMEOUT,
+                PROBLEM(.code = "vip_unheld",
+                        .message =
+                            text_printf("this host has the primary, but has not taken the address %s", vip),
+                        .detail = "\"pgregent status\" and \"journalctl -u " VIP_UNIT "\" say why."));
+        }
+    }
+    return ERR_OK;
+}
