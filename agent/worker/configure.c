@@ -215,6 +215,7 @@ static void check(struct job *job, const struct change *change)
     require_permitted(job, change);
     effect_add_names(names, change->present, change->settings);
     (void)json_object_update(names, change->altered);
+    effect_drop_unchanged(job, names, json_object_get(change->settings, "parameters"));
     for (size_t i = 0; i < json_array_size(pending); i++) {
         (void)json_object_set_new(waiting, json_string_value(json_array_get(pending, i)), json_true());
     }

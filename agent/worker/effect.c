@@ -72,6 +72,27 @@ static json_t *show(const char *value, const char *unit)
                                                                  : effect_format_value(value, unit, text));
 }
 
+void effect_drop_unchanged(struct job *job, json_t *names, const json_t *parameters)
+{
+    /* A value that waits for a restart is not `applied`. */
+    static const char sql[] =
+        "SELECT lower(f.name), f.setting, CASE WHEN s.vartype = 'bool' AND f.setting ~* '^(true|false)$'"
+        " THEN CASE WHEN f.setting ~* 'true' THEN 'on' ELSE 'off' END ELSE f.setting END"
+        " FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)"
+        " WHERE f.applied AND s.pending_restart IS NOT TRUE AND NOT EXISTS (SELECT FROM pg_file_settings l"
+        "  WHERE lower(l.name) = lower(f.name) AND l.seqno > f.seqno)";
+    PGresult *files = local_is_running(job) && json_object_size(names) > 0 ? local_ask(job, sql) : NULL;
+    for (int row = 0; row < PQntuples(files); row++) {
+        const char *name = PQgetvalue(files, row, 0);
+        const char *wanted = json_string_value(json_object_get(parameters, name));
+        if (wanted != NULL &&
+            (strcmp(wanted, PQgetvalue(files, row, 1)) == 0 || strcmp(wanted, PQgetvalue(files, row, 2)) == 0)) {
+            (void)json_object_del(names, name);
+        }
+    }
+    PQclear(files);
+}
+
 json_t *effect_list_changes(struct job *job, json_t *names, const char *const *options)
 {
     /* The last column has the value that stands for one that the server works out, such as wal_buffers = -1. */

@@ -8,6 +8,9 @@
 /* Adds to the object @names the parameters in which two settings differ. */
 void effect_add_names(json_t *names, const json_t *from, const json_t *to);
 
+/* Removes from @names each parameter that the running server's files already give its value in @parameters. Finding
+ * that out with effect_list_changes() takes two runs of `postgres` for each. */
+void effect_drop_unchanged(struct job *job, json_t *names, const json_t *parameters);
 /* The "changes" of `configure` among @names. One that needs a restart is measured from the running server's value. */
 json_t *effect_list_changes(struct job *job, json_t *names, const char *const *options);
 
