@@ -15,6 +15,7 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',
   'permission.c', 'pooler_user.c', 'rpm_servers.c',
+  'patroni_keys.c', 'patroni_local.c', 'patroni_parse.c', 'patroni_settings.c', 'patroni_translate.c', 'patroni_unit.c',
   'hba.c', 'login.c', 'server_tls.c', 'takeover_logins.c', 'witness.c',
   include_directories: root, dependencies: setup_needs)
 setup_dep = declare_dependency(link_with: setup, dependencies: setup_needs)

@@ -1,21 +1,30 @@
-/* What `init` can declare of Patroni's dynamic configuration. The import must not change how the server behaves, so it
- * takes only what the server's files say too: Patroni's local file, ALTER SYSTEM or `init` may have overridden the rest. */
+/* The part of `init` and `join` that takes a server over from Patroni. See docs/patroni.md. */
 #ifndef SETUP_PATRONI_H
 #define SETUP_PATRONI_H
 
 #include "setup/setup.h"
 
-struct patroni_source {
-    const char *dynamic;              /* The text of patroni.dynamic.json, */
-    const char *hba, *ident;          /* and of the server's files. */
-    json_t *settings;                 /* The last value of each parameter in its files, as text. */
-    const char *const *guarded_roles; /* GUARDED_ROLES_SQL, ended by NULL. NULL: none. */
+struct patroni_wishes {
+    const char *path;      /* --patroni-config, or NULL. */
+    const char *leave_out; /* --leave-out, or NULL. */
+    bool skips_import;
+    /* For a joining host, as in patroni_keys.h. */
+    const json_t *nodes, *declared;
+    bool adopts; /* It is the first standby of a primary that has synchronous ones. */
 };
 
-/* A declaration in normal form, kept as by keep_json(). Adds a text to the array @left_out for each omission. */
-json_t *patroni_select(const struct patroni_source *source, json_t *left_out);
+/* Sets host.patroni and bundle.acks, and adds to host.imported. It comes after the other decisions. ERR_REFUSED. */
+int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, struct error *err);
 
-/* Sets host.imported, and warns of what is left out. It comes after the other decisions. */
-int patroni_survey(struct setup *setup, struct error *err);
+/* For `init` on a standby: replaces @err if Patroni has made its whole cluster one of standbys. */
+void patroni_explain_standby(const struct setup *setup, struct error *err);
+
+/* Lists in the plan what becomes of each key. */
+void patroni_plan(struct setup *setup);
+
+/* ", sync: false, priority: 2" for "node"; likewise for "durability", and for the agent's "health". */
+const char *patroni_members(const struct host *host, const char *section);
+/* The lines of the first specification, besides those. */
+const char *patroni_sections(const struct host *host);
 
 #endif

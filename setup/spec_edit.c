@@ -1,5 +1,6 @@
 #include "setup/spec_edit.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "setup/text.h"
@@ -114,4 +115,25 @@ const char *spec_without_settings(const char *spec)
 {
     const char *section = strstr(spec, "\npostgresql:");
     return section == NULL ? spec : text_printf("%.*s", (int)(section + 1 - spec), spec);
+}
+
+const char *spec_raise_acks(const char *spec, int wanted)
+{
+    const char *line = strstr(spec, "\ndurability: {");
+    const char *key = line == NULL ? NULL : strstr(line, " acks: ");
+    char **node = find_items(text_split(spec, '\n'), "nodes");
+    long n_standbys = 0;
+    bool is_last_synchronous = false;
+    for (node += is_item(*node); is_item(*node); node++) {
+        is_last_synchronous = strstr(*node, " sync: false") == NULL;
+        n_standbys += is_last_synchronous;
+    }
+    if (key == NULL || !is_last_synchronous) {
+        return spec;
+    }
+    char *end;
+    long acks = strtol(key + strlen(" acks: "), &end, 10);
+    return acks < wanted && acks > 0 && acks == n_standbys - 1
+               ? text_printf("%.*s acks: %ld%s", (int)(key - spec), spec, acks + 1, end)
+               : spec;
 }

@@ -16,6 +16,10 @@ const char *spec_add(const char *spec, const char *list, const char *name, const
 const char *spec_set_site(const char *spec, const char *name, const char *site);
 const char *spec_remove(const char *spec, const char *list, const char *name);
 
+/* After a node was added: one more in durability.acks, up to @wanted, if commits have waited for all standbys so far
+ * and now have another. The first node counts as the primary. */
+const char *spec_raise_acks(const char *spec, int wanted);
+
 /* Has it `durability.site: other`? */
 bool spec_commits_elsewhere(const char *spec);
 

@@ -1,10 +1,14 @@
-/* Declared settings: as YAML, as an argument of `config set`, and as Patroni's dynamic configuration. */
+/* Declared settings: as YAML, as an argument of `config set`, and as Patroni's files. */
 #include <assert.h>
 #include <string.h>
 
 #include "cli/config.h"
 #include "cluster/declaration.h"
-#include "setup/patroni.h"
+#include "setup/patroni_keys.h"
+#include "setup/patroni_parse.h"
+#include "setup/patroni_settings.h"
+#include "setup/patroni_unit.h"
+#include "setup/text.h"
 #include "tests/fuzz/fuzz.h"
 #include "yaml/tree.h"
 
@@ -48,7 +52,16 @@ void fuzz_declaration(const uint8_t *bytes, size_t length)
     json_t *rules = keep_json(json_pack("[s]", text));
     assert(config_find_rule(rules, text) == 0);
 
-    const struct patroni_source source = {.dynamic = text,
+    size_t line;
+    struct patroni_unit unit;
+    json_t *config = patroni_parse(text, &line);
+    patroni_overlay(keep_json(json_deep_copy(config)), config);
+    (void)patroni_read_unit("/dev/null/", "patroni@main.service", text, &unit);
+    for (int is_founder = 0; is_founder < 2; is_founder++) {
+        (void)patroni_translate(&(struct patroni_facts){
+            .local = config, .dynamic = keep_json(json_deep_copy(config)), .is_founder = is_founder});
+    }
+    const struct patroni_source source = {.dynamic = config,
                                           .hba = "local all all peer\n",
                                           .ident = "",
                                           .settings =

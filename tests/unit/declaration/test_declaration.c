@@ -7,8 +7,9 @@
 
 #include "cli/config.h"
 #include "cluster/declaration.h"
-#include "setup/patroni.h"
+#include "setup/patroni_settings.h"
 #include "setup/spec_edit.h"
+#include "setup/text.h"
 #include "yaml/tree.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
@@ -220,10 +221,10 @@ static void test_a_change_of_nodes_leaves_the_settings_out(void **state)
 static void test_only_what_the_server_uses_is_imported_from_patroni(void **state)
 {
     const struct patroni_source source = {
-        .dynamic = "{\"ttl\": 30, \"postgresql\": {\"parameters\": {\"Max_Connections\": 200, \"jit\": false,"
+        .dynamic = keep_json(json_loads( "{\"ttl\": 30, \"postgresql\": {\"parameters\": {\"Max_Connections\": 200, \"jit\": false,"
                    " \"random_page_cost\": 1.1, \"max_wal_senders\": 10, \"synchronous_commit\": \"off\"},"
                    " \"pg_hba\": [\"local all all peer\", \"host all all all ldap ldapbindpasswd=hush\","
-                   " \"host all all all md5\"], \"pg_ident\": [\"m a b\"]}}",
+                   " \"host all all all md5\"], \"pg_ident\": [\"m a b\"]}}", 0, NULL)),
         .hba =
             "# Do not edit\nlocal all all peer\nhost all all all ldap ldapbindpasswd=hush\nhost all all all md5\n",
         .ident = "m local other\n",
@@ -245,14 +246,14 @@ static void test_only_what_the_server_uses_is_imported_from_patroni(void **state
 static void test_rules_that_an_agent_would_refuse_are_not_imported(void **state)
 {
     const struct patroni_source source = {
-        .dynamic =
+        .dynamic = keep_json(json_loads(
             "{\"postgresql\": {\"parameters\": {\"jit\": false},"
             " \"pg_hba\": [\"local all all peer\", \"host all all 127.0.0.1/32 trust\", \"host all all all md5\"],"
-            " \"pg_ident\": [\"m alice app\", \"m root postgres\"]}}",
+            " \"pg_ident\": [\"m alice app\", \"m root postgres\"]}}", 0, NULL)),
         .hba = "local all all peer\nhost all all 127.0.0.1/32 trust\nhost all all all md5\n",
         .ident = "m alice app\nm root postgres\n",
         .settings = keep_json(json_pack("{s:s}", "jit", "off")),
-        .guarded_roles = ARGUMENTS("postgres")};
+        .guarded_roles = (const char *const[]){"postgres", NULL}};
     json_t *left_out = keep_json(json_array());
     (void)state;
     expect_json(

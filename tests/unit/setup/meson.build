@@ -13,3 +13,5 @@ test('setup_container', executable('test_container', 'test_container.c', depende
 test('setup_sites', executable('test_sites', 'test_sites.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_succession', executable('test_succession', 'test_succession.c', dependencies: [setup_dep, cmocka]),
   suite: 'unit')
+test('setup_patroni', executable('test_patroni', 'test_patroni.c', dependencies: [setup_dep, daemon_dep, cmocka]),
+  suite: 'unit')
