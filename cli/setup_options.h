@@ -16,7 +16,9 @@
     X(NO_PGBOUNCER, "no-pgbouncer", "", "leave PgBouncer alone")                                             \
     X(PGBOUNCER_FOLLOWS, "pgbouncer-follows", "",                                                            \
       "let PgBouncer's entries for this server follow the primary")                                          \
-    X(NO_IMPORT, "no-import", "", "do not declare the settings of Patroni's dynamic configuration")          \
+    X(NO_IMPORT, "no-import", "", "do not declare Patroni's parameters and rules")                           \
+    X(PATRONI_CONFIG, "patroni-config", "PATH|none", "Patroni's file or directory, if it is not found")      \
+    X(LEAVE_OUT, "leave-out", "KEY,...", "go on without these keys of Patroni, which protect data")          \
     X(SERVER_CERT, "server-cert", "FILE", "PostgreSQL's certificate, if the primary has one of your own")    \
     X(SERVER_KEY, "server-key", "FILE", "its key")                                                           \
     X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \

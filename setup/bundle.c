@@ -111,6 +111,7 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
     (void)keep_json(ret_bundle->settings);
     ret_bundle->declared = keep_json(json_incref(json_object_get(json, "declared")));
     ret_bundle->guards_pooler = json_is_true(json_object_get(json, "guards_pooler"));
+    ret_bundle->acks = (int)json_integer_value(json_object_get(json, "acks"));
     ret_bundle->vip = json_string_value(json_object_get(json, "vip"));
     ret_bundle->clients = json_string_value(json_object_get(json, "clients"));
     ret_bundle->direct_method = json_string_value(json_object_get(json, "direct_method"));
@@ -154,6 +155,9 @@ json_t *bundle_encode(const struct bundle *bundle)
     if (bundle->clients != NULL) {
         (void)json_object_set_new(json, "clients", json_string(bundle->clients));
         (void)json_object_set_new(json, "direct_method", json_string(bundle->direct_method));
+    }
+    if (bundle->acks > 1) {
+        (void)json_object_set_new(json, "acks", json_integer(bundle->acks));
     }
     if (bundle->guards_pooler) {
         (void)json_object_set_new(json, "guards_pooler", json_true());

@@ -24,6 +24,7 @@ struct bundle {
     const char *clients, *direct_method; /* The subnets of `init --clients` and their method, or both NULL. */
     int guards_pooler; /* The hook for PgBouncer has `guarded: true` on the host that wrote the bundle. */
     int verifies;      /* Every server's certificate is from server-ca.crt. */
+    int acks;          /* What durability.acks rises to as standbys join, after Patroni; 0: it does not. */
     const char *controller_password, *replication_password;
     const char *pooler_password; /* Only release 0.2.0 uses it, and refuses a bundle without it. */
 

@@ -63,6 +63,7 @@ int setup_load(struct setup *setup, struct error *err)
     setup->host.carried = json_object_get(state, "carried");
     setup->host.former = json_object_get(state, "former");
     setup->host.imported = json_object_get(state, "imported");
+    setup->host.patroni = json_object_get(state, "patroni");
     if (failed != 0 || !json_is_object(setup->done) ||
         bundle_decode(json_object_get(state, "bundle"), &setup->bundle, NULL) != ERR_OK) {
         return error_report(err, ERR_REFUSED,
@@ -91,6 +92,9 @@ int setup_save(const struct setup *setup, struct error *err)
     }
     if (setup->host.carried != NULL) {
         (void)json_object_set(state, "carried", setup->host.carried);
+    }
+    if (setup->host.patroni != NULL) {
+        (void)json_object_set(state, "patroni", setup->host.patroni);
     }
     int rv = path_exists(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
     return rv == ERR_OK

@@ -7,6 +7,7 @@
 #include "setup/console.h"
 #include "setup/install_paths.h"
 #include "setup/network.h"
+#include "setup/patroni.h"
 #include "setup/permission.h"
 #include "setup/pooler_ini.h"
 #include "setup/spec_edit.h"
@@ -17,9 +18,10 @@ enum { AGENT_START_MS = 30000, POLL_US = 20000 };
 const char *node_members(const struct setup *setup)
 {
     return text_printf(
-        "host: %s, port: %d%s%s", quote_yaml(setup->bundle.address), setup->host.port,
+        "host: %s, port: %d%s%s%s", quote_yaml(setup->bundle.address), setup->host.port,
         *setup->host.site == '\0' ? "" : text_printf(", site: %s", quote_yaml(setup->host.site)),
-        setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never" : "");
+        setup->host.is_delayed && !setup->host.is_founder ? ", sync: false, promote: never" : "",
+        patroni_members(&setup->host, "node"));
 }
 
 /* The operator's own PgBouncer need not admit the controllers to any database. */
@@ -36,8 +38,9 @@ const char *first_specification(const struct setup *setup)
     const char *name = setup->bundle.name, *frontend = frontend_members(setup);
     const char *spec =
         text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE ", passfile: " REPLICATION_PASSFILE
-                    "}\ndurability: {degrade_after: 10s%s}\n",
-                    quote_yaml(setup->bundle.cluster), setup->host.commits_elsewhere ? ", site: other" : "");
+                    "}\ndurability: {degrade_after: 10s%s%s}\n%s",
+                    quote_yaml(setup->bundle.cluster), setup->host.commits_elsewhere ? ", site: other" : "",
+                    patroni_members(&setup->host, "durability"), patroni_sections(&setup->host));
     spec = spec_add(spec, "nodes", name, node_members(setup));
     return frontend == NULL ? spec : spec_add(spec, "frontends", name, frontend);
 }
@@ -78,7 +81,8 @@ static const char *agent_configuration(const struct setup *setup)
     text_add(&text, "cluster: %s\nnode: %s\nlisten: %s\n", quote_yaml(setup->bundle.cluster),
              quote_yaml(setup->bundle.name), quote_yaml(host_and_port(any, AGENT_PORT)));
     text_add(&text, "tls: {ca: tls/ca.crt, cert: tls/agent.crt, key: tls/agent.key}\n");
-    text_add(&text, "health: {listen: %s, tls: false}\n", quote_yaml(host_and_port(any, HEALTH_PORT)));
+    text_add(&text, "health: {listen: %s, tls: false%s}\n", quote_yaml(host_and_port(any, HEALTH_PORT)),
+             patroni_members(host, "health"));
     text_add(&text, "postgres:\n  data_dir: %s\n  bin_dir: %s\n", quote_yaml(host->data_dir),
              quote_yaml(host->bin_dir));
     if (!starts_with(host->config_file, text_printf("%s/", host->data_dir))) {

@@ -73,6 +73,7 @@ struct host {
     int keeps_local_pools; /* PgBouncer's entries for this host's server do not follow the primary. */
     json_t *former;   /* The paths and unit from before a major upgrade, until nothing names them; or NULL. */
     json_t *imported; /* What to declare of Patroni's configuration (cluster/declaration.h); or NULL. */
+    json_t *patroni;  /* What becomes of its other keys (patroni.h); or NULL. */
 };
 
 /* From the command line; NULL where not given. */

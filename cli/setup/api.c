@@ -208,7 +208,7 @@ static const char *edit(struct cli *cli, const char *spec, const struct spec_cha
         spec = spec_remove(spec, "nodes", change->node);
         return change->keeps_frontend ? spec : spec_remove(spec, "frontends", change->node);
     }
-    spec = spec_add(spec, "nodes", change->node, change->members);
+    spec = spec_raise_acks(spec_add(spec, "nodes", change->node, change->members), change->acks);
     return change->frontend == NULL || spec_has(spec, "frontends", change->node) ||
                    !has_room_for_frontend(cli, spec)
                ? spec

@@ -84,8 +84,12 @@ static bool plan_node(struct setup *setup)
             "Manage the server as node %s of cluster %s. Once a standby has joined, each commit waits for one%s.",
             name, cluster, setup->host.commits_elsewhere ? " in another site" : "");
     } else {
-        plan_add(setup, "Add the node %s to cluster %s%s.", name, cluster,
-                 setup->host.is_delayed ? ", as a delayed standby" : "");
+        plan_add(setup, "Add the node %s to cluster %s%s.%s", name, cluster,
+                 setup->host.is_delayed ? ", as a delayed standby" : "",
+                 setup->bundle.acks > 1 ? PHRASE(" While commits wait for all synchronous standbys, "
+                                                 "durability.acks rises with each, up to Patroni's %d.",
+                                                 setup->bundle.acks)
+                                        : "");
     }
     return true;
 }
@@ -107,6 +111,7 @@ static int run_node_step(struct setup *setup, struct error *err)
         .frontend = frontend_members(setup),
         .first = setup->host.is_founder ? first_specification(setup)
                                         : spec_without_settings(setup->bundle.specification),
+        .acks = setup->bundle.acks,
         .is_forced = true, /* The first node cannot fail over, and one more is never worse. */
         .is_patient = true};
     json_t *answer = NULL;

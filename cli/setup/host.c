@@ -154,6 +154,8 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
          bundle->address},
         {options[OPTION_NETWORK], bundle->networks},
         {options[OPTION_CLIENTS], bundle->clients != NULL ? bundle->clients : ""},
+        {host->patroni != NULL ? options[OPTION_PATRONI_CONFIG] : NULL,
+         json_text_at(host->patroni, "option")},
         {setup->wishes.data_dir, host->data_dir},
         {setup->wishes.service, host->service},
         {setup->wishes.server_cert, json_text_at(host->settings, "ssl_cert_file")},
@@ -164,7 +166,8 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
     bool differs = changes_policy || (setup->wishes.skips_pooler && host->pooler != POOLER_NONE) ||
                    (setup->wishes.pooler_follows && host->keeps_local_pools) ||
                    (options[OPTION_WITNESS] != NULL && !host->is_witness) ||
-                   (options[OPTION_NO_IMPORT] != NULL && host->imported != NULL) ||
+                   (options[OPTION_NO_IMPORT] != NULL && host->imported != NULL &&
+                    setup_has_done(setup, import_step.name)) ||
                    (setup->wishes.replaces_data && host->fate == DATA_KEPT) ||
                    options[host->is_controller ? OPTION_NO_CONTROLLER : OPTION_WITH_CONTROLLER] != NULL;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
@@ -220,7 +223,10 @@ static int prepare_founder(const struct cli *cli, struct setup *setup, struct er
     setup->host.commits_elsewhere = wants_other_site(cli);
     setup->host.is_founder = setup->host.is_controller = true;
     rv = survey_founder(setup, err);
-    return rv == ERR_OK && cli->options[OPTION_NO_IMPORT] == NULL ? patroni_survey(setup, err) : rv;
+    if (rv == ERR_REFUSED && strcmp(err->reason_code, "wrong_role") == 0) {
+        patroni_explain_standby(setup, err);
+    }
+    return rv == ERR_OK ? import_survey(cli, setup, NULL, err) : rv;
 }
 
 static int fetch_bundle(const struct cli *cli, const struct token *token, const char **ret_text,
@@ -373,7 +379,7 @@ int survey_invited(struct cli *cli, struct setup *setup, struct error *err)
         return survey_witness(setup, stash(setup, "server-ca.crt"), err);
     }
     rv = survey_joiner(setup, stash(setup, "server-ca.crt"), err);
-    return rv == ERR_OK && cluster == NULL ? import_inherit(setup, err) : rv;
+    return rv == ERR_OK ? import_survey(cli, setup, cluster, err) : rv;
 }
 
 static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *err)

@@ -95,6 +95,7 @@ struct spec_change {
     const char *frontend; /* The members of a frontend to add with it, or NULL. */
     const char *site;     /* Unless NULL, the change is only that the node gets this site. */
     const char *first;    /* The specification to start from if the cluster has none, or NULL. */
+    int acks;             /* As in the bundle. */
     bool keeps_frontend, is_forced, is_trial;
     bool is_patient; /* Its services have just started, so a failed check is tried again. */
 };
@@ -146,8 +147,8 @@ extern const struct step copy_step;
 /* --- import.c */
 
 extern const struct step import_step;
-/* For the standby that has the cluster adopted: sets host.imported from the bundle. */
-int import_inherit(struct setup *setup, struct error *err);
+/* Decides what becomes of Patroni's configuration. @cluster is the status, or NULL before the adoption. */
+int import_survey(struct cli *cli, struct setup *setup, const json_t *cluster, struct error *err);
 
 /* --- site_takeover.c, regroup.c */
 
