@@ -18,7 +18,8 @@
     "SELECT DISTINCT ON (lower(name)) lower(name) || '=' || setting FROM pg_file_settings"                   \
     " WHERE name IS NOT NULL AND setting IS NOT NULL ORDER BY lower(name), seqno DESC"
 /* Before PostgreSQL 17 the view has no such column. */
-#define FAILOVER_SLOTS_SQL "SELECT slot_name FROM pg_replication_slots s WHERE (to_jsonb(s) ->> 'failover')::bool"
+#define FAILOVER_SLOTS_SQL                                                                                   \
+    "SELECT slot_name FROM pg_replication_slots s WHERE (to_jsonb(s) ->> 'failover')::bool"
 
 enum { PLAN_WIDTH = 100 };
 
@@ -50,11 +51,12 @@ static int read_dynamic(const struct setup *setup, json_t **ret_dynamic, struct 
     *ret_dynamic = NULL;
     return setup->host.fate != DATA_KEPT
                ? ERR_OK
-               : error_report(err, ERR_REFUSED,
-                              PROBLEM(.code = "patroni_config_unreadable",
-                                      .message = text_printf("could not read Patroni's configuration %s", path),
-                                      .detail = rv == ERR_OK ? "It is damaged." : text_printf("%s.", why.message),
-                                      .hint = "Replace it by the output of \"patronictl show-config\"."));
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "patroni_config_unreadable",
+                             .message = text_printf("could not read Patroni's configuration %s", path),
+                             .detail = rv == ERR_OK ? "It is damaged." : text_printf("%s.", why.message),
+                             .hint = "Replace it by the output of \"patronictl show-config\"."));
 }
 
 static int read_server(const struct setup *setup, struct remains *remains, struct error *err)
@@ -81,14 +83,16 @@ static int read_server(const struct setup *setup, struct remains *remains, struc
 static int miss_local(struct setup *setup, const struct remains *remains, struct error *err)
 {
     struct problem problem = PROBLEM(
-        .code = "patroni_config_missing",
-        .message = text_printf("found no local configuration of Patroni for %s", setup->host.data_dir),
-        .detail = "It may have tags such as nofailover and nosync, or a pre_promote script.",
-        .hint = "Name its file or directory with --patroni-config, or go on without it with --patroni-config none.");
+            .code = "patroni_config_missing",
+            .message = text_printf("found no local configuration of Patroni for %s", setup->host.data_dir),
+            .detail = "It may have tags such as nofailover and nosync, or a pre_promote script.",
+            .hint =
+                "Name its file or directory with --patroni-config, or go on without it with --patroni-config none.");
     if (setup->host.fate == DATA_KEPT && (!setup->host.is_founder || remains->has_standbys)) {
         return error_report(err, ERR_REFUSED, problem);
     }
-    problem.message = text_printf("Patroni's local configuration for %s was not found.", setup->host.data_dir);
+    problem.message =
+        text_printf("Patroni's local configuration for %s was not found.", setup->host.data_dir);
     plan_warn(setup, problem);
     return ERR_OK;
 }
@@ -114,8 +118,8 @@ static int read_remains(struct setup *setup, const char *path, struct remains *r
         return rv;
     }
     bool is_declined = path != NULL && strcmp(path, "none") == 0;
-    int found =
-        is_declined ? ERR_NOT_FOUND : patroni_find_local("", path, setup->host.data_dir, &remains->local, &why);
+    int found = is_declined ? ERR_NOT_FOUND
+                            : patroni_find_local("", path, setup->host.data_dir, &remains->local, &why);
     if (found == ERR_REFUSED) {
         return error_report(err, ERR_REFUSED, error_problem(&why));
     }
@@ -135,7 +139,8 @@ void patroni_explain_standby(const struct setup *setup, struct error *err)
         (void)error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "server_unsupported",
-                    .message = "Patroni has standby_cluster, and pgregent manages only clusters with a primary",
+                    .message =
+                        "Patroni has standby_cluster, and pgregent manages only clusters with a primary",
                     .hint = "Promote the cluster with Patroni first, or migrate the one that it follows."));
     }
 }
@@ -151,9 +156,9 @@ static void warn_of_omissions(struct setup *setup, const json_t *left_out, const
     }
     const char *list = text_end(&text);
     if (*list != '\0') {
-        plan_warn(setup,
-                  PROBLEM(.code = "settings_not_imported",
-                          .message = text_printf("Not imported from Patroni: %s.", list), .detail = consequence));
+        plan_warn(setup, PROBLEM(.code = "settings_not_imported",
+                                 .message = text_printf("Not imported from Patroni: %s.", list),
+                                 .detail = consequence));
     }
 }
 
@@ -164,8 +169,8 @@ static void list_as_declined(const json_t *dynamic, struct patroni_account *acco
     const char *name;
     json_object_foreach(parameters, name, value)
     {
-        patroni_note(account, PATRONI_LEFT_OUT, text_printf("postgresql.parameters.%s", patroni_show_key(name)),
-                     why);
+        patroni_note(account, PATRONI_LEFT_OUT,
+                     text_printf("postgresql.parameters.%s", patroni_show_key(name)), why);
     }
     for (char **path = text_split("postgresql.pg_hba,postgresql.pg_ident", ','); *path != NULL; path++) {
         if (patroni_get(dynamic, *path) != NULL) {
@@ -219,7 +224,8 @@ static int require_consent(json_t *at_risk, const char *given, struct error *err
         {
             list = is_named(given, key) ? list : text_printf("%s,%s", list, key);
         }
-        detail = list == before ? detail : text_printf("%s Without %s, %s.", detail, list + strlen(before) + 1, why);
+        detail = list == before ? detail
+                                : text_printf("%s Without %s, %s.", detail, list + strlen(before) + 1, why);
     }
     if (*list == '\0') {
         return ERR_OK;
@@ -239,26 +245,30 @@ static int check_order(const struct setup *setup, const struct patroni_account *
     bool is_asynchronous = setup->host.is_delayed || patroni_get(account->sections, "node.sync") != NULL;
     return !is_asynchronous || setup->wishes.is_forced
                ? ERR_OK
-               : error_report(err, ERR_REFUSED,
-                              PROBLEM(.code = "patroni_protection_lost", .subject = setup->bundle.name,
-                                      .message = "commits must not wait for this standby, so it cannot join first",
-                                      .detail = "The primary would be left without a synchronous standby.",
-                                      .hint = "Join a synchronous standby first. If there is none, pass --force."));
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "patroni_protection_lost", .subject = setup->bundle.name,
+                             .message = "commits must not wait for this standby, so it cannot join first",
+                             .detail = "The primary would be left without a synchronous standby.",
+                             .hint = "Join a synchronous standby first. If there is none, pass --force."));
 }
 
 static void warn_of_balancers(struct setup *setup, const struct patroni_local *local)
 {
     const char *variable = json_text_at(local->variables, "PATRONI_RESTAPI_LISTEN");
-    const char *port =
-        strrchr(*variable != '\0' ? variable : json_text_at(json_object_get(local->config, "restapi"), "listen"), ':');
+    const char *port = strrchr(
+        *variable != '\0' ? variable : json_text_at(json_object_get(local->config, "restapi"), "listen"),
+        ':');
     if (patroni_get(local->config, "restapi.certfile") != NULL ||
         json_object_get(local->variables, "PATRONI_RESTAPI_CERTFILE") != NULL ||
         (port != NULL && strtol(port + 1, NULL, 10) != HEALTH_PORT)) {
         plan_warn(setup,
                   PROBLEM(.code = "health_checks_moved",
-                          .message = "Patroni's REST API has TLS or another port, so a balancer's checks will fail.",
-                          .hint = text_printf("Point them at plain HTTP on port %d, or change health in " AGENT_FILE ".",
-                                              HEALTH_PORT)));
+                          .message =
+                              "Patroni's REST API has TLS or another port, so a balancer's checks will fail.",
+                          .hint = text_printf(
+                              "Point them at plain HTTP on port %d, or change health in " AGENT_FILE ".",
+                              HEALTH_PORT)));
     }
 }
 
@@ -282,8 +292,9 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
                                         .declared = wishes->declared};
     struct patroni_account account = patroni_translate(&facts);
     if (facts.dynamic == NULL && host->is_founder) {
-        patroni_note(&account, PATRONI_AT_RISK, DYNAMIC_FILE,
-                     "which the data directory lacks, synchronous_mode and all other dynamic keys are unknown");
+        patroni_note(
+            &account, PATRONI_AT_RISK, DYNAMIC_FILE,
+            "which the data directory lacks, synchronous_mode and all other dynamic keys are unknown");
     }
     rv = require_consent(account.keys[PATRONI_AT_RISK], wishes->leave_out, err);
     rv = rv == ERR_OK && wishes->adopts ? check_order(setup, &account, err) : rv;
@@ -295,11 +306,11 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
     setup->bundle.acks = host->is_founder ? account.acks : setup->bundle.acks;
     const char *origin = remains.local.origin == NULL ? DYNAMIC_FILE " alone"
                          : facts.dynamic == NULL      ? remains.local.origin
-                                                      : text_printf("%s and " DYNAMIC_FILE, remains.local.origin);
-    host->patroni = keep_json(json_pack("{s:o?, s:o?, s:O, s:O, s:O, s:O}", "option", json_string(wishes->path),
-                                        "origin", json_printable(origin), "sections", account.sections,
-                                        "translated", account.keys[PATRONI_TRANSLATED], "left_out",
-                                        account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
+                                                 : text_printf("%s and " DYNAMIC_FILE, remains.local.origin);
+    host->patroni = keep_json(json_pack(
+        "{s:o?, s:o?, s:O, s:O, s:O, s:O}", "option", json_string(wishes->path), "origin",
+        json_printable(origin), "sections", account.sections, "translated", account.keys[PATRONI_TRANSLATED],
+        "left_out", account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
     return ERR_OK;
 }
 

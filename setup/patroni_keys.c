@@ -72,7 +72,8 @@ static const struct row {
     {"member_slots_ttl", DYNAMIC, .translate = translate_slot_lifetime},
 
     /* The server */
-    {"postgresql.parameters postgresql.pg_hba postgresql.pg_ident", DYNAMIC, .translate = translate_elsewhere},
+    {"postgresql.parameters postgresql.pg_hba postgresql.pg_ident", DYNAMIC,
+     .translate = translate_elsewhere},
     {"postgresql.parameters.* postgresql.recovery_conf.*", BOTH, .translate = translate_own_parameter},
     {"postgresql.pg_hba postgresql.pg_ident", LOCAL, .translate = translate_own_rules},
     {"postgresql.*_standby_leader", BOTH, LEFT_OUT("pgregent has no standby clusters")},
@@ -96,7 +97,8 @@ static const struct row {
     {"log ctl thread_pool_size thread_stack_size", LOCAL, LEFT_OUT(OF_PROGRAM)},
 };
 
-void patroni_note(struct patroni_account *account, enum patroni_fate fate, const char *key, const char *outcome)
+void patroni_note(struct patroni_account *account, enum patroni_fate fate, const char *key,
+                  const char *outcome)
 {
     if (json_object_get(account->keys[fate], outcome) == NULL) {
         (void)json_object_set_new(account->keys[fate], outcome, json_object());

@@ -34,7 +34,8 @@ struct patroni_account {
 /* Everything is kept as by keep_json(). */
 struct patroni_account patroni_translate(const struct patroni_facts *facts);
 
-void patroni_note(struct patroni_account *account, enum patroni_fate fate, const char *key, const char *outcome);
+void patroni_note(struct patroni_account *account, enum patroni_fate fate, const char *key,
+                  const char *outcome);
 
 /* Does the leader of this cluster follow another cluster? */
 bool patroni_is_standby_cluster(const json_t *dynamic);

@@ -11,10 +11,9 @@
 
 /* For a Patroni that no unit starts any more. */
 static const char *const usual_paths[] = {
-    "/etc/patroni/*.{yml,yaml}", /* Debian, the RPMs, autobase, Pigsty */
-    "/etc/patroni.{yml,yaml}",
-    "/pg/bin/patroni.yml",                /* Pigsty */
-    "{/run,/home/postgres}/postgres.yml", /* Spilo */
+    "/etc/patroni/*.{yml,yaml}",                      /* Debian, the RPMs, autobase, Pigsty */
+    "/etc/patroni.{yml,yaml}", "/pg/bin/patroni.yml", /* Pigsty */
+    "{/run,/home/postgres}/postgres.yml",             /* Spilo */
 };
 
 struct search {
@@ -52,16 +51,18 @@ static int add_text(json_t *config, const char *origin, const char *text, struct
     size_t line;
     json_t *later = patroni_parse(text, &line);
     patroni_overlay(config, later);
-    return later != NULL ? ERR_OK
-                         : refuse_unreadable(origin, text_printf("It has an error near line %zu.", line), err);
+    return later != NULL
+               ? ERR_OK
+               : refuse_unreadable(origin, text_printf("It has an error near line %zu.", line), err);
 }
 
 static int add_file(json_t *config, const char *path, struct error *err)
 {
     const char *text;
     struct error why;
-    return file_get(path, &text, &why) == ERR_OK ? add_text(config, path, text, err)
-                                                 : refuse_unreadable(path, text_printf("%s.", why.message), err);
+    return file_get(path, &text, &why) == ERR_OK
+               ? add_text(config, path, text, err)
+               : refuse_unreadable(path, text_printf("%s.", why.message), err);
 }
 
 static int read_path(const char *path, json_t *variables, struct patroni_local *ret_local, struct error *err)
@@ -92,10 +93,12 @@ static int read_variables(const struct patroni_unit *unit, struct patroni_local 
 const char *patroni_data_dir(const struct patroni_local *local)
 {
     const char *variable = json_text_at(local->variables, "PATRONI_POSTGRESQL_DATA_DIR");
-    return *variable != '\0' ? variable : json_text_at(json_object_get(local->config, "postgresql"), "data_dir");
+    return *variable != '\0' ? variable
+                             : json_text_at(json_object_get(local->config, "postgresql"), "data_dir");
 }
 
-static void consider(struct search *search, int code, const struct patroni_local *local, const struct error *why)
+static void consider(struct search *search, int code, const struct patroni_local *local,
+                     const struct error *why)
 {
     const char *data_dir = patroni_data_dir(local);
     if (code != ERR_OK) {
@@ -143,8 +146,8 @@ static json_t *find_variables(const char *root, const char *path)
     return variables;
 }
 
-int patroni_find_local(const char *root, const char *path, const char *data_dir, struct patroni_local *ret_local,
-                       struct error *err)
+int patroni_find_local(const char *root, const char *path, const char *data_dir,
+                       struct patroni_local *ret_local, struct error *err)
 {
     struct search search = {.data_dir = data_dir};
     if (path != NULL) {

@@ -15,8 +15,8 @@ struct patroni_local {
 
 /* The one at @path, or else the one whose data_dir is @data_dir. @root goes before each path that is searched; only
  * tests have one. ERR_NOT_FOUND: there is none. ERR_REFUSED: it cannot be read, or there are several. */
-int patroni_find_local(const char *root, const char *path, const char *data_dir, struct patroni_local *ret_local,
-                       struct error *err);
+int patroni_find_local(const char *root, const char *path, const char *data_dir,
+                       struct patroni_local *ret_local, struct error *err);
 
 /* Its data_dir; "" if it names none. */
 const char *patroni_data_dir(const struct patroni_local *local);

@@ -42,7 +42,8 @@ static bool is_written_as(const json_t *value, const char *text)
 static void take(json_t *parameters, const char *name, const char *text, bool is_for_node, json_t *left_out)
 {
     struct error err;
-    const char *why = declaration_check_parameter(name, text, is_for_node, &err) != ERR_OK ? explain_refusal(&err)
+    const char *why = declaration_check_parameter(name, text, is_for_node, &err) != ERR_OK
+                          ? explain_refusal(&err)
                       : ends_with(name, "_command") ? "a command may hold a secret"
                       : json_object_size(parameters) == DECLARATION_PARAMETERS_MAX ? "too many are declared"
                                                                                    : NULL;
@@ -64,14 +65,18 @@ static json_t *select_parameters(json_t *given, const json_t *settings, json_t *
         if (text == NULL || !is_written_as(value, text)) {
             leave_out(left_out, patroni_show_key(name), "the server has another value");
         } else {
-            take(parameters, name, !json_is_boolean(value) ? text : json_is_true(value) ? "on" : "off", false,
-                 left_out);
+            take(parameters, name,
+                 !json_is_boolean(value) ? text
+                 : json_is_true(value)   ? "on"
+                                         : "off",
+                 false, left_out);
         }
     }
     return parameters;
 }
 
-json_t *patroni_select_overrides(const struct patroni_source *source, const json_t *declared, json_t *left_out)
+json_t *patroni_select_overrides(const struct patroni_source *source, const json_t *declared,
+                                 json_t *left_out)
 {
     json_t *parameters = keep_json(json_object()), *value;
     json_t *given = patroni_get(source->dynamic, "postgresql.parameters");

@@ -16,6 +16,7 @@ struct patroni_source {
 json_t *patroni_select(const struct patroni_source *source, json_t *left_out);
 
 /* For a standby: its own values of those @declared parameters in which it has departed from the dynamic configuration. */
-json_t *patroni_select_overrides(const struct patroni_source *source, const json_t *declared, json_t *left_out);
+json_t *patroni_select_overrides(const struct patroni_source *source, const json_t *declared,
+                                 json_t *left_out);
 
 #endif

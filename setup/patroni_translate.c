@@ -40,8 +40,8 @@ static bool is_truthy(const json_t *value)
 /* @ret_unit is what follows the number. If it is NULL, nothing may. */
 static bool read_number(const json_t *value, long long *ret_number, const char **ret_unit)
 {
-    const char *text = json_is_number(value) ? text_printf("%.0f", json_number_value(value))
-                                             : json_string_value(value);
+    const char *text =
+        json_is_number(value) ? text_printf("%.0f", json_number_value(value)) : json_string_value(value);
     char *end = NULL;
     *ret_number = text == NULL ? 0 : strtoll(text, &end, 0);
     if (end == text) {
@@ -66,7 +66,8 @@ static const json_t *effective(const struct patroni_key *key, const char *path)
 }
 
 /* Returns the assignment, for the account. */
-static const char *set(const struct patroni_key *key, const char *section, const char *name, const char *value)
+static const char *set(const struct patroni_key *key, const char *section, const char *name,
+                       const char *value)
 {
     json_t *sections = key->account->sections;
     if (json_object_get(sections, section) == NULL) {
@@ -153,11 +154,12 @@ void translate_standby_names(const struct patroni_key *key)
     const char *names = strchr(list, '(');
     long long count = names == NULL ? 1 : strtoll(list + strcspn(list, "0123456789("), NULL, 10);
     (void)set(key, "durability", "method", strncasecmp(list, "any ", strlen("any ")) == 0 ? "any" : "first");
-    translated(key,
-               text_printf("%s, %s", set(key, "durability", "on_shortage", "block"), want_acks(key, count, true)));
+    translated(key, text_printf("%s, %s", set(key, "durability", "on_shortage", "block"),
+                                want_acks(key, count, true)));
     if (strchr(list, '*') == NULL) {
-        patroni_decide(key, PATRONI_AT_RISK,
-                       "any standby may acknowledge a commit, not only the listed ones, until it gets sync: false");
+        patroni_decide(
+            key, PATRONI_AT_RISK,
+            "any standby may acknowledge a commit, not only the listed ones, until it gets sync: false");
     }
 }
 
@@ -168,7 +170,8 @@ void translate_lag(const struct patroni_key *key)
         patroni_decide(key, json_is_null(key->value) ? PATRONI_LEFT_OUT : PATRONI_AT_RISK, UNREADABLE);
         return;
     }
-    const char *size = bytes % (1 << 20) == 0 ? text_printf("%lldMB", bytes >> 20) : text_printf("%lldB", bytes);
+    const char *size =
+        bytes % (1 << 20) == 0 ? text_printf("%lldMB", bytes >> 20) : text_printf("%lldB", bytes);
     (void)set(key, "reads", "max_lag", "16MB"); /* Its default, which would otherwise follow. */
     translated(key, set(key, "failover", "max_lag", size));
 }
@@ -192,7 +195,8 @@ void translate_repair(const struct patroni_key *key)
 void translate_watchdog(const struct patroni_key *key)
 {
     if (is_word(key->value, "required") || is_word(key->value, "require")) {
-        patroni_decide(key, PATRONI_AT_RISK, "no watchdog resets the host; synchronous replication fences instead");
+        patroni_decide(key, PATRONI_AT_RISK,
+                       "no watchdog resets the host; synchronous replication fences instead");
     } else {
         left_out(key, "with synchronous replication an old primary cannot acknowledge commits");
     }
@@ -208,8 +212,9 @@ bool patroni_is_standby_cluster(const json_t *config)
 void translate_standby_cluster(const struct patroni_key *key)
 {
     if (patroni_is_standby_cluster(key->config)) {
-        patroni_decide(key, PATRONI_AT_RISK,
-                       "this server only copies another cluster, and would become a node that can be the primary");
+        patroni_decide(
+            key, PATRONI_AT_RISK,
+            "this server only copies another cluster, and would become a node that can be the primary");
     } else {
         left_out(key, NO_EFFECT);
     }
@@ -293,7 +298,8 @@ void translate_upstream(const struct patroni_key *key)
     if (*upstream != '\0' && (never_leads(key) || key->facts->is_delayed)) {
         translated(key, set(key, "node", "replicate_from", quote_yaml(upstream)));
     } else {
-        left_out(key, "it streams from the primary: replicate_from needs promote: never and a joined upstream");
+        left_out(key,
+                 "it streams from the primary: replicate_from needs promote: never and a joined upstream");
     }
 }
 
@@ -309,15 +315,15 @@ static bool is_printable(const char *text)
 void translate_other_tag(const struct patroni_key *key)
 {
     const json_t *value = key->value;
-    const char *text = json_is_string(value) ? json_string_value(value)
-                                             : keep_memory(json_dumps(value, JSON_ENCODE_ANY));
+    const char *text =
+        json_is_string(value) ? json_string_value(value) : keep_memory(json_dumps(value, JSON_ENCODE_ANY));
     if (strcmp(key->name, "noloadbalance") == 0) {
         translated(key, is_truthy(value) ? set(key, "node", "no_reads", "true") : AS_BY_DEFAULT);
     } else if (strcmp(key->name, "clonefrom") == 0) {
         left_out(key, "pgregent chooses the source of a clone");
     } else if (json_is_object(value) || json_is_array(value) || json_is_null(value) || !is_printable(text) ||
-               strcmp(patroni_show_key(key->name), key->name) != 0 || declaration_is_secret(key->name, text) ||
-               strlen(key->name) + strlen(text) > TAG_BYTES_MOST ||
+               strcmp(patroni_show_key(key->name), key->name) != 0 ||
+               declaration_is_secret(key->name, text) || strlen(key->name) + strlen(text) > TAG_BYTES_MOST ||
                json_object_size(json_object_get(key->account->sections, "tags")) == TAGS_MOST) {
         left_out(key, "health.tags of agent.yaml takes 16 short texts, and no secret");
     } else {
@@ -370,7 +376,8 @@ void translate_ignored_slots(const struct patroni_key *key)
         translated(key, set(key, "slots", "ignore", text_printf("[%s]", list)));
     }
     if (n == 0 || n < json_array_size(key->value)) {
-        left_out(key, "slots.ignore takes only 8 names; pgregent drops no consumer's slot on the primary anyway");
+        left_out(key,
+                 "slots.ignore takes only 8 names; pgregent drops no consumer's slot on the primary anyway");
     }
 }
 
@@ -385,7 +392,8 @@ void translate_slot_lifetime(const struct patroni_key *key)
                        : strcmp(unit, "d") == 0                ? 24 * 3600
                                                                : 0;
     if (is_read && factor > 0 && number > 0 && number <= IDLE_MOST_S / factor) {
-        translated(key, set(key, "slots", "idle_timeout", text_printf("%lld%s", number, factor == 1 ? "s" : unit)));
+        translated(
+            key, set(key, "slots", "idle_timeout", text_printf("%lld%s", number, factor == 1 ? "s" : unit)));
     } else {
         left_out(key, "slots.idle_timeout takes from 1s to 365d");
     }
@@ -423,7 +431,8 @@ void translate_own_rules(const struct patroni_key *key)
     if (is_same || json_array_size(key->value) == 0) {
         translated(key, "they stay in this server's own files");
     } else {
-        patroni_decide(key, PATRONI_AT_RISK, "the cluster's declared rules go above these, and may admit more");
+        patroni_decide(key, PATRONI_AT_RISK,
+                       "the cluster's declared rules go above these, and may admit more");
     }
 }
 
@@ -436,6 +445,7 @@ void translate_defaults(const struct patroni_key *key)
     }
     /* Patroni's default priority is 1, so that it prefers a synchronous standby that may be promoted. */
     if (picks_standbys(key) && !never_leads(key) && json_object_get(node, "priority") == NULL) {
-        patroni_note(key->account, PATRONI_TRANSLATED, "tags.failover_priority", set(key, "node", "priority", "1"));
+        patroni_note(key->account, PATRONI_TRANSLATED, "tags.failover_priority",
+                     set(key, "node", "priority", "1"));
     }
 }

@@ -230,7 +230,8 @@ const struct patroni_unit *patroni_list_units(const char *root)
     json_t *names = keep_json(json_object()), *value;
     const char *name;
     add_names(root, "", ".service", names);
-    struct patroni_unit *units = keep_memory(calloc(json_object_size(names) + 1, sizeof *units)), *end = units;
+    struct patroni_unit *units = keep_memory(calloc(json_object_size(names) + 1, sizeof *units)),
+                        *end = units;
     json_object_foreach(names, name, value)
     {
         end += patroni_read_unit(root, name, read_whole(root, name), end);

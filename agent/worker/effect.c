@@ -85,8 +85,8 @@ void effect_drop_unchanged(struct job *job, json_t *names, const json_t *paramet
     for (int row = 0; row < PQntuples(files); row++) {
         const char *name = PQgetvalue(files, row, 0);
         const char *wanted = json_string_value(json_object_get(parameters, name));
-        if (wanted != NULL &&
-            (strcmp(wanted, PQgetvalue(files, row, 1)) == 0 || strcmp(wanted, PQgetvalue(files, row, 2)) == 0)) {
+        if (wanted != NULL && (strcmp(wanted, PQgetvalue(files, row, 1)) == 0 ||
+                               strcmp(wanted, PQgetvalue(files, row, 2)) == 0)) {
             (void)json_object_del(names, name);
         }
     }

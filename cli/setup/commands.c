@@ -19,8 +19,8 @@ const struct command setup_commands[] = {
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(CLIENTS), USE(SITE), USE(DURABILITY_SITE),
                         USE(VIP), USE(DATA_DIR), USE(SERVICE),
                         USE_AS(NO_PGBOUNCER, "leave PgBouncer alone, on every host"), USE(PGBOUNCER_FOLLOWS),
-                        USE(NO_IMPORT), USE(PATRONI_CONFIG), USE(LEAVE_OUT), USE_FORCE_RULES, USE(EXPIRES), USE_AS(DRY_RUN, "only show the plan"),
-                        USE(YES)),
+                        USE(NO_IMPORT), USE(PATRONI_CONFIG), USE(LEAVE_OUT), USE_FORCE_RULES, USE(EXPIRES),
+                        USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_init,
      .summary = "set up the first host of a cluster, and print a token for the others",
      .more =
@@ -35,7 +35,8 @@ const struct command setup_commands[] = {
                         USE_AS(VIP, "on a host that is set up: the cluster's new virtual address"),
                         USE(WITNESS), USE(DATA_DIR), USE(SERVICE), USE(REPLACE_DATA), USE_FORCE_RULES,
                         USE(WITH_CONTROLLER), USE(NO_CONTROLLER), USE(NO_PGBOUNCER), USE(PGBOUNCER_FOLLOWS),
-                        USE(SERVER_CERT), USE(SERVER_KEY), USE(NO_IMPORT), USE(PATRONI_CONFIG), USE(LEAVE_OUT), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
+                        USE(SERVER_CERT), USE(SERVER_KEY), USE(NO_IMPORT), USE(PATRONI_CONFIG),
+                        USE(LEAVE_OUT), USE_AS(DRY_RUN, "only show the plan"), USE(YES)),
      .run = run_join,
      .summary = "set up this host as a standby of a cluster, or as its witness",
      .more =

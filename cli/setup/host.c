@@ -192,7 +192,7 @@ static int check_resumption(const struct cli *cli, const struct setup *setup, bo
 
 /* --- The first run */
 
-static int prepare_founder(const struct cli *cli, struct setup *setup, struct error *err)
+static int prepare_founder(struct cli *cli, struct setup *setup, struct error *err)
 {
     struct bundle *bundle = &setup->bundle;
     const char *address = cli->options[OPTION_ADDRESS];

@@ -74,7 +74,8 @@ static bool plan_import(struct setup *setup)
     }
     patroni_plan(setup);
     if (host->imported != NULL) {
-        plan_add(setup, "Declare Patroni's settings%s. The servers have them already. --no-import skips this.\n%s",
+        plan_add(setup,
+                 "Declare Patroni's settings%s. The servers have them already. --no-import skips this.\n%s",
                  host->defers_adoption ? ", as part of the first standby's \"pgregent join\"" : "",
                  text_trim(keep_memory(tree_write(host->imported))));
     }
@@ -84,7 +85,8 @@ static bool plan_import(struct setup *setup)
 /* The services have only just started, or another host is importing. */
 static bool may_pass_later(const struct error *err)
 {
-    return err->code != ERR_INVALID && !text_lists(SETTINGS_NOT_PERMITTED "," SETTINGS_REJECTED, err->reason_code);
+    return err->code != ERR_INVALID &&
+           !text_lists(SETTINGS_NOT_PERMITTED "," SETTINGS_REJECTED, err->reason_code);
 }
 
 /* What an operator has declared meanwhile stays. */
@@ -97,7 +99,8 @@ static int propose(struct setup *setup, int64_t *ret_version, struct error *err)
     }
     (void)json_object_update_recursive(whole, json_object_get(current, DECLARATION_KEY));
     *ret_version = number_of(current, "version");
-    rv = api_ask(setup->data, text_printf("%s/apply?if_version=%lld", settings_target(setup), (long long)*ret_version),
+    rv = api_ask(setup->data,
+                 text_printf("%s/apply?if_version=%lld", settings_target(setup), (long long)*ret_version),
                  keep_memory(tree_write(whole)), &answer, err);
     *ret_version = number_of(answer, "version") > 0 ? number_of(answer, "version") : *ret_version;
     return rv;
@@ -160,12 +163,13 @@ static int run_import(struct setup *setup, struct error *err)
     rv = rv == ERR_OK ? await_version(setup, version, &why) : rv;
     return rv == ERR_OK
                ? ERR_OK
-               : error_report(err, ERR_REFUSED,
-                              PROBLEM(.code = "settings_not_imported",
-                                      .message = PHRASE("Patroni's settings are not in effect: %s", why.message),
-                                      .detail = why.detail,
-                                      .hint = PHRASE("%s%sThe cluster works without them: --no-import skips them.",
-                                                     why.hint, *why.hint == '\0' ? "" : " ")));
+               : error_report(
+                     err, ERR_REFUSED,
+                     PROBLEM(.code = "settings_not_imported",
+                             .message = PHRASE("Patroni's settings are not in effect: %s", why.message),
+                             .detail = why.detail,
+                             .hint = PHRASE("%s%sThe cluster works without them: --no-import skips them.",
+                                            why.hint, *why.hint == '\0' ? "" : " ")));
 }
 
 const struct step import_step = {"import", plan_import, run_import, false};

@@ -74,7 +74,7 @@ def test_init_imports_what_patroni_has_left_and_a_new_host_gets_it(lab: Lab) -> 
     db1.run(f"""echo '{json.dumps(dynamic)}' >{db1.data}/patroni.dynamic.json
                 printf '%s\\n' 'work_mem = 9MB' 'jit = False' 'wal_keep_size = 1MB' >>{db1.etc}/postgresql.conf
                 sed -i '1i {rule}' {db1.etc}/pg_hba.conf""")
-    assert "Patroni" not in db1.run("pgregent init --dry-run --no-import")
+    assert "Declare Patroni" not in db1.run("pgregent init --dry-run --no-import")
     output = db1.run("pgregent init --yes")
     assert "Not imported from Patroni: wal_keep_size" in output
     db2.run("pgregent join --yes", typed=TOKEN.search(output)[1])

@@ -24,7 +24,7 @@ PATRONI = """
 pg_dropcluster --stop {version} main
 printf 'etcd3:\\n  host: 10.0.0.11:2379\\n' >/etc/patroni/dcs.yml
 pg_createconfig_patroni --hostip={address} --network=10.0.0.0/8 {version} main
-sed -i -e 's/^    loop_wait: .*/    loop_wait: 2\\n    synchronous_mode: true/' \
+sed -i -e 's/^    loop_wait: .*/    loop_wait: 2\\n    synchronous_mode: true\\n    synchronous_mode_strict: true/' \
     -e 's|^      pg_hba:|&\\n      - host all app 10.0.0.0/8 md5|' /etc/patroni/{version}-main.yml
 systemctl enable --now patroni@{version}-main
 """
@@ -81,8 +81,9 @@ def test_migration_from_patroni_loses_no_commit(lab):
         print(machine.run(join, typed=f"{TOKEN.search(output)[1]}\ny\n"))
     assert "can fail over now: yes" in db2.run(verify)
     assert "Declare Patroni's settings" in output
-    wait_for(lambda: json.loads(db2.run("pgregent config history --json"))[0]["state"] == "applied",
-             "Patroni's settings are declared", every=0.5)
+    assert "on_shortage: block" in db2.run("pgregent spec")
+    assert "postgresql.authentication.replication.password" in output and "rep-pass" not in output
+    assert json.loads(db2.run("pgregent config history --json"))[0]["state"] == "applied"
     assert "host all app 10.0.0.0/8 md5" in json.loads(db2.run("pgregent config get --json"))["hba"]
     assert inodes == [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
     wait_for(lambda: db1.value("SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots")

@@ -221,10 +221,12 @@ static void test_a_change_of_nodes_leaves_the_settings_out(void **state)
 static void test_only_what_the_server_uses_is_imported_from_patroni(void **state)
 {
     const struct patroni_source source = {
-        .dynamic = keep_json(json_loads( "{\"ttl\": 30, \"postgresql\": {\"parameters\": {\"Max_Connections\": 200, \"jit\": false,"
-                   " \"random_page_cost\": 1.1, \"max_wal_senders\": 10, \"synchronous_commit\": \"off\"},"
-                   " \"pg_hba\": [\"local all all peer\", \"host all all all ldap ldapbindpasswd=hush\","
-                   " \"host all all all md5\"], \"pg_ident\": [\"m a b\"]}}", 0, NULL)),
+        .dynamic = keep_json(json_loads(
+            "{\"ttl\": 30, \"postgresql\": {\"parameters\": {\"Max_Connections\": 200, \"jit\": false,"
+            " \"random_page_cost\": 1.1, \"max_wal_senders\": 10, \"synchronous_commit\": \"off\"},"
+            " \"pg_hba\": [\"local all all peer\", \"host all all all ldap ldapbindpasswd=hush\","
+            " \"host all all all md5\"], \"pg_ident\": [\"m a b\"]}}",
+            0, NULL)),
         .hba =
             "# Do not edit\nlocal all all peer\nhost all all all ldap ldapbindpasswd=hush\nhost all all all md5\n",
         .ident = "m local other\n",
@@ -249,7 +251,8 @@ static void test_rules_that_an_agent_would_refuse_are_not_imported(void **state)
         .dynamic = keep_json(json_loads(
             "{\"postgresql\": {\"parameters\": {\"jit\": false},"
             " \"pg_hba\": [\"local all all peer\", \"host all all 127.0.0.1/32 trust\", \"host all all all md5\"],"
-            " \"pg_ident\": [\"m alice app\", \"m root postgres\"]}}", 0, NULL)),
+            " \"pg_ident\": [\"m alice app\", \"m root postgres\"]}}",
+            0, NULL)),
         .hba = "local all all peer\nhost all all 127.0.0.1/32 trust\nhost all all all md5\n",
         .ident = "m alice app\nm root postgres\n",
         .settings = keep_json(json_pack("{s:s}", "jit", "off")),

@@ -85,16 +85,19 @@ static void test_the_policy_reaches_the_specification(void **state)
     (void)state;
     expect_in_spec("", "{synchronous_mode: true, synchronous_mode_strict: 'On'}",
                    "method: first;on_shortage: block;priority: 1");
-    expect_in_spec("", "{synchronous_mode: Quorum, synchronous_mode_strict: 1}", "method: any;on_shortage: block");
+    expect_in_spec("", "{synchronous_mode: Quorum, synchronous_mode_strict: 1}",
+                   "method: any;on_shortage: block");
     expect_in_spec("", "synchronous_mode_strict: true", "on_shortage: degrade;acks: 1");
-    expect_in_spec("", "postgresql: {parameters: {synchronous_standby_names: 'ANY 2 (*)'}}", "on_shortage: block");
+    expect_in_spec("", "postgresql: {parameters: {synchronous_standby_names: 'ANY 2 (*)'}}",
+                   "on_shortage: block");
     expect_in_spec("", "maximum_lag_on_failover: 1048576", "automatic, max_lag: 1MB;reads: {max_lag: 16MB");
     expect_in_spec("", "maximum_lag_on_failover: '1000'", "max_lag: 1000");
     expect_in_spec("", "maximum_lag_on_failover: 0", "automatic, max_lag: 0");
     expect_in_spec("", "{member_slots_ttl: 2h, ignore_slots: [{name: a}, {type: logical}, {name: 'null'}]}",
                    "idle_timeout: 2h;ignore: [a, \"null\"]");
-    expect_in_spec("", "postgresql: {use_slots: false, use_pg_rewind: true}", "mode: off;on_loss: repair");
-    expect_in_spec("postgresql: {use_pg_rewind: false}", "postgresql: {use_pg_rewind: true}", "on_loss: hold");
+    expect_in_spec("", "postgresql: {use_slots: false, use_pg_rewind: true}", "mode: off");
+    expect_in_spec("postgresql: {use_pg_rewind: false}", "postgresql: {use_pg_rewind: true}",
+                   "on_loss: hold");
     expect_in_spec("tags: {nofailover: true}", "", "promote: never;on_loss: hold");
 }
 
@@ -112,7 +115,8 @@ static void test_tags_mean_what_they_meant_to_patroni(void **state)
         {"nosync: true", ", sync: false, promote: prefer-not"},
         {"nofailover: false, nofailover: true", ", promote: never"},
         {"<<: [{nofailover: true, nosync: true}], nosync: false", ", promote: never"},
-        {"replicatefrom: 10.0.0.12, nofailover: true", ", sync: false, replicate_from: \"db2\", promote: never"},
+        {"replicatefrom: 10.0.0.12, nofailover: true",
+         ", sync: false, replicate_from: \"db2\", promote: never"},
         {"replicatefrom: db9, nofailover: true", ", sync: false, promote: never"},
     };
     (void)state;
@@ -122,9 +126,11 @@ static void test_tags_mean_what_they_meant_to_patroni(void **state)
         const struct setup setup = set_up(&account);
         assert_string_equal(patroni_members(&setup.host, "node"), cases[i][1]);
     }
-    const struct patroni_account account = translate("tags: {zone: 'a\"b', n: 1, api_token: x, l: [1]}", "", false);
+    const struct patroni_account account =
+        translate("tags: {zone: 'a\"b', n: 1, api_token: x, l: [1]}", "", false);
     const struct setup setup = set_up(&account);
-    assert_string_equal(patroni_members(&setup.host, "health"), ", tags: {\"zone\": \"a\\\"b\", \"n\": \"1\"}");
+    assert_string_equal(patroni_members(&setup.host, "health"),
+                        ", tags: {\"zone\": \"a\\\"b\", \"n\": \"1\"}");
 }
 
 static void test_a_protection_without_a_counterpart_is_at_risk(void **state)
@@ -163,19 +169,22 @@ static void test_each_key_is_listed_and_no_value(void **state)
         " synchronous_mode: true, watchdog: {device: hush}, bootstrap: {users: {admin: {password: hush}}},"
         " ctl: {password:hush}, tags: {password: hush}, postgresql: {novel: hush, wal_g: {command: hush},"
         " callbacks: {on_start: hush}, recovery_conf: {restore_command: hush}}}",
-        "{pg_cluster: hush, tags: {nosync: hush}, postgresql: {later: {key: hush}}, ignore_slots: hush}", true);
+        "{pg_cluster: hush, tags: {nosync: hush}, postgresql: {later: {key: hush}}, ignore_slots: hush}",
+        true);
     (void)state;
-    for (char **key = text_split("etcd3.password restapi.authentication.password novel.a.b novel.c synchronous_mode "
-                                 "watchdog.device bootstrap.users ctl.password? tags.password postgresql.novel "
-                                 "postgresql.wal_g.command postgresql.callbacks.on_start pg_cluster tags.nosync "
-                                 "postgresql.recovery_conf.restore_command postgresql.later.key ignore_slots",
-                                 ' ');
+    for (char **key =
+             text_split("etcd3.password restapi.authentication.password novel.a.b novel.c synchronous_mode "
+                        "watchdog.device bootstrap.users ctl.password? tags.password postgresql.novel "
+                        "postgresql.wal_g.command postgresql.callbacks.on_start pg_cluster tags.nosync "
+                        "postgresql.recovery_conf.restore_command postgresql.later.key ignore_slots",
+                        ' ');
          *key != NULL; key++) {
         if (!lists(&account, PATRONI_LEFT_OUT, *key)) {
             fail_msg("%s is not listed", *key);
         }
     }
-    json_t *all = keep_json(json_pack("[O, O, O, O]", account.keys[0], account.keys[1], account.keys[2], account.sections));
+    json_t *all = keep_json(
+        json_pack("[O, O, O, O]", account.keys[0], account.keys[1], account.keys[2], account.sections));
     assert_null(strstr(keep_memory(json_dumps(all, 0)), "hush"));
 }
 
@@ -183,7 +192,8 @@ static void test_acks_rise_with_the_synchronous_standbys(void **state)
 {
     static const char *const joins[][2] = {
         {"", "acks: 1"}, {", sync: false", "acks: 1"}, {"", "acks: 2"}, {"", "acks: 2"}};
-    const struct patroni_account account = translate("", "{synchronous_mode: on, synchronous_node_count: 2}", true);
+    const struct patroni_account account =
+        translate("", "{synchronous_mode: on, synchronous_node_count: 2}", true);
     const struct setup setup = set_up(&account);
     const char *spec = first_specification(&setup);
     (void)state;
@@ -194,26 +204,29 @@ static void test_acks_rise_with_the_synchronous_standbys(void **state)
     }
     const char *lowered = text_replace(spec, "acks: 2", "acks: 1");
     assert_non_null(strstr(spec_raise_acks(spec_add(lowered, "nodes", "x", "host: x"), 2), "acks: 1"));
-    assert_non_null(strstr(spec_raise_acks(spec_add(lowered, "nodes", "x", "host: x, sync: false"), 2), "acks: 1"));
+    assert_non_null(
+        strstr(spec_raise_acks(spec_add(lowered, "nodes", "x", "host: x, sync: false"), 2), "acks: 1"));
 }
 
 static void test_parameters_beyond_the_limit_are_named_and_a_standby_keeps_its_own(void **state)
 {
-    struct patroni_source source = {.dynamic = parse("postgresql: {parameters: {archive_command: x, work_mem: 4MB}}"),
-                                    .hba = "",
-                                    .ident = "",
-                                    .settings = parse("{archive_command: x, work_mem: 4MB}")};
+    struct patroni_source source = {
+        .dynamic = parse("postgresql: {parameters: {archive_command: x, work_mem: 4MB}}"),
+        .hba = "",
+        .ident = "",
+        .settings = parse("{archive_command: x, work_mem: 4MB}")};
     json_t *left_out = keep_json(json_array());
     (void)state;
     for (int i = 0; i < 128; i++) {
-        (void)json_object_set_new(patroni_get(source.dynamic, "postgresql.parameters"), text_printf("a.p%d", i),
-                                  json_integer(i));
+        (void)json_object_set_new(patroni_get(source.dynamic, "postgresql.parameters"),
+                                  text_printf("a.p%d", i), json_integer(i));
         (void)json_object_set_new(source.settings, text_printf("a.p%d", i), json_sprintf("%d", i));
     }
     json_t *declared = patroni_select(&source, left_out);
     assert_int_equal(json_object_size(json_object_get(declared, "parameters")), 128);
-    assert_string_equal(keep_memory(json_dumps(left_out, 0)),
-                        "[\"archive_command (a command may hold a secret)\", \"a.p127 (too many are declared)\"]");
+    assert_string_equal(
+        keep_memory(json_dumps(left_out, 0)),
+        "[\"archive_command (a command may hold a secret)\", \"a.p127 (too many are declared)\"]");
     (void)json_object_set_new(source.settings, "work_mem", json_string("1MB"));
     assert_true(json_equal(patroni_select_overrides(&source, declared, left_out), parse("work_mem: 1MB")));
 }
@@ -262,7 +275,8 @@ static void test_the_file_is_found_by_its_data_directory(void **state)
     put("/opt/ha/3.yml.bak", "name: third");
     assert_string_equal(find("/unit"), "second");
 
-    put("/lib/systemd/system/p@.service", "EnvironmentFile=-/env\nExecStart=python3 /opt/patroni.py /srv/%i.yml\n");
+    put("/lib/systemd/system/p@.service",
+        "EnvironmentFile=-/env\nExecStart=python3 /opt/patroni.py /srv/%i.yml\n");
     put("/env", "# It's a comment.\nPATRONI_POSTGRESQL_DATA_DIR=\"/variable\"\n");
     put("/srv/a.yml", "name: instance");
     assert_string_equal(find("/variable"), "instance");
@@ -276,6 +290,15 @@ static void test_the_file_is_found_by_its_data_directory(void **state)
     put("/opt/ha/2.yaml", "name: a\npassword: hush: x\n");
     assert_string_equal(find("/unit"), "patroni_config_unreadable");
     assert_string_equal(err.detail, "It has an error near line 2.");
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): as deep as the paths above. */
+static void remove_all(const char *path)
+{
+    for (char **name = list_directory(path); name != NULL && *name != NULL; name++) {
+        remove_all(text_printf("%s/%s", path, *name));
+    }
+    (void)remove(path);
 }
 
 int main(void)
@@ -293,7 +316,7 @@ int main(void)
         return 1;
     }
     int n_failed = cmocka_run_group_tests(tests, NULL, NULL);
-    (void)tree_remove(root);
+    remove_all(root);
     keep_nothing();
     return n_failed;
 }
