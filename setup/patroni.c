@@ -28,7 +28,7 @@ struct remains {
     struct patroni_local local;
     struct patroni_source source;
     json_t *failover_slots;
-    bool has_standbys;
+    long n_standbys;
 };
 
 /* --- Reading */
@@ -75,7 +75,7 @@ static int read_server(const struct setup *setup, struct remains *remains, struc
         (void)json_object_set_new(remains->failover_slots, *name, json_true());
     }
     source->guarded_roles = session_column(&session, GUARDED_ROLES_SQL);
-    remains->has_standbys = session_holds(&session, "EXISTS (SELECT " FROM_STANDBYS ")");
+    remains->n_standbys = strtol(session_run(&session, "SELECT count(*) " FROM_STANDBYS), NULL, 10);
     return session_close(&session);
 }
 
@@ -88,7 +88,7 @@ static int miss_local(struct setup *setup, const struct remains *remains, struct
             .detail = "It may have tags such as nofailover and nosync, or a pre_promote script.",
             .hint =
                 "Name its file or directory with --patroni-config, or go on without it with --patroni-config none.");
-    if (setup->host.fate == DATA_KEPT && (!setup->host.is_founder || remains->has_standbys)) {
+    if (setup->host.fate == DATA_KEPT && (!setup->host.is_founder || remains->n_standbys > 0)) {
         return error_report(err, ERR_REFUSED, problem);
     }
     problem.message =
@@ -233,7 +233,7 @@ static int require_consent(json_t *at_risk, const char *given, struct error *err
     return error_report(
         err, ERR_REFUSED,
         PROBLEM(.code = "patroni_protection_lost",
-                .message = text_printf("pgregent cannot take over these keys of Patroni: %s", list + 1),
+                .message = text_printf("these keys of Patroni cannot be taken over: %s", list + 1),
                 .detail = detail + 1,
                 .hint = text_printf("To go on without them, pass --leave-out '%s%s'. See docs/patroni.md.",
                                     given == NULL ? "" : given, given == NULL ? list + 1 : list)));
@@ -307,14 +307,27 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
     const char *origin = remains.local.origin == NULL ? DYNAMIC_FILE " alone"
                          : facts.dynamic == NULL      ? remains.local.origin
                                                  : text_printf("%s and " DYNAMIC_FILE, remains.local.origin);
-    host->patroni = keep_json(json_pack(
-        "{s:o?, s:o?, s:O, s:O, s:O, s:O}", "option", json_string(wishes->path), "origin",
-        json_printable(origin), "sections", account.sections, "translated", account.keys[PATRONI_TRANSLATED],
-        "left_out", account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
+    host->patroni =
+        keep_json(json_pack("{s:i, s:o?, s:o?, s:O, s:O, s:O, s:O}", "standbys", (int)remains.n_standbys,
+                            "option", json_string(wishes->path), "origin", json_printable(origin), "sections",
+                            account.sections, "translated", account.keys[PATRONI_TRANSLATED], "left_out",
+                            account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
     return ERR_OK;
 }
 
 /* --- The saved decisions */
+
+bool patroni_misses_standbys(const struct setup *setup)
+{
+    unsigned long long n = json_count_at(setup->host.patroni, "standbys");
+    if (n == 0) {
+        return false;
+    }
+    struct session session = session_open(setup, "postgres", NULL);
+    bool misses = session_holds(&session, text_printf("(SELECT count(*) " FROM_STANDBYS ") < %llu", n));
+    (void)session_close(&session);
+    return misses;
+}
 
 /* Each outcome, with its keys below it. */
 static const char *list_keys(json_t *outcomes)

@@ -31,7 +31,8 @@ NOT_OURS = {
     "PgBouncer": ["login rejected", "no such user", "client connections exceeded", "max_client_conn"],
     "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
-        "on_shortage: block", "site: other", "restore_command ", "data_directory ", " user=",
+        "on_shortage: block", " acks: ", " sync: false", "any ",
+        "site: other", "restore_command ", "data_directory ", " user=",
         "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent",
         "# BEGIN pgregent ", "hostssl all all "],
     # Fixed marks in what programs tell each other, which no message may reword.
