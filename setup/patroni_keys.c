@@ -32,8 +32,8 @@ enum place {
 static const struct row {
     const char *patterns; /* Separated by spaces. */
     unsigned places;
-    const char *outcome;
     enum patroni_fate fate;
+    const char *outcome;
     void (*translate)(const struct patroni_key *key); /* In place of those two. */
 } rows[] = {
 #define LEFT_OUT(why) .outcome = (why), .fate = PATRONI_LEFT_OUT

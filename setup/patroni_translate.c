@@ -230,7 +230,7 @@ static const json_t *tag(const struct patroni_key *key, const char *name)
 /* The Boolean tag has precedence. */
 static bool is_barred(const struct patroni_key *key, const char *boolean, const char *priority)
 {
-    long long number;
+    long long number = 0;
     return tag(key, boolean) != NULL ? is_truthy(tag(key, boolean))
                                      : read_number(tag(key, priority), &number, NULL) && number <= 0;
 }

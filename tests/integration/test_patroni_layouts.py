@@ -1,4 +1,4 @@
-"""Migrations from running Patroni 3 and 4, laid out as autobase, Pigsty and Spilo do it, behind PgBouncer and HAProxy."""
+"""Migrations from Patroni 3 and 4, in the layouts of autobase, Pigsty and Spilo, behind PgBouncer and HAProxy."""
 import copy
 import json
 import re
