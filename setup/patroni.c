@@ -12,7 +12,8 @@
 #include "setup/server.h"
 #include "setup/tuning.h"
 
-#define DYNAMIC_FILE "patroni.dynamic.json"
+#define DYNAMIC_FILE    "patroni.dynamic.json"
+#define RESTORE_COMMAND "postgresql.recovery_conf.restore_command"
 
 #define LAST_VALUES_SQL                                                                                      \
     "SELECT DISTINCT ON (lower(name)) lower(name) || '=' || setting FROM pg_file_settings"                   \
@@ -301,6 +302,9 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
     if (rv != ERR_OK) {
         return rv;
     }
+    /* Patroni gives it only to the standbys, but the primary has to grant what a failover needs there. */
+    host->has_archive |= json_string_length(patroni_get(facts.local, RESTORE_COMMAND)) > 0 ||
+                         json_string_length(patroni_get(facts.dynamic, RESTORE_COMMAND)) > 0;
     choose_import(setup, wishes, &remains.source, &account);
     warn_of_balancers(setup, &remains.local);
     setup->bundle.acks = host->is_founder ? account.acks : setup->bundle.acks;

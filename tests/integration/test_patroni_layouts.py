@@ -245,7 +245,7 @@ def test_pigsty_imports_a_hundred_parameters_on_busy_hosts(lab):
                 "database.txt": LOCAL_POOL, "pgb_hba.conf": "host all all 0.0.0.0/0 scram-sha-256\n"})
     site.stop_patroni(STOP_UNIT, 2)
 
-    site.set_up(db1, "--data-dir /pg/data")
+    site.set_up(db1, "--data-dir /pg/data --no-pgbouncer")
     for machine in (db1, db2):
         machine.run("systemd-run --unit busy --property RuntimeMaxSec=180 sh -c 'for i in 1 2 3; do"
                     " sha256sum /dev/zero & done; wait'")
@@ -308,8 +308,11 @@ def test_an_import_that_is_rolled_back_fails_init(lab):
     rule = "host all pgregent_probe all reject"
     put(db1, f"{db1.data}/patroni.dynamic.json", json.dumps({"postgresql": {"pg_hba": [rule]}}))
     db1.run(f"sed -i '1i {rule}' {db1.etc}/pg_hba.conf")
-    init = db1.start("pgregent init")
-    assert any("was not found" in line for line in init.stdout)  # The plan is made.
+    init, plan = db1.start("pgregent init --force"), ""
+    while "was not found" not in plan:
+        line = init.stdout.readline()
+        assert line, plan
+        plan += line
     db1.run(f"sed -i 1d {db1.etc}/pg_hba.conf")
     output = init.communicate("y\n", timeout=180)[0]
     assert (init.returncode, "were rolled back" in output) == (1, True), output
