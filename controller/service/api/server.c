@@ -30,6 +30,7 @@
 #include "base/memory.h"
 #include "base/revoked.h"
 #include "base/tls.h"
+#include "base/validity.h"
 #include "controller/service/api/internal.h"
 #include "controller/service/api/subscriber.h"
 
@@ -140,7 +141,7 @@ static void set_up_tls(struct server *server, SSL_CTX *tls)
     server->tls = tls;
     (void)SSL_CTX_set_min_proto_version(tls, TLS1_2_VERSION);
     (void)SSL_CTX_set_session_id_context(tls, session_id, sizeof session_id);
-    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(tls, SSL_VERIFY_PEER, validity_verify);
 }
 
 /* The certificate has been verified in the handshake; its subject says who this is. */
