@@ -311,27 +311,14 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
     const char *origin = remains.local.origin == NULL ? DYNAMIC_FILE " alone"
                          : facts.dynamic == NULL      ? remains.local.origin
                                                  : text_printf("%s and " DYNAMIC_FILE, remains.local.origin);
-    host->patroni =
-        keep_json(json_pack("{s:i, s:o?, s:o?, s:O, s:O, s:O, s:O}", "standbys", (int)remains.n_standbys,
-                            "option", json_string(wishes->path), "origin", json_printable(origin), "sections",
-                            account.sections, "translated", account.keys[PATRONI_TRANSLATED], "left_out",
-                            account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
+    host->patroni = keep_json(json_pack(
+        "{s:o?, s:o?, s:O, s:O, s:O, s:O}", "option", json_string(wishes->path), "origin",
+        json_printable(origin), "sections", account.sections, "translated", account.keys[PATRONI_TRANSLATED],
+        "left_out", account.keys[PATRONI_LEFT_OUT], "at_risk", account.keys[PATRONI_AT_RISK]));
     return ERR_OK;
 }
 
 /* --- The saved decisions */
-
-bool patroni_misses_standbys(const struct setup *setup)
-{
-    unsigned long long n = json_count_at(setup->host.patroni, "standbys");
-    if (n == 0) {
-        return false;
-    }
-    struct session session = session_open(setup, "postgres", NULL);
-    bool misses = session_holds(&session, text_printf("(SELECT count(*) " FROM_STANDBYS ") < %llu", n));
-    (void)session_close(&session);
-    return misses;
-}
 
 /* Each outcome, with its keys below it. */
 static const char *list_keys(json_t *outcomes)

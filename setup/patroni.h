@@ -19,9 +19,6 @@ int patroni_survey(struct setup *setup, const struct patroni_wishes *wishes, str
 /* For `init` on a standby: replaces @err if Patroni has made its whole cluster one of standbys. */
 void patroni_explain_standby(const struct setup *setup, struct error *err);
 
-/* Do fewer standbys stream from this server than before its restart? */
-bool patroni_misses_standbys(const struct setup *setup);
-
 /* Lists in the plan what becomes of each key. */
 void patroni_plan(struct setup *setup);
 

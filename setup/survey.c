@@ -366,6 +366,22 @@ static int refuse_data(const struct setup *setup, const char *what, const char *
                                     remedy)));
 }
 
+/* After a restart of the primary, a standby tries to reconnect every 5 s by default. */
+static bool comes_to_stream(struct session *session)
+{
+    enum { LOOKS_MAX = 75 };
+    for (unsigned i = 0; i < LOOKS_MAX; i++) {
+        if (session_holds(session, "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')")) {
+            return true;
+        }
+        if (!session_holds(session, "pg_is_in_recovery() AND current_setting('primary_conninfo') <> ''")) {
+            return false;
+        }
+        (void)session_run(session, "SELECT pg_sleep(0.2)");
+    }
+    return false;
+}
+
 static int survey_running_joiner(struct setup *setup, struct error *err)
 {
     struct session session = session_open(setup, "postgres", err);
@@ -382,8 +398,7 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
                session_holds(&session, "pg_is_in_recovery() AND current_setting('primary_conninfo') = ''")) {
         setup->host.fate = DATA_REPLACED; /* As `leave` has left it. */
         tune_clone(setup, NULL);
-    } else if (!session_holds(&session,
-                              "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')")) {
+    } else if (!comes_to_stream(&session)) {
         session.code = refuse_data(setup, "is a copy of this cluster, but not a streaming standby",
                                    "Make it stream from the primary first. ", err);
     } else {

@@ -12,8 +12,6 @@
 
 /* The leader itself rolls back a trial that makes no progress, long before the second. */
 enum { PATIENCE_MS = 120000, TRIAL_MS = 900000 };
-/* By default a standby tries to reconnect every 5 s. */
-enum { RECONNECT_MS = 20000 };
 
 static const char *settings_target(const struct setup *setup)
 {
@@ -156,9 +154,6 @@ static int run_import(struct setup *setup, struct error *err)
     struct error why = {0};
     int64_t version = 0;
     int rv;
-    /* The next `join` needs its server to stream, and says so if it does not. */
-    while (patroni_misses_standbys(setup) && pause_within(start_ms, RECONNECT_MS)) {
-    }
     if (setup->host.imported == NULL || setup->host.defers_adoption) {
         return ERR_OK;
     }
