@@ -382,6 +382,20 @@ static bool comes_to_stream(struct session *session)
     return false;
 }
 
+/* `init` grants it only if the primary has a restore_command too. */
+static void check_archive_grant(struct session *session)
+{
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_roles WHERE rolname = '" CONTROLLER_ROLE "'"
+              " AND NOT has_parameter_privilege(oid, 'restore_command', 'ALTER SYSTEM'))",
+              PROBLEM(.code = "restore_command_not_clearable",
+                      .message = "this standby has a restore_command, which a failover must be able to clear",
+                      .detail = "The privilege for that lets the controllers run programs as the server.",
+                      .hint =
+                          "Remove the setting, or run this on the primary: GRANT ALTER SYSTEM ON PARAMETER "
+                          "restore_command TO " CONTROLLER_ROLE));
+}
+
 static int survey_running_joiner(struct setup *setup, struct error *err)
 {
     struct session session = session_open(setup, "postgres", err);
@@ -403,6 +417,9 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
                                    "Make it stream from the primary first. ", err);
     } else {
         check_running_server(setup, &session);
+        if (setup->host.has_archive && setup->bundle.version >= 15) {
+            check_archive_grant(&session);
+        }
         if (session.code == ERR_OK) {
             tune_running_server(setup, &session);
         }
