@@ -7,6 +7,7 @@
 #include "cluster/old_lookup.h"
 #include "cluster/reasons.h"
 #include "cluster/declaration.h"
+#include "cluster/own_sessions.h"
 #include "setup/client_access.h"
 #include "setup/command_line.h"
 #include "setup/console.h"
@@ -93,7 +94,9 @@ static void check_running_server(struct setup *setup, struct session *session)
     refuse_if(session, "NOT current_setting('is_superuser')::bool",
               PROBLEM(.code = "local_query_failed", .message = "the local login is not a superuser",
                       .hint = "Set PGUSER to one."));
-    refuse_if(session, "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%')",
+    refuse_if(session,
+              "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%'"
+              " AND usesysid IN (" SUPERUSERS_SQL "))",
               PROBLEM(.code = "server_already_managed", .message = "Patroni is connected to this server",
                       .hint = "Pause and stop it first, as in docs/patroni.md."));
     refuse_if(
