@@ -12,7 +12,7 @@
     X(VIP, "vip", "IP|none", "a virtual address that follows the primary")                                   \
     X(WITNESS, "witness", "", "run only a controller here, without PostgreSQL")                              \
     X(DATA_DIR, "data-dir", "DIR", "the data directory; default: that of the only packaged server")          \
-    X(SERVICE, "service", "UNIT", "PostgreSQL's systemd unit; default: the package's, or else pg_ctl")       \
+    X(SERVICE, "service", "UNIT", "PostgreSQL's systemd unit; default: the package's, or a new one")         \
     X(NO_PGBOUNCER, "no-pgbouncer", "", "leave PgBouncer alone")                                             \
     X(PGBOUNCER_FOLLOWS, "pgbouncer-follows", "",                                                            \
       "let PgBouncer's entries for this server follow the primary")                                          \
