@@ -18,6 +18,10 @@ from lab.waits import wait_for
 TESTS = {
     "read the specification or the history": "test_api_gives_nothing_without_a_certificate",
     "change anything there": "test_api_gives_nothing_without_a_certificate",
+    "keep operators or controllers out by holding connections": "test_strangers_hold_no_port",
+    "stop a failover with a session's name or the controllers' lock":
+        "test_an_ordinary_role_stops_no_failover_rejoin_or_switchover",
+    "escape a revocation": "test_renewal_without_a_leader_escapes_no_revocation",
     "send a Raft message": "test_strangers_cost_one_connection_and_nothing_else",
     "send a request": "test_agent_answers_only_a_controller",
     "change the server": "test_health_port_only_reads",
