@@ -114,6 +114,9 @@ static void visit_directory(struct obstacle_search *search, int fd, struct place
     }
     for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
         search->is_partial = search->is_partial || clock_now_ms() >= search->end_ms;
+        if (search->is_partial && place.is_linked) {
+            break; /* A link can lead to any amount of directories, or in a circle. */
+        }
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
             (!search->is_partial || entry->d_type != DT_REG || place.depth == 0)) {
             visit_entry(search, fd, entry->d_name, place);

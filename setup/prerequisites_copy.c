@@ -1,10 +1,10 @@
 /* What a copy of the primary needs, on that host and on this one. */
-#include <errno.h>
+#include <fcntl.h>
 #include <locale.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "base/container.h"
 #include "base/json_stream.h"
@@ -76,11 +76,10 @@ static const char *find_existing(const char *path)
 
 static int check_tablespace(const struct setup *setup, const char *path, struct error *err)
 {
-    struct account owner;
     act_as(&setup->postgres);
     char **entries = list_directory(path);
+    const bool is_usable = faccessat(AT_FDCWD, find_existing(path), W_OK | X_OK, AT_EACCESS) == 0;
     act_as(&root_account);
-    const bool is_usable = account_owning(find_existing(path), &owner) && owner.uid == setup->postgres.uid;
     if (is_usable && (entries == NULL || *entries == NULL)) {
         return ERR_OK;
     }
@@ -88,7 +87,7 @@ static int check_tablespace(const struct setup *setup, const char *path, struct 
         err, ERR_REFUSED,
         PROBLEM(.code = "data_layout_unsupported",
                 .message = text_printf("the primary has a tablespace in %.200s, and here that is %s", path,
-                                       is_usable ? "not empty" : "no directory of PostgreSQL's user"),
+                                       is_usable ? "not empty" : "no directory that PostgreSQL can write to"),
                 .hint = is_usable
                             ? text_printf("Move %.100s out of it, and whatever else is there.", *entries)
                             : text_printf("Create it, empty, for %s.", setup->postgres.name)));
