@@ -43,7 +43,7 @@ TESTS = {
         "test_revoked_certificate_ends_open_streams_and_opens_no_new_one",
     "pass PgBouncer": "test_privileged_roles_do_not_pass_pgbouncer",
     "declare a setting that names a program, a path or a library outside PostgreSQL's own directory, or a rule that "
-    "asks for no secret, unless [agent.yaml](agent.md#what-a-controller-may-declare) permits it":
+    "admits a client without proof of identity, unless [agent.yaml](agent.md#what-a-controller-may-declare) permits it":
         "test_agent_refuses_or_undoes_a_bad_change",
     "lose an acknowledged commit": "test_r11_lost_primary_is_replaced_and_comes_back_as_a_standby",
 }
