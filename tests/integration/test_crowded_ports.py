@@ -40,9 +40,6 @@ def test_strangers_hold_no_port(lab):
     db1 = Machine(lab, "db1", "10.0.0.11", choose_version())
     db1.install()
     assert TOKEN.search(db1.run("pgregent init --yes"))
-    db1.run("grep -q '^health' /etc/pgregent/agent.yaml || echo 'health: {listen: \"0.0.0.0:8008\"}'"
-            " >>/etc/pgregent/agent.yaml; systemctl restart pgregent-agent")
-    wait_for(lambda: db1.run(f"ss -Hltn sport = {HEALTH}").strip(), "the agent answers health checks", every=0.3)
     resource.setrlimit(resource.RLIMIT_NOFILE, 2 * (resource.getrlimit(resource.RLIMIT_NOFILE)[1],))
     stranger, balancer = lab.host("stranger", "10.0.3.1"), lab.host("balancer", "10.0.3.2")
     anyone, operator = (ssl.create_default_context(cafile=db1.path("/etc/pgregent/tls/ca.crt")) for _ in range(2))
