@@ -69,7 +69,8 @@ static void visit_entry(struct obstacle_search *search, int directory, const cha
     struct stat status;
     struct place place = parent;
     place.path = TEXT("%s%s", parent.path, name);
-    place.is_kept |= parent.depth == 0 && names_have(search->kept, name);
+    /* No primary has a signal file, so a repair only removes it. */
+    place.is_kept |= parent.depth == 0 && (names_have(search->kept, name) || ends_with(name, ".signal"));
     place.depth++;
     const bool is_link =
         fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0 && S_ISLNK(status.st_mode);
