@@ -193,6 +193,8 @@ static void choose_import(struct setup *setup, const struct patroni_wishes *wish
         host->imported = json_object_size(declaration) == 0 ? NULL : declaration;
         warn_of_omissions(setup, left_out, "What each server's own files say of these stays in force.");
     } else {
+        (void)json_object_update(source->settings,
+                                 host->carried); /* The command line has overridden the files. */
         json_t *own = patroni_select_overrides(source, wishes->declared, left_out);
         if (json_object_size(own) > 0) {
             host->imported = host->imported != NULL ? host->imported : keep_json(json_object());

@@ -318,3 +318,21 @@ def test_an_import_that_is_rolled_back_fails_init(lab):
     assert (init.returncode, "were rolled back" in output) == (1, True), output
     assert "were rolled back" in db1.run("pgregent init --yes", expect=1)
     assert TOKEN.search(db1.run("pgregent init --yes --no-import"))
+
+
+def test_a_standby_keeps_the_value_of_its_command_line(lab):
+    """Its postgresql.conf has a lower one, with which it could not start."""
+    db1, db2 = machines = [Machine(lab, f"db{number}", f"10.0.0.1{number}") for number in (1, 2)]
+    start = f"runuser -u postgres -- {db1.bin}/pg_ctl start -D /srv/data -l /tmp/log -o --max_connections=150"
+    for machine in machines:
+        machine.run(f"dpkg --install pgregent_*.deb; pg_dropcluster --stop {machine.version} main;"
+                    "install -d -o postgres -m 700 /srv/data")
+    db1.run(f"""cd /srv/data; runuser -u postgres -- {db1.bin}/initdb --no-sync --data-checksums /srv/data
+                echo "listen_addresses = '*'" >>postgresql.conf
+                echo 'host replication postgres {db2.address}/32 trust' >>pg_hba.conf; {start}""")
+    put(db1, "/srv/data/patroni.dynamic.json", json.dumps({"postgresql": {"parameters": {"max_connections": 150}}}))
+    db2.run(f"cd /; runuser -u postgres -- {db2.bin}/pg_basebackup -D /srv/data -R -c fast -h {db1.address}; {start}")
+    options = "--data-dir /srv/data --patroni-config none --yes"
+    token = TOKEN.search(db1.run(f"pgregent init {options}"))[1]
+    db2.run(f"pgregent join {options}", token)
+    assert yaml.safe_load(db2.run("pgregent spec"))["postgresql"] == {"parameters": {"max_connections": 150}}
