@@ -15,7 +15,7 @@ enum { SLOT_NAME_MOST = 63, IDLE_MOST_S = 365 * 24 * 3600 };
 
 #define AS_BY_DEFAULT "they ask for what pgregent does anyway"
 #define NO_EFFECT     "they had no effect"
-#define UNREADABLE    "pgregent cannot read its value"
+#define UNREADABLE    "the default applies, because pgregent cannot read the value"
 
 /* --- Values, as Patroni takes them */
 
@@ -446,6 +446,6 @@ void translate_defaults(const struct patroni_key *key)
     /* Patroni's default priority is 1, so that it prefers a synchronous standby that may be promoted. */
     if (picks_standbys(key) && !never_leads(key) && json_object_get(node, "priority") == NULL) {
         patroni_note(key->account, PATRONI_TRANSLATED, "tags.failover_priority",
-                     set(key, "node", "priority", "1"));
+                     text_printf("%s, as by Patroni's default", set(key, "node", "priority", "1")));
     }
 }
