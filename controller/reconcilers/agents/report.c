@@ -248,7 +248,8 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
                         .message = PHRASE("the agent of %s is unreachable", contact->name),
                         .detail = contact->trouble,
                         .hint = PHRASE(
-                            "%s, and check that its port is open. Until then %s cannot be stopped or repaired.",
+                            "%s, and check that its port is open. Until then %s cannot be stopped or repaired, "
+                            "and a PgBouncer there keeps its old passwords and rules.",
                             report_how_to_see_agent(), contact->name)));
         }
     }
