@@ -212,9 +212,20 @@ static bool is_abandoned(struct job *job, void *data)
     return job_is_abandoned() && postmaster_read(job->data, &postmaster);
 }
 
+/* With RemainAfterExit=, a unit stays active whatever becomes of the server that it has started. */
+static bool ignores_server(struct job *job)
+{
+    struct program program = {
+        .arguments = SYSTEMCTL("show", "--property", "SubState", "--value", job->config->service)};
+    return program_run(job, &program) == 0 && strcmp(program.output, "exited") == 0;
+}
+
 bool unit_start(struct job *job, bool waits)
 {
     const char *unit = job->config->service;
+    if (ignores_server(job)) {
+        unit_stop(job, true); /* Or the start would do nothing. */
+    }
     struct program program = {.arguments = waits ? CONTROL(job, "start", unit)
                                                  : CONTROL(job, "start", "--no-block", unit),
                               .starts_server = true,
@@ -254,7 +265,7 @@ bool unit_has_failed(struct job *job)
         /* It is still active until systemd has noticed. */
         if (strcmp(state[1], "deactivating") != 0 &&
             (strcmp(state[1], "active") != 0 || looks > NOTICE_LOOKS)) {
-            return strcmp(state[1], "failed") == 0;
+            return strcmp(state[1], "failed") == 0 || ignores_server(job);
         }
         job_wait(job, 50, "systemd did not finish with the unit");
     }

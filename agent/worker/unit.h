@@ -23,7 +23,7 @@ bool unit_ran_when_written(struct job *job, const char *path);
 /* Gives a start by somebody else a moment to end. A stop would cancel it, which fails `systemctl restart` and dpkg. */
 void unit_await_start(struct job *job);
 
-/* False: the unit failed. */
+/* For a server that is not running. False: the unit failed. */
 bool unit_start(struct job *job, bool waits);
 
 /* Has systemd stopped trying? True without a unit. */

@@ -144,3 +144,20 @@ def test_a_server_without_a_unit_gets_one(lab):
     assert f"Keep the unit {UNIT}" in db1.run("pgregent leave --yes")
     db1.run(f"systemctl restart {UNIT}")
     assert runs_in_unit(db1) and settings(db1) == GIVEN
+
+
+@pytest.mark.on_request
+def test_a_crash_is_repaired_under_a_unit_that_stays_active(lab):
+    db1 = Machine(lab, "db1", "10.0.0.11", choose_version())
+    db1.run(f"""dpkg --install pgregent_*.deb; pg_dropcluster --stop {db1.version} main; cd /
+                install -d -o postgres -m 700 /srv/data
+                runuser -u postgres -- {db1.bin}/initdb --no-sync --data-checksums /srv/data
+                cat >/etc/systemd/system/own.service; systemctl enable --now own""",
+            f"[Service]\nType=oneshot\nRemainAfterExit=yes\nUser=postgres\n"
+            f"ExecStart={db1.bin}/pg_ctl start -D /srv/data -l /tmp/log\nExecStop={db1.bin}/pg_ctl stop -D /srv/data\n"
+            "[Install]\nWantedBy=multi-user.target\n")
+    db1.run("pgregent init --data-dir /srv/data --no-pgbouncer --yes")
+    started = db1.value(STARTED)
+    db1.run("kill -9 $(head -1 /srv/data/postmaster.pid)")
+    wait_for(lambda: db1.value(STARTED) != started, "the agent has restarted it", every=0.5)
+    assert "own.service" in db1.run("cat /proc/$(head -1 /srv/data/postmaster.pid)/cgroup")
