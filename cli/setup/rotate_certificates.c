@@ -197,7 +197,7 @@ static bool add_due_hosts(struct pass *pass)
     return is_complete;
 }
 
-int rotation_pass_unattended(struct cli *cli, bool checks, json_t **ret_failure)
+static int pass_unattended(struct cli *cli, bool checks, json_t **ret_failure)
 {
     struct pass pass = {.is_unattended = true};
     struct error err = {0};
@@ -291,5 +291,5 @@ int run_rotate_certificates(struct cli *cli)
         return exit_code;
     }
     (void)signal(SIGPIPE, SIG_IGN); /* A peer may close its connection at any time. */
-    return answers ? answer_rotation() : serves ? serve_rotation(cli) : rotate(cli);
+    return answers ? answer_rotation() : serves ? serve_rotation(cli, pass_unattended) : rotate(cli);
 }

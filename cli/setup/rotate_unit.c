@@ -15,11 +15,11 @@
 
 enum { FIRST_CHECK_S = 60, BACKOFF_MOST_S = 600 };
 
-static int run_pass(struct cli *cli, bool checks)
+static int run_pass(struct cli *cli, rotation_pass pass, bool checks)
 {
     json_t *failure = NULL;
     int exit_code = settings_load(cli);
-    exit_code = exit_code == EXIT_DONE ? rotation_pass_unattended(cli, checks, &failure) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? pass(cli, checks, &failure) : exit_code;
     if (failure != NULL) {
         (void)file_put(FAILURE_FILE, keep_memory(json_dumps(failure, 0)), (uid_t)-1, (gid_t)-1, 0644, NULL);
     }
@@ -27,7 +27,7 @@ static int run_pass(struct cli *cli, bool checks)
 }
 
 /* The checks go by the wall clock, as certificates do: one follows whenever that is set far ahead or back. */
-int serve_rotation(struct cli *cli)
+int serve_rotation(struct cli *cli, rotation_pass pass)
 {
     time_t checked_s = time(NULL), backoff_s = ROTATION_RETRY_S;
     time_t pause_s = renewal_is_due_here(CA_DIR, TLS_DIR) ? 0 : FIRST_CHECK_S;
@@ -37,7 +37,7 @@ int serve_rotation(struct cli *cli)
         if (checks || path_exists(ROTATION_FILE)) {
             pid_t child = fork();
             if (child == 0) {
-                return run_pass(cli, checks);
+                return run_pass(cli, pass, checks);
             }
             if (child < 0 || waitpid(child, &status, 0) != child) {
                 return complain(EXIT_FAILED, "could not start a process: %s", strerror(errno));

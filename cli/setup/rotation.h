@@ -59,18 +59,16 @@ int rotation_renew_provisionally(const struct rotation *rotation, const char *na
 /* If expired certificates keep the controllers from electing a leader, gives those provisional ones. */
 void rotation_restore_quorum(const struct rotation *rotation, const struct setup *setup);
 
-/* --- rotate_certificates.c */
+/* --- rotate_unit.c */
 
 /* Tries the hosts that are left. With @checks, it first adds those whose certificates are due, and fails if one could
  * not be asked. @ret_failure says why a host is still left; NULL: none is. Returns an exit code. */
-int rotation_pass_unattended(struct cli *cli, bool checks, json_t **ret_failure);
-
-/* --- rotate_unit.c */
+typedef int (*rotation_pass)(struct cli *cli, bool checks, json_t **ret_failure);
 
 enum { ROTATION_RETRY_S = 10, ROTATION_CHECK_S = 3600 };
 
 /* Returns an exit code, in each of its processes. */
-int serve_rotation(struct cli *cli);
+int serve_rotation(struct cli *cli, rotation_pass pass);
 
 /* --- renew_host.c */
 
