@@ -11,6 +11,7 @@
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/pg_blocking.h"
+#include "base/pg_limits.h"
 #include "base/pg_options.h"
 #include "cluster/reasons.h"
 
@@ -64,13 +65,11 @@ static PGconn *log_in(const char *conninfo, const char *password, const char *re
                              (const char *[]){conninfo, password, replication, NULL}, 1);
 }
 
-/* Clients can take all connections, and a database's owner can limit them. Neither applies to a WAL sender. libpq gives
- * no SQLSTATE for a failed login. */
+/* Clients can take all connections, and a database's owner can limit them. Neither applies to a WAL sender. */
 static PGconn *log_in_for_sql(const char *conninfo, const char *password)
 {
     PGconn *connection = log_in(conninfo, password, NULL);
-    const char *error = PQerrorMessage(connection);
-    if (strstr(error, "too many c") == NULL && strstr(error, "connection slots") == NULL) {
+    if (!pg_mentions_lack_of_connections(PQerrorMessage(connection))) {
         return connection;
     }
     PGconn *sender = log_in(conninfo, password, "database");

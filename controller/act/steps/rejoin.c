@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/mutant.h"
+#include "base/pg_limits.h"
 #include "cluster/own_sessions.h"
 #include "cluster/pool_settings.h"
 #include "cluster/reasons.h"
@@ -56,17 +57,17 @@ static bool was_stopped_cleanly(const struct action *action)
     return was_demoted;
 }
 
-static bool has_failed_before(const struct action *action)
+static bool has_lacked_connection(const struct action *action)
 {
     const struct record *record = &action->record;
-    bool has_failed = false;
+    bool has_lacked = false;
     for (const struct hook_result *it = record->ledger; it < record->ledger + record->n_ledger; it++) {
         if (it->event == HOOK_REJOIN && it->epoch == action->command.epoch &&
             strcmp(it->node, action->spec->name) == 0) {
-            has_failed = !it->done;
+            has_lacked = !it->done && pg_mentions_lack_of_connections(it->output);
         }
     }
-    return has_failed;
+    return has_lacked;
 }
 
 /* Unlike all else in a repair, pg_rewind cannot use a WAL sender, so it needs a connection that clients may have taken.
@@ -82,7 +83,7 @@ static const char make_room_sql[] =
 static void run_make_room(struct action *action, int step)
 {
     enum { START, ENDED };
-    if (step == START && action->command.hook == HOOK_REJOIN && has_failed_before(action)) {
+    if (step == START && action->command.hook == HOOK_REJOIN && has_lacked_connection(action)) {
         action_ask(action, action->look, ENDED, "%s", make_room_sql);
         return;
     }
