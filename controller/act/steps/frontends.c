@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "base/pg_limits.h"
 #include "cluster/skip_list.h"
 #include "controller/act/action/frontend_login.h"
 #include "controller/act/steps/ledger.h"
@@ -46,7 +47,9 @@ static bool is_harmlessly_closed(const struct action *action, const struct error
         const struct hook_config *hook = &action->executor->options.hooks[i];
         is_guarded |= hook->guarded && hook_serves(hook, action->record.settings.cluster, HOOK_SWITCH);
     }
-    const bool is_full = strstr(err->message, "(max_client_conn)") != NULL; /* Any client can see to that. */
+    /* Any client can fill the pooler, or the server behind it. */
+    const bool is_full =
+        strstr(err->message, "(max_client_conn)") != NULL || pg_mentions_lack_of_connections(err->message);
     return is_guarded && (is_full || (err->code != ERR_REJECTED && err->code != ERR_INVALID));
 }
 
