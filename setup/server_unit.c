@@ -51,9 +51,10 @@ static const char *find_running_unit(const struct setup *setup)
             continue;
         }
         const char *unit = text_printf("%.*s", (int)(strlen(group + 1) - strlen(".service")), group + 1);
+        const long main_pid = strtol(ask(unit, "MainPID"), NULL, 10);
         if (strcmp(ask(unit, "Transient"), "no") == 0 &&
-            (strtol(ask(unit, "MainPID"), NULL, 10) == server_pid(setup) ||
-             strstr(ask(unit, "ExecStart"), "/pg_ctl ") != NULL)) {
+            (main_pid == server_pid(setup) ||
+             (main_pid == 0 && strstr(ask(unit, "ExecStart"), "/pg_ctl ") != NULL))) {
             return unit;
         }
     }
@@ -261,7 +262,7 @@ static bool plan_unit(struct setup *setup)
     if (needs_writing(setup)) {
         plan_add(setup,
                  "Write a systemd unit for PostgreSQL: %s. It starts the server at boot, and its "
-                 "standard error goes to the journal.",
+                 "standard error goes to the journal. Remove any cron job or script that starts it.",
                  own_path(setup));
     }
     if (is_conversion(setup)) {
