@@ -3,6 +3,7 @@
 executor/test_claim.py has what a default installation cannot show: a prepared transaction, and the fence alone.
 """
 import contextlib
+import json
 
 import psycopg2
 import psycopg2.extras
@@ -73,6 +74,11 @@ def log_of(machine, unit):
     return machine.run(f"journalctl -u {unit}")
 
 
+def count_rejoins(machine):
+    (failover,) = json.loads(machine.run("pgregent history --json"))
+    return sum(hook["attempts"] for hook in failover["hooks"] if hook["event"] == "rejoin")
+
+
 def fail_over(site, rogue):
     """The controller of db2 starts when its server is full. db3 admits nobody. Returns the new primary."""
     db1, db2, db3 = site.machines
@@ -111,6 +117,9 @@ def rejoin(site, rogue, primary):
     owner = run(rogue.connect(primary), *(f"ALTER DATABASE rogue {setting}" for setting in OWNERS_SETTINGS))
     rogue.imitate(primary)
     rogue.take_connections(primary)
+    n_attempts = count_rejoins(primary)
+    wait_for(lambda: count_rejoins(primary) >= n_attempts + 2, "the leader has tried to reach db1", 90, every=1)
+    assert not any("rejoin.crowded" in log_of(machine, "pgregentd") for machine in site.others(db1))
     site.lab.heal()
     db1.power_on()
     wait_for(lambda: db1.value("SELECT status FROM pg_stat_wal_receiver") == "streaming", "db1 has rejoined",
