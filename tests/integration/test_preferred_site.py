@@ -41,7 +41,8 @@ def test_the_primary_returns_to_a_lost_site_unless_an_operator_has_moved_it():
         with contextlib.closing(report):
             wait_status(lambda it: "return_postponed" in codes(it), "the open transaction postpones the return")
             assert [recovery["kind"] for recovery in cluster.history()] == ["failover"]
-        wait_status(lambda it: it["preferred_site"]["return"] == "done", "the primary is back in east")
+        # Only a leader reports it, and the leadership follows the primary to its site.
+        wait_status(lambda it: it.get("preferred_site", {}).get("return") == "done", "the primary is back in east")
         cluster.judge()
         assert cluster.history()[-1]["cause"] == "requested by switchover.preferred_site"
 
