@@ -136,7 +136,9 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
         return GUARD_OPEN;
     }
     if (guard_is_misrouted(routing, facts->route, now_ms)) {
-        *ret_patience_ms = facts->is_hook_running ? HOOK_MS : MISROUTED_MS;
+        *ret_patience_ms = facts->is_hook_running   ? HOOK_MS
+                           : facts->holds_no_client ? HOOK_START_MS
+                                                    : MISROUTED_MS;
         (void)text_format(ret_reason, GUARD_REASON_SIZE, "it leads to %s, but the primary is %s", target.name,
                           find_primary(routing, now_ms));
         return GUARD_MISROUTED;
@@ -179,9 +181,10 @@ void guard_judge(struct guard *guard, const struct routing *routing, const struc
         guard->doubt = found;
         guard->doubt_ms = now_ms;
     }
+    const uint64_t spare_ms = facts->holds_no_client ? 0 : MISROUTED_MS - HOOK_START_MS;
     if (found == GUARD_MISROUTED && is_recovery_running(routing, now_ms) &&
-        now_ms - guard->doubt_ms > MISROUTED_MS - HOOK_START_MS) {
-        guard->doubt_ms = now_ms - (MISROUTED_MS - HOOK_START_MS);
+        now_ms - guard->doubt_ms > spare_ms) {
+        guard->doubt_ms = now_ms - spare_ms;
     }
     if (found == GUARD_OPEN || (found != GUARD_UNCONFIRMED &&
                                 (guard->state != GUARD_OPEN || now_ms - guard->doubt_ms >= patience_ms))) {

@@ -29,7 +29,8 @@ struct guard_facts {
     const char *route;   /* "HOST PORT" of the write pools; "" if unknown. */
     bool is_unreachable; /* The last attempt to connect there failed. */
     bool is_hook_running;
-    uint64_t awake_ms; /* When the agent started, or last came out of a stall. */
+    bool holds_no_client; /* It is known not to be paused, so its clients fail while it waits for the hook. */
+    uint64_t awake_ms;    /* When the agent started, or last came out of a stall. */
 };
 
 /* Does the verdict depend on a connection to the route's server? */

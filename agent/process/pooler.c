@@ -44,7 +44,7 @@ static struct {
     char loaded[PEER_ADDRESS_SIZE];
     struct pg_session *session;
     struct pg_query query;
-    bool is_asking, is_listening;
+    bool is_asking, is_listening, is_paused;
     uint64_t asked_ms;
     struct reach reach;
     /* The console's timeouts in a row, between which its process has used no processor time. */
@@ -165,6 +165,7 @@ static void on_databases(struct pg_query *query, const struct error *err)
     }
     const PGresult *result = query->result;
     int name = PQfnumber(result, "name"), host = PQfnumber(result, "host"), port = PQfnumber(result, "port");
+    int paused = PQfnumber(result, "paused");
     pooler.is_asking = false;
     pooler.is_listening = true;
     pooler.silence = (struct silence){0};
@@ -173,6 +174,7 @@ static void on_databases(struct pg_query *query, const struct error *err)
         if (strcmp(PQgetvalue(result, row, name), pooler.file.database) == 0) {
             (void)text_format(pooler.loaded, sizeof pooler.loaded, "%s %s", PQgetvalue(result, row, host),
                               PQgetvalue(result, row, port));
+            pooler.is_paused = paused < 0 || strcmp(PQgetvalue(result, row, paused), "0") != 0;
         }
     }
 }
@@ -290,6 +292,7 @@ static void on_tick(uv_timer_t *timer)
     const struct guard_facts facts = {.route = route,
                                       .is_unreachable = pooler.reach.has_failed,
                                       .is_hook_running = is_misrouted && is_hook_running(),
+                                      .holds_no_client = *pooler.loaded != '\0' && !pooler.is_paused,
                                       .awake_ms = health_awake_ms()};
     bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening ||
                        pooler.silence.n_timeouts > 0;

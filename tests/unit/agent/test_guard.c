@@ -105,6 +105,16 @@ static void test_a_route_to_the_old_primary_closes_until_it_is_corrected(void **
     assert_int_equal(after(100), GUARD_OPEN);
 }
 
+static void test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start(void **state)
+{
+    (void)state;
+    lose_standbys();
+    facts.holds_no_client = true;
+    leader = LEADER("pg2", 6);
+    assert_int_equal(after(900), GUARD_OPEN);
+    assert_int_equal(after(300), GUARD_MISROUTED);
+}
+
 static const char *find_replaced(struct departure *departure, const char *route, uint64_t ms)
 {
     (void)after(ms);
@@ -429,6 +439,8 @@ static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start,
+                               as_primary),
         cmocka_unit_test_setup(test_a_route_to_the_old_primary_closes_until_it_is_corrected, as_primary),
         cmocka_unit_test_setup(test_a_takeover_closes_it_whatever_the_former_leader_says, as_primary),
         cmocka_unit_test_setup(test_a_takeover_that_only_the_former_leader_has_seen_closes_it, as_primary),
