@@ -47,3 +47,7 @@ def test_a_change_after_the_last_run_is_stated(commit):
     tested = commit("base/a.c", "1")
     commit("base/a.c", "2")
     assert "The current code has no run in the ledger" in totals.describe([run(tested, "valid")])
+
+
+def test_every_event_of_an_installation_has_its_family():
+    assert {totals.family(name) for name in totals.CAMPAIGNS["installed"].kinds} == {"real installations"}

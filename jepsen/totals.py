@@ -18,7 +18,7 @@ REASON_WIDTH = 160
 FAMILIES = {  # By how a fault's name begins; the first that fits.
     "power cuts": "D1[a-d]?$", "disks that fail": "D[2-6]", "files damaged": "D", "processes and hosts": "P", "clocks": "K",
     "agents": r"A\d", "failpoints": ".*/", "networks": "N|.*[→↔]", "sessions and operators": "[GO]", "two at once": "F",
-    "sites": r"S\d", "real installations": "[a-z]+$",
+    "sites": r"S\d", "real installations": "[a-z-]+$",
 }
 
 
