@@ -82,6 +82,8 @@ static void complain(const char *message)
 static void answer_worker(void)
 {
     const char *path = TEXT("%s/" REFRESH_TAKEN_FILE, pools.agent->config.run_dir);
+    /* Only a round that gets as far as the console notices that PgBouncer has started. */
+    pools.is_stopped = pools.is_stopped && pooler_find_process(&pools.agent->config) == 0;
     if (pools.is_current && (pools.is_stopped || !(pools.is_reload_due || pools.is_renewal_due))) {
         (void)unlink(path);
         pools.is_asked = false;
