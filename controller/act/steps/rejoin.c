@@ -57,6 +57,17 @@ static bool was_stopped_cleanly(const struct action *action)
     return was_demoted;
 }
 
+/* Is a server with the stamp @text not the primary that this command means? It may have been succeeded since, or be an old
+ * backup; or its address leads to another one. The files that would be replaced may be the better ones then. */
+static bool is_another_source(const struct action *action, const char *text)
+{
+    struct stamp stamp;
+    return stamp_parse(text, &stamp) && stamp.epoch != 0 &&
+           !record_is_taken_over(&action->record, stamp.epoch) &&
+           (stamp.epoch != action->command.epoch || is_of_another_cluster(action, &stamp) ||
+            strcmp(stamp.node, action->record.nodes[action->command.upstream].spec.name) != 0);
+}
+
 static bool has_lacked_connection(const struct action *action)
 {
     const struct record *record = &action->record;
@@ -82,8 +93,12 @@ static const char make_room_sql[] =
 
 static void run_make_room(struct action *action, int step)
 {
-    enum { START, ENDED };
+    enum { START, IDENTIFIED, ENDED };
     if (step == START && action->command.hook == HOOK_REJOIN && has_lacked_connection(action)) {
+        action_ask(action, action->look, IDENTIFIED, "SELECT current_setting('pgregent.stamp', true)");
+        return;
+    }
+    if (step == IDENTIFIED && !is_another_source(action, action_text(action, 0, 0))) {
         action_ask(action, action->look, ENDED, "%s", make_room_sql);
         return;
     }
@@ -144,17 +159,6 @@ static bool has_succeeded(struct action *action)
         }
     }
     return true;
-}
-
-/* Is a server with the stamp @text not the primary that this command means? It may have been succeeded since, or be an old
- * backup; or its address leads to another one. The files that would be replaced may be the better ones then. */
-static bool is_another_source(const struct action *action, const char *text)
-{
-    struct stamp stamp;
-    return stamp_parse(text, &stamp) && stamp.epoch != 0 &&
-           !record_is_taken_over(&action->record, stamp.epoch) &&
-           (stamp.epoch != action->command.epoch || is_of_another_cluster(action, &stamp) ||
-            strcmp(stamp.node, action->record.nodes[action->command.upstream].spec.name) != 0);
 }
 
 void run_rejoin(struct action *action, int step)

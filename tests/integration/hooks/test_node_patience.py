@@ -121,7 +121,8 @@ def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers,
         pg2.sql(f"ALTER DATABASE other {setting}")
     with away(pg2.data / file), of_root(pg1.data / other / "99999", 0o644):
         waits('pg2 lacks relation "in_a"' if is_agent() else f"pg2 lacks relation file {file}", both)
-    pg2.sql("ALTER DATABASE other SET session_preload_libraries = missing")
+    for setting in "CONNECTION LIMIT -1", "SET session_preload_libraries = missing":  # No WAL sender is tried now.
+        pg2.sql(f"ALTER DATABASE other {setting}")
     with of_root(pg1.data / other / "99999", 0o644):
         waits("whether missing files were dropped", both)
     for statement in "DROP TABLE dropped, in_b", "DROP DATABASE other", "CHECKPOINT", "DROP TABLESPACE b":
