@@ -212,14 +212,18 @@ static void undo_restore(const struct state *now, bool is_steady)
     struct passfile passfile;
     (void)passfile_load(INIT_REPLICATION_PASSFILE, INIT_REPLICATION_ROLE, &passfile, NULL);
     const enum fit fit = compare(&passfile, now->verifiers[REPLICATOR]);
-    /* Until the roles have caught up with a rotation, the standbys use a spare. */
-    roles.is_locked_out = fit == FIT_NO && is_steady && now->generation >= passfile.generation;
+    const bool is_restore = fit != FIT_YES && has_foreign_verifier(now, CONTROLLER) &&
+                            has_foreign_verifier(now, REPLICATOR) &&
+                            now->settings_xid != roles.good.settings_xid &&
+                            compare(&passfile, roles.good.verifiers[REPLICATOR]) == FIT_YES;
+    /* Until the roles have caught up with a rotation, the standbys use a spare. The report bars a switchover, so it must
+     * not lapse while the password is still wrong. */
+    roles.is_locked_out = fit == FIT_NO && now->generation >= passfile.generation &&
+                          (roles.is_locked_out || (is_steady && (!is_restore || roles.has_complained)));
     if (fit == FIT_YES && is_steady) {
         roles.good = *now;
         roles.changed_ms = 0;
-    } else if (fit != FIT_YES && has_foreign_verifier(now, CONTROLLER) &&
-               has_foreign_verifier(now, REPLICATOR) && now->settings_xid != roles.good.settings_xid &&
-               compare(&passfile, roles.good.verifiers[REPLICATOR]) == FIT_YES) {
+    } else if (is_restore) {
         roles.is_busy = true;
         asker_ask_local(&roles.asker, &roles.agent->config, NULL, roles.good.sql, on_restored);
     }

@@ -1,4 +1,6 @@
 """What an operator has decided on one host from `init` stays, whatever the agent repairs."""
+import time
+
 import pytest
 
 from lab.installation import choose_version
@@ -58,6 +60,16 @@ def test_replaced_passwords_stay_replaced(db1):
     wait_for(lambda: db1.value(GENERATION) == comment, "the agent has its comment back", every=0.3)
     restore_another_cluster(db1, "Q")
     wait_for(lambda: db1.value(ROLES) == rotated, "the agent has undone the restore", every=0.3)
+
+
+def test_a_wrong_password_is_reported_while_the_roles_keep_changing(db1):
+    """The report bars a switchover, so it must not lapse."""
+    set_passwords(db1, "A")
+    wait_locked_out(db1)
+    until = time.monotonic() + 4  # The agent and the leader each look once a second.
+    while time.monotonic() < until:
+        db1.sql("ALTER ROLE pgregent_probe PASSWORD 'with a new salt each time'")
+        assert "replication_login_fails" in db1.run("pgregent status --json", expect=None)
 
 
 def test_a_crash_that_is_unclear_at_first_is_repaired_within_seconds(db1):
