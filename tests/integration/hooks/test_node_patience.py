@@ -14,6 +14,12 @@ from node_ways import (Connection, act, agent_only, both_in_ci, fixture_way, is_
 from test_node import assert_follows, disks, diverge, link_programs, promote, replace, spread
 
 
+def exempts_wal_senders(server):
+    """From the connection limit of a database."""
+    major, minor = divmod(int(server.value("SHOW server_version_num")), 10000)
+    return minor >= {13: 19, 14: 16, 15: 11, 16: 7, 17: 3}.get(major, 0)
+
+
 @contextlib.contextmanager
 def away(path):
     moved = path.rename(path.parents[2] / "away")
@@ -117,7 +123,8 @@ def test_nothing_is_replaced_that_the_primary_lacks_and_has_not_dropped(servers,
         assert not pg1.pids(), "an old primary that waits must not keep its clients"
     file = pg2.value("SELECT pg_relation_filepath('in_a')")
     pg2.sql("ALTER ROLE rewinder REPLICATION")
-    for setting in "CONNECTION LIMIT 0", "SET local_preload_libraries = missing":  # Its owner's choice stops no search.
+    limit = 0 if exempts_wal_senders(pg2) else -1
+    for setting in f"CONNECTION LIMIT {limit}", "SET local_preload_libraries = missing":  # Neither stops the search.
         pg2.sql(f"ALTER DATABASE other {setting}")
     with away(pg2.data / file), of_root(pg1.data / other / "99999", 0o644):
         waits('pg2 lacks relation "in_a"' if is_agent() else f"pg2 lacks relation file {file}", both)
