@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "base/json_stream.h"
 #include "cluster/pool_lists.h"
 #include "setup/leave.h"
 #include "setup/network.h"
@@ -69,6 +70,9 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
     if (ca == NULL || starts_with(ca, ETC_DIR "/")) {
         (void)json_object_del(settings, "server_tls_ca_file");
         put(settings, "server_tls_sslmode", "prefer");
+    }
+    if (starts_with(json_text_at(settings, "client_tls_ca_file"), ETC_DIR "/")) {
+        (void)json_object_del(settings, "client_tls_ca_file");
     }
     if (certificate == NULL || !starts_with(certificate, ETC_DIR "/")) {
         return ERR_OK;

@@ -98,6 +98,9 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"client_tls_sslmode", "require", false},
         {"client_tls_cert_file", TLS_DIR "/server.crt", false},
         {"client_tls_key_file", TLS_DIR "/server.key", false},
+        /* Otherwise each RELOAD parses the system's CA certificates, and a failover's RESUME waits for that. */
+        {"client_tls_ca_file", SERVER_CA_FILE, false},
+        {"client_tls_ecdhcurve", "prime256v1", false}, /* PgBouncer would choose the slower secp384r1. */
         /* Not verify-full, which older releases cannot combine with the host list of a read pool. */
         {"server_tls_sslmode",
          verifies ? "verify-ca"

@@ -41,6 +41,9 @@ def check_security(client, machines, dsn):
         methods = db1.sql("SELECT DISTINCT auth_method FROM pg_hba_file_rules WHERE type = 'hostssl'")
         assert methods == [("scram-sha-256",)]
     db1.sql(f"ALTER ROLE postgres PASSWORD '{PASSWORD}'")
+    for machine in machines:
+        hello = machine.run("openssl s_client -starttls postgres -brief -connect 127.0.0.1:6432", expect=None)
+        assert "prime256v1" in hello, hello
     for change in ("sslmode=disable", "password=wrong", "user=postgres"):
         with pytest.raises(psycopg2.OperationalError):
             ask(client, f"{dsn} {change}", "SELECT 1")
@@ -64,6 +67,8 @@ def check_the_roles_of_another_cluster_are_restored_harmlessly(primary):
                 " | runuser -u postgres -- psql -Xq")
     wait_for(lambda: "roles.restored" in primary.run("journalctl -u pgregent-agent"), "the agent's repair", every=0.3)
     assert primary.sql(query) == before
+    # A slow restore is reported until it is recognized.
+    wait_for(lambda: "replication_login_fails" not in primary.run("pgregent status --json"), "it has passed", every=0.3)
 
 
 def check_a_forgotten_passfile_is_noticed(primary):
