@@ -23,7 +23,7 @@ static bool can_bind(const struct setup *setup, const char *host, int port)
 static bool plan_binding(struct setup *setup)
 {
     const char *yaml;
-    if (!setup_has_done(setup, controller_step.name) || file_get(CONTROLLER_FILE, &yaml, NULL) != ERR_OK ||
+    if (!setup_has_done(setup, STEP_CONTROLLER) || file_get(CONTROLLER_FILE, &yaml, NULL) != ERR_OK ||
         strstr(yaml, "channel_binding:") != NULL) {
         return false;
     }
@@ -49,8 +49,7 @@ static int run_binding(struct setup *setup, struct error *err)
     yaml = text_replace(yaml, HOOK_LOGIN_KEY, "PGBOUNCER_SERVER_LOGIN: channel_binding=require user=");
     rv = rv == ERR_OK ? file_edit(CONTROLLER_FILE, yaml, err) : rv;
     /* The first run of that step restarts it anyway. */
-    return rv == ERR_OK && setup_has_done(setup, units_step.name) ? SYSTEMCTL(err, "restart", "pgregentd")
-                                                                  : rv;
+    return rv == ERR_OK && setup_has_done(setup, STEP_UNITS) ? SYSTEMCTL(err, "restart", "pgregentd") : rv;
 }
 
 const struct step binding_step = {"binding", plan_binding, run_binding, true};

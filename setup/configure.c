@@ -175,7 +175,7 @@ static int run_access(struct setup *setup, struct error *err)
                                        err);
 }
 
-const struct step access_step = {"access", plan_access, run_access, false};
+const struct step access_step = {STEP_ACCESS, plan_access, run_access, false};
 
 /* --- Reload, restart or start */
 
@@ -254,7 +254,7 @@ static int run_restart(struct setup *setup, struct error *err)
     return rv == ERR_OK && host->fate == DATA_KEPT ? verify_settings(setup, err) : rv;
 }
 
-const struct step restart_step = {"restart", plan_restart, run_restart, false};
+const struct step restart_step = {STEP_RESTART, plan_restart, run_restart, false};
 
 /* --- How the server logs in to a primary */
 

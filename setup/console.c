@@ -214,7 +214,7 @@ static bool plan_console(struct setup *setup)
         return false;
     }
     (void)inspect(setup, &console, NULL);
-    if (setup_has_done(setup, controller_step.name) && !setup_has_done(setup, console_step.name) &&
+    if (setup_has_done(setup, STEP_CONTROLLER) && !setup_has_done(setup, console_step.name) &&
         !console.has_old_hook && strstr(file_text(CONTROLLER_FILE), CONSOLE_USER) == NULL) {
         plan_warn(
             setup,
@@ -325,7 +325,7 @@ static int run_console(struct setup *setup, struct error *err)
         rv = put_into_effect(setup, err);
         rv = rv == ERR_OK ? file_edit(CONTROLLER_FILE, converted, err) : rv;
     }
-    if (rv == ERR_OK && had_old_admin && setup_has_done(setup, controller_step.name)) {
+    if (rv == ERR_OK && had_old_admin && setup_has_done(setup, STEP_CONTROLLER)) {
         rv = SYSTEMCTL(err, "restart", "pgregentd");
     }
     return rv == ERR_OK ? put_into_effect(setup, err) : rv;

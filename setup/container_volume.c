@@ -162,7 +162,7 @@ int container_start(const struct setup *setup, struct error *err)
         const char *service;
     } services[] = {
         {&agent_step, "pgregent-agent"}, {&controller_step, "pgregentd"}, {&pooler_step, "pgbouncer"}};
-    bool has_server = setup->host.is_founder || setup_has_done(setup, restart_step.name);
+    bool has_server = setup->host.is_founder || setup_has_done(setup, STEP_RESTART);
     int rv =
         !has_server || start_server(setup) ? ERR_OK : file_put(CONTAINER_START_FAILED, "", 0, 0, 0644, err);
     for (size_t i = 0; i < sizeof services / sizeof services[0] && rv == ERR_OK; i++) {

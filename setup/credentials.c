@@ -13,7 +13,6 @@
 #include "setup/install_paths.h"
 #include "setup/renewal.h"
 #include "setup/setup.h"
-#include "setup/succession.h"
 
 #define SERVER_CA_DIR CA_DIR "/server"
 

@@ -16,7 +16,7 @@ static json_t *describe_server(const struct host *host)
 void survey_major_upgrade(struct setup *setup)
 {
     struct setup successor;
-    if (!setup_has_done(setup, agent_step.name) || setup->host.former != NULL ||
+    if (!setup_has_done(setup, STEP_AGENT) || setup->host.former != NULL ||
         !server_find_successor(setup, &successor)) {
         return;
     }

@@ -10,7 +10,7 @@ setup = static_library('setup', 'binding.c', 'bundle.c', 'clone.c', 'configure.c
   'leave_host.c', 'leave_pooler.c', 'leave_server.c', 'undo.c',
   'plan.c', 'pooler.c', 'pooler_ini.c', 'pooler_limits.c', 'pooler_lists.c', 'pooler_policy.c',
   'client_access.c',
-  'command_line.c', 'server_unit.c',
+  'command_line.c', 'server_unit.c', 'server_unit_step.c', 'locate.c', 'pooler_installed.c', 'patroni_account.c',
   'data_files.c', 'kernel.c', 'prerequisites.c', 'prerequisites_copy.c',
   'probe_role.c', 'refit.c', 'retention.c', 'roles.c', 'server.c', 'services.c', 'session.c', 'spec_edit.c', 'survey.c',
   'system.c', 'takeover.c', 'text.c', 'token.c', 'tuning.c', 'units.c', 'verifier.c',

@@ -97,48 +97,6 @@ static const struct row {
     {"log ctl thread_pool_size thread_stack_size", LOCAL, LEFT_OUT(OF_PROGRAM)},
 };
 
-void patroni_note(struct patroni_account *account, enum patroni_fate fate, const char *key,
-                  const char *outcome)
-{
-    if (json_object_get(account->keys[fate], outcome) == NULL) {
-        (void)json_object_set_new(account->keys[fate], outcome, json_object());
-    }
-    (void)json_object_set_new(json_object_get(account->keys[fate], outcome), key, json_true());
-}
-
-const char *patroni_show_key(const char *key)
-{
-    enum { SHOWN_MAX = 127 };
-    size_t length = strspn(key, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
-    length = length < SHOWN_MAX ? length : SHOWN_MAX;
-    return text_printf("%.*s%s", (int)length, key, key[length] == '\0' && length > 0 ? "" : "?");
-}
-
-static struct patroni_key descend(const struct patroni_key *key, const char *name, json_t *value)
-{
-    struct patroni_key inner = *key;
-    inner.name = name;
-    inner.path = text_printf("%s%s%s", key->path, *key->path == '\0' ? "" : ".", patroni_show_key(name));
-    inner.value = value;
-    return inner;
-}
-
-/* NOLINTNEXTLINE(misc-no-recursion): as deep as patroni_parse() allows. */
-void patroni_decide(const struct patroni_key *key, enum patroni_fate fate, const char *outcome)
-{
-    const char *name;
-    json_t *value;
-    if (json_object_size(key->value) == 0 || fate == PATRONI_AT_RISK) {
-        patroni_note(key->account, fate, key->path, outcome);
-        return;
-    }
-    json_object_foreach(key->value, name, value)
-    {
-        const struct patroni_key inner = descend(key, name, value);
-        patroni_decide(&inner, fate, outcome);
-    }
-}
-
 /* @ret_goes_on: an earlier row is about a key below @path. */
 static const struct row *find_row(const char *path, enum place place, bool *ret_goes_on)
 {
@@ -200,7 +158,7 @@ static void walk(const struct patroni_key *key, enum place place, const struct r
     json_t *value;
     json_object_foreach(key->value, name, value)
     {
-        const struct patroni_key inner = descend(key, name, value);
+        const struct patroni_key inner = patroni_descend(key, name, value);
         bool goes_on;
         const struct row *row = find_row(inner.path, place, &goes_on);
         if (goes_on && json_object_size(value) > 0) {

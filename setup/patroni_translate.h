@@ -13,7 +13,9 @@ struct patroni_key {
     json_t *value;
 };
 
-/* Lists the key, or those below it. In patroni_keys.c. */
+/* The key @name below @key. */
+struct patroni_key patroni_descend(const struct patroni_key *key, const char *name, json_t *value);
+/* Lists the key, or those below it. */
 void patroni_decide(const struct patroni_key *key, enum patroni_fate fate, const char *outcome);
 
 void translate_mode(const struct patroni_key *key);

@@ -13,28 +13,6 @@
 #include "setup/pooler_user.h"
 #include "setup/server.h"
 #include "setup/takeover.h"
-#include "setup/units.h"
-
-enum { DEFAULT_PORT = 6432 };
-
-int pooler_port(void)
-{
-    long port = strtol(ini_setting(file_text(POOLER_INI), "listen_port", ""), NULL, 10);
-    return port > 0 ? (int)port : DEFAULT_PORT;
-}
-
-const char *pooler_auth_file(void)
-{
-    return ini_setting(file_text(POOLER_INI), "auth_file", POOLER_USERS);
-}
-
-const char *pooler_socket(void)
-{
-    const char *ini = file_text(POOLER_INI), *directory = ini_setting(ini, "unix_socket_dir", "/tmp");
-    return *directory != '/' || strcmp(ini_setting(ini, "so_reuseport", "0"), "0") != 0
-               ? NULL
-               : text_printf("%s/.s.PGSQL.%d", directory, pooler_port());
-}
 
 int pooler_survey(struct setup *setup, struct error *err)
 {
@@ -70,7 +48,7 @@ int pooler_survey(struct setup *setup, struct error *err)
                         "%s is open to every user, and pgregent would add a password to it", users),
                     .hint = "Make it readable only by PgBouncer's user, " SKIP_HINT));
     }
-    if (setup->host.pooler == POOLER_NEW && !units_guard_pooler(setup)) {
+    if (setup->host.pooler == POOLER_NEW && !pooler_is_guarded(setup)) {
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "pooler_unsupported",
@@ -212,7 +190,7 @@ static int run_pooler(struct setup *setup, struct error *err)
     return rv == ERR_OK ? SYSTEMCTL(err, is_new ? "restart" : "reload-or-restart", "pgbouncer") : rv;
 }
 
-const struct step pooler_step = {"pooler", plan_pooler, run_pooler, false};
+const struct step pooler_step = {STEP_POOLER, plan_pooler, run_pooler, false};
 
 int pooler_lock(int *ret_lock, struct error *err)
 {

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "setup/pooler.h"
+#include "setup/pooler_user.h"
 #include "setup/server.h"
-#include "setup/units.h"
 
 #define BLOCK_BEGIN "# BEGIN pgregent settings\n"
 #define BLOCK_END   "# END pgregent settings\n"
@@ -26,13 +26,13 @@ static const char *replace_timeouts(const struct setup *setup, const char *ini)
 
 bool pooler_is_of_old_release(const struct setup *setup)
 {
-    return setup_has_done(setup, controller_step.name);
+    return setup_has_done(setup, STEP_CONTROLLER);
 }
 
 /* By lists_step, which comes next. */
 static bool will_restart(const struct setup *setup)
 {
-    return setup->host.pooler == POOLER_NEW && units_guard_pooler(setup);
+    return setup->host.pooler == POOLER_NEW && pooler_is_guarded(setup);
 }
 
 static bool plan_limits(struct setup *setup)

@@ -16,8 +16,8 @@
 #include "cluster/privileged_roles.h"
 #include "setup/pooler.h"
 #include "setup/pooler_ini.h"
+#include "setup/pooler_user.h"
 #include "setup/server.h"
-#include "setup/units.h"
 
 #define TRIAL_FILE     "/run/pgregent-pgbouncer-trial.ini"
 #define POOLER_SECTION "\npooler:\n"
@@ -54,8 +54,8 @@ static bool plan_lists(struct setup *setup)
     if (setup->host.pooler != POOLER_NEW) {
         return false;
     }
-    if (!units_guard_pooler(setup) ||
-        (setup_has_done(setup, units_step.name) && strstr(file_text(AGENT_FILE), POOLER_SECTION) == NULL)) {
+    if (!pooler_is_guarded(setup) ||
+        (setup_has_done(setup, STEP_UNITS) && strstr(file_text(AGENT_FILE), POOLER_SECTION) == NULL)) {
         plan_warn(setup,
                   PROBLEM(.code = "pooler_unguarded",
                           .message = "The agent does not guard PgBouncer, so it cannot "

@@ -37,8 +37,21 @@ gid_t pooler_group(const struct setup *setup)
 /* The drop-in is there after an interrupted run, and after `leave` on the last host. */
 bool pooler_user_changes(const struct setup *setup)
 {
-    return setup->host.pooler == POOLER_NEW && !setup_has_done(setup, pooler_step.name) &&
+    return setup->host.pooler == POOLER_NEW && !setup_has_done(setup, STEP_POOLER) &&
            (path_exists(POOLER_USER_DROP_IN) || has_package_user());
+}
+
+const char *pooler_guard_obstacle(const struct setup *setup)
+{
+    bool has_other_user = strcmp(pooler_user(), setup->host.owner) != 0 && !pooler_user_changes(setup);
+    return has_other_user            ? "it runs as another user than PostgreSQL"
+           : pooler_socket() == NULL ? "it has no single Unix socket"
+                                     : NULL;
+}
+
+bool pooler_is_guarded(const struct setup *setup)
+{
+    return setup->host.pooler != POOLER_NONE && pooler_guard_obstacle(setup) == NULL;
 }
 
 /* As that of Ubuntu 22.04. systemd then knows neither its user nor its process. */
@@ -54,8 +67,7 @@ static bool has_only_init_script(void)
 
 int pooler_user_survey(const struct setup *setup, struct error *err)
 {
-    if (setup->host.pooler == POOLER_NEW && !setup_has_done(setup, pooler_step.name) &&
-        has_only_init_script()) {
+    if (setup->host.pooler == POOLER_NEW && !setup_has_done(setup, STEP_POOLER) && has_only_init_script()) {
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "pooler_unsupported", .message = "PgBouncer has no systemd unit",

@@ -16,6 +16,10 @@ gid_t pooler_group(const struct setup *setup);
 
 /* Whether pooler_step gives it PostgreSQL's user. */
 bool pooler_user_changes(const struct setup *setup);
+/* Does the agent guard this host's PgBouncer? */
+bool pooler_is_guarded(const struct setup *setup);
+/* Why it could not; NULL if it can. */
+const char *pooler_guard_obstacle(const struct setup *setup);
 /* ERR_REFUSED if the owners of its files are in the way. */
 int pooler_user_survey(const struct setup *setup, struct error *err);
 /* Adds to @settings what replaces the package's values in @ini. */

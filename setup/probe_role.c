@@ -69,7 +69,7 @@ static bool plan_probe(struct setup *setup)
         (setup->host.is_witness && setup_has_done(setup, probe_step.name))) {
         return false;
     }
-    bool sets_role = setup_has_done(setup, roles_step.name) || setup_has_done(setup, agent_step.name)
+    bool sets_role = setup_has_done(setup, roles_step.name) || setup_has_done(setup, STEP_AGENT)
                          ? must_set_role(setup)
                          : setup->host.is_founder;
     (void)file_get(passfile_path(setup), &text, NULL);

@@ -50,7 +50,7 @@ static bool plan_refit(struct setup *setup)
 {
     const char *file, *name;
     json_t *value;
-    if (!setup_has_done(setup, restart_step.name)) {
+    if (!setup_has_done(setup, STEP_RESTART)) {
         if (setup->host.fate != DATA_KEPT) {
             plan_add(setup,
                      "Lower wal_keep_size and max_slot_wal_keep_size if this disk is too small for them.");

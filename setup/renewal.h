@@ -16,6 +16,9 @@
 
 #include "base/error.h"
 
+/* Beside a servers' CA that a takeover has made: the CAs from before, which have signed the other hosts. */
+#define FORMER_SERVER_CAS "former.crt"
+
 enum { ROTATION_ID_BYTES = 16 };
 
 /* --- renewal_host.c. @directory has the host's certificates, and the state of their renewal. */

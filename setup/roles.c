@@ -126,7 +126,7 @@ int roles_update_privileges(const struct setup *setup, struct error *err)
 
 static bool plan_grant(struct setup *setup)
 {
-    if (*setup->bundle.client_method == '\0' || !setup_has_done(setup, agent_step.name)) {
+    if (*setup->bundle.client_method == '\0' || !setup_has_done(setup, STEP_AGENT)) {
         return false;
     }
     struct session session = session_open(setup, "postgres", NULL);

@@ -6,6 +6,8 @@
 
 #include "setup/setup.h"
 
+/* --- locate.c */
+
 /* Fills in its paths, owner, unit and port. @version 0: any. ERR_REFUSED. */
 int server_locate(struct setup *setup, int version, struct error *err);
 /* Whether it is down, and another major release runs on its port: Debian's cluster of the same name, or an RPM's server.
@@ -13,6 +15,9 @@ int server_locate(struct setup *setup, int version, struct error *err);
 bool server_find_successor(const struct setup *setup, struct setup *ret_setup);
 /* ERR_REFUSED unless its user can open the configuration files that set-up reads and changes. */
 int server_check_files(const struct setup *setup, struct error *err);
+
+/* --- server.c */
+
 bool server_has_data(const struct setup *setup);
 bool server_is_running(const struct setup *setup);
 /* The postmaster's, and its file in /proc. Only while it runs. */

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "base/container.h"
-#include "setup/command_line.h"
 #include "setup/permission.h"
 #include "setup/server.h"
 #include "setup/tuning.h"
@@ -26,7 +25,7 @@ static const char *own_name(const struct setup *setup)
     return name;
 }
 
-static const char *own_path(const struct setup *setup)
+const char *server_unit_path(const struct setup *setup)
 {
     return text_printf("/etc/systemd/system/%s.service", own_name(setup));
 }
@@ -74,7 +73,7 @@ bool server_unit_is_own(const struct setup *setup)
 {
     const char *service = setup->host.service;
     return strcmp(service, own_name(setup)) == 0 &&
-           (starts_with(file_text(own_path(setup)), SERVER_UNIT_HEADING) ||
+           (starts_with(file_text(server_unit_path(setup)), SERVER_UNIT_HEADING) ||
             strcmp(ask(service, "LoadState"), "not-found") == 0);
 }
 
@@ -85,15 +84,16 @@ bool server_unit_is_new(const struct setup *setup)
 
 bool server_unit_is_unused(const struct setup *setup)
 {
-    return server_unit_is_new(setup) &&
-           (!path_exists(own_path(setup)) || (!setup_has_done(setup, restart_step.name) &&
-                                              SYSTEMCTL(NULL, "is-enabled", setup->host.service) != ERR_OK));
+    return server_unit_is_new(setup) && (!path_exists(server_unit_path(setup)) ||
+                                         (!setup_has_done(setup, STEP_RESTART) &&
+                                          SYSTEMCTL(NULL, "is-enabled", setup->host.service) != ERR_OK));
 }
 
 int server_unit_remove(const struct setup *setup, struct error *err)
 {
-    return unlink(own_path(setup)) == 0 || errno == ENOENT ? ERR_OK
-                                                           : path_error(err, "remove", own_path(setup));
+    return unlink(server_unit_path(setup)) == 0 || errno == ENOENT
+               ? ERR_OK
+               : path_error(err, "remove", server_unit_path(setup));
 }
 
 /* --- Its text */
@@ -168,21 +168,30 @@ static const char *unit_text(const struct setup *setup)
 static int check_own(const struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
-    const char *old = file_text(own_path(setup));
+    const char *old = file_text(server_unit_path(setup));
     const char *reason =
         !is_plain(host->data_dir) || !is_plain(host->bin_dir) || !is_plain(host->config_file)
             ? "A path of its data, programs or configuration has a quote, \\, $, % or a control character."
         : *old != '\0' &&
                 strstr(old, text_printf("%s\n", quote(text_printf("PGDATA=%s", host->data_dir)))) == NULL
-            ? text_printf("%s runs another data directory.", own_path(setup))
-        : access(path_parent(own_path(setup)), W_OK) != 0 ? "/etc/systemd/system is read-only."
-                                                          : NULL;
+            ? text_printf("%s runs another data directory.", server_unit_path(setup))
+        : access(path_parent(server_unit_path(setup)), W_OK) != 0 ? "/etc/systemd/system is read-only."
+                                                                  : NULL;
     return reason == NULL ? ERR_OK
                           : error_report(err, ERR_REFUSED,
                                          PROBLEM(.code = "host_unsupported",
                                                  .message = "cannot write a systemd unit for PostgreSQL",
                                                  .detail = reason,
                                                  .hint = "Write one yourself, and name it with --service."));
+}
+
+int server_unit_write(const struct setup *setup, struct error *err)
+{
+    int rv = check_own(setup, err);
+    return rv != ERR_OK ? rv
+           : path_exists(server_unit_path(setup))
+               ? file_edit(server_unit_path(setup), unit_text(setup), err)
+               : file_put(server_unit_path(setup), unit_text(setup), 0, 0, 0644, err);
 }
 
 int server_unit_survey(struct setup *setup, struct error *err)
@@ -206,14 +215,14 @@ int server_unit_survey(struct setup *setup, struct error *err)
                             : text_printf("See \"systemctl status %s\".", unit)));
 }
 
-static bool agent_has_unit(void)
+bool agent_has_unit(void)
 {
     return strstr(file_text(AGENT_FILE), " service:") != NULL;
 }
 
 void server_unit_survey_again(struct setup *setup)
 {
-    if (*setup->host.service != '\0' || !setup_has_done(setup, agent_step.name) || agent_has_unit() ||
+    if (*setup->host.service != '\0' || !setup_has_done(setup, STEP_AGENT) || agent_has_unit() ||
         find_running_unit(setup) != NULL) {
         return;
     }
@@ -237,82 +246,3 @@ void server_unit_survey_again(struct setup *setup)
                                                  : "To give it one, run this command again while this "
                                                    "server runs as a standby."));
 }
-
-/* --- The step */
-
-/* An earlier release has set the host up, so no later step restarts the server or tells the agent. */
-static bool is_conversion(const struct setup *setup)
-{
-    return setup_has_done(setup, agent_step.name) && !setup_has_done(setup, server_unit_step.name);
-}
-
-/* Once the server has run under it, the file is the operator's. */
-static bool needs_writing(const struct setup *setup)
-{
-    return !path_exists(own_path(setup)) ||
-           (!setup_has_done(setup, server_unit_step.name) && !server_is_in_service(setup));
-}
-
-static bool plan_unit(struct setup *setup)
-{
-    if (!server_unit_is_own(setup) ||
-        (setup_has_done(setup, server_unit_step.name) && !needs_writing(setup))) {
-        return false;
-    }
-    if (needs_writing(setup)) {
-        plan_add(setup,
-                 "Write a systemd unit for PostgreSQL: %s. It starts the server at boot, and its "
-                 "standard error goes to the journal. Remove any cron job or script that starts it.",
-                 own_path(setup));
-    }
-    if (is_conversion(setup)) {
-        plan_add(setup,
-                 "RESTART PostgreSQL under that unit, which disconnects its clients. Settings that only its "
-                 "command line has go into %s. Name the unit in " AGENT_FILE ", and restart pgregent-agent.",
-                 setup->host.config_file);
-    }
-    return true;
-}
-
-static int tell_agent(const struct setup *setup, struct error *err)
-{
-    const char *yaml = file_text(AGENT_FILE);
-    const char *section = text_printf("\npostgres:\n  service: %s\n%s", quote_yaml(setup->host.service),
-                                      permission_needs_sudo() ? SUDO_KEY : "");
-    int rv =
-        agent_has_unit() ? ERR_OK : file_edit(AGENT_FILE, text_replace(yaml, "\npostgres:\n", section), err);
-    if (rv == ERR_OK && !agent_has_unit()) {
-        return error_report(err, ERR_REFUSED,
-                            PROBLEM(.message = "the section postgres of " AGENT_FILE " was edited",
-                                    .hint = text_printf("Add \"service: %s\" to it.", setup->host.service)));
-    }
-    return rv == ERR_OK ? agent_launch(setup, err) : rv;
-}
-
-/* The agent learns of the unit first, so that it does not start the server outside it meanwhile. */
-static int convert(struct setup *setup, struct error *err)
-{
-    bool is_outside = server_is_running(setup) && !server_is_in_service(setup);
-    int rv = is_outside ? command_line_write(setup, err) : ERR_OK;
-    rv = rv == ERR_OK ? server_enable(setup, err) : rv;
-    rv = rv == ERR_OK ? tell_agent(setup, err) : rv;
-    return rv != ERR_OK ? rv : is_outside ? server_restart(setup, err) : server_launch(setup, err);
-}
-
-static int run_unit(struct setup *setup, struct error *err)
-{
-    int rv = ERR_OK;
-    if (needs_writing(setup)) {
-        rv = check_own(setup, err);
-        rv = rv != ERR_OK                   ? rv
-             : path_exists(own_path(setup)) ? file_edit(own_path(setup), unit_text(setup), err)
-                                            : file_put(own_path(setup), unit_text(setup), 0, 0, 0644, err);
-    }
-    rv = rv == ERR_OK ? SYSTEMCTL(err, "daemon-reload") : rv;
-    if (rv != ERR_OK || !setup_has_done(setup, restart_step.name)) {
-        return rv;
-    }
-    return is_conversion(setup) ? convert(setup, err) : server_enable(setup, err);
-}
-
-const struct step server_unit_step = {"server_unit", plan_unit, run_unit, true};

@@ -15,11 +15,16 @@ bool server_unit_is_new(const struct setup *setup);
 /* Whether set-up has chosen the unit, but it was never used: an interrupted run leaves it so. */
 bool server_unit_is_unused(const struct setup *setup);
 
-/* Removes that file. */
+/* The file of the unit that set-up writes. */
+const char *server_unit_path(const struct setup *setup);
+int server_unit_write(const struct setup *setup, struct error *err);
 int server_unit_remove(const struct setup *setup, struct error *err);
 
 /* Whether the unit is one that set-up writes. */
 bool server_unit_is_own(const struct setup *setup);
+
+/* Whether agent.yaml names one. */
+bool agent_has_unit(void);
 
 /* ERR_REFUSED unless systemd will be able to run the unit. */
 int server_unit_survey(struct setup *setup, struct error *err);

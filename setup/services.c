@@ -10,6 +10,7 @@
 #include "setup/patroni.h"
 #include "setup/permission.h"
 #include "setup/pooler_ini.h"
+#include "setup/pooler_user.h"
 #include "setup/spec_edit.h"
 #include "setup/units.h"
 
@@ -127,13 +128,13 @@ static int await_agent(const struct setup *setup, struct error *err)
 static int run_agent(struct setup *setup, struct error *err)
 {
     const char *text = agent_configuration(setup);
-    int rv = file_put(AGENT_FILE, units_guard_pooler(setup) ? agent_file_guard_pooler(text) : text, 0, 0,
-                      0644, err);
+    int rv = file_put(AGENT_FILE, pooler_is_guarded(setup) ? agent_file_guard_pooler(text) : text, 0, 0, 0644,
+                      err);
     rv = rv == ERR_OK ? agent_launch(setup, err) : rv;
     return rv == ERR_OK ? await_agent(setup, err) : rv;
 }
 
-const struct step agent_step = {"agent", plan_agent, run_agent, false};
+const struct step agent_step = {STEP_AGENT, plan_agent, run_agent, false};
 
 /* --- The controller */
 
@@ -238,7 +239,7 @@ static int run_controller_step(struct setup *setup, struct error *err)
             PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
     }
     const char *text = controller_configuration(setup);
-    int rv = file_put(CONTROLLER_FILE, units_guard_pooler(setup) ? controller_file_guard_hook(text) : text, 0,
+    int rv = file_put(CONTROLLER_FILE, pooler_is_guarded(setup) ? controller_file_guard_hook(text) : text, 0,
                       user.gid, 0640, err);
     rv = rv == ERR_OK
              ? account_run(&user, ARGUMENTS(PGREGENT_SBINDIR "/pgregentd", "--check-config"), NULL, err)
@@ -248,4 +249,4 @@ static int run_controller_step(struct setup *setup, struct error *err)
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregentd") : rv;
 }
 
-const struct step controller_step = {"controller", plan_controller, run_controller_step, false};
+const struct step controller_step = {STEP_CONTROLLER, plan_controller, run_controller_step, false};

@@ -108,6 +108,14 @@ struct step {
     bool repeats; /* Every run considers it again. */
 };
 
+/* The names of the steps that the files below their own ask setup_has_done() about. */
+#define STEP_ACCESS     "access"
+#define STEP_AGENT      "agent"
+#define STEP_CONTROLLER "controller"
+#define STEP_POOLER     "pooler"
+#define STEP_RESTART    "restart"
+#define STEP_UNITS      "units"
+
 /* --- plan.c */
 
 void setup_init(struct setup *setup);

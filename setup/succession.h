@@ -5,9 +5,6 @@
 
 #include "setup/setup.h"
 
-/* Beside a servers' CA that a takeover has made: the CAs from before, which have signed the other hosts. */
-#define FORMER_SERVER_CAS "former.crt"
-
 /* --- succession_servers.c. Both log in to the server as the controllers do. */
 
 /* @node is an item of "nodes" in a cluster's status. @ret_server has its "name", "host" and "port", and "is_primary",

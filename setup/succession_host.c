@@ -8,6 +8,7 @@
 #include "cluster/stamp.h"
 #include "setup/install_paths.h"
 #include "setup/pem.h"
+#include "setup/renewal.h"
 #include "setup/succession.h"
 
 #define AGENT_REVOCATIONS "/var/lib/pgregent-agent/revoked"

@@ -138,20 +138,6 @@ static const char *pooler_drop_in(const struct setup *setup)
                                   : "ExecStop=-" PGREGENT_SBINDIR "/pgregent-vip --before-pooler-stop\n");
 }
 
-/* The agent has to signal PgBouncer and log in to its console, which both need the same user. */
-static const char *find_guard_obstacle(const struct setup *setup)
-{
-    bool has_other_user = strcmp(pooler_user(), setup->host.owner) != 0 && !pooler_user_changes(setup);
-    return has_other_user            ? "it runs as another user than PostgreSQL"
-           : pooler_socket() == NULL ? "it has no single Unix socket"
-                                     : NULL;
-}
-
-bool units_guard_pooler(const struct setup *setup)
-{
-    return setup->host.pooler != POOLER_NONE && find_guard_obstacle(setup) == NULL;
-}
-
 enum file_index {
     SERVER_UNIT,
     POOLER_UNIT,
@@ -180,11 +166,11 @@ static void find_changes(const struct setup *setup, struct change ret_changes[FI
     if (*setup->host.service != '\0') {
         ret_changes[SERVER_UNIT] = compare(drop_in_path(setup->host.service), server_drop_in(setup));
     }
-    if (!units_guard_pooler(setup)) {
+    if (!pooler_is_guarded(setup)) {
         return;
     }
     ret_changes[POOLER_UNIT] = compare(drop_in_path("pgbouncer"), pooler_drop_in(setup));
-    if (setup_has_done(setup, units_step.name)) {
+    if (setup_has_done(setup, STEP_UNITS)) {
         return; /* From then on the other files are the operator's. */
     }
     if (file_get(POOLER_INI, &ini, NULL) == ERR_OK) {
@@ -204,9 +190,9 @@ static void find_changes(const struct setup *setup, struct change ret_changes[FI
 static bool plan_units(struct setup *setup)
 {
     struct change changes[FILES_NR];
-    bool is_new = !setup_has_done(setup, units_step.name);
+    bool is_new = !setup_has_done(setup, STEP_UNITS);
     find_changes(setup, changes);
-    bool guards = is_new ? units_guard_pooler(setup) : changes[POOLER_UNIT].path != NULL;
+    bool guards = is_new ? pooler_is_guarded(setup) : changes[POOLER_UNIT].path != NULL;
     if (changes[SERVER_UNIT].path != NULL) {
         plan_add(setup, "Let a stop of %s switch over first, as in a reboot or a package upgrade: %s.",
                  setup->host.service, changes[SERVER_UNIT].path);
@@ -221,14 +207,14 @@ static bool plan_units(struct setup *setup)
             setup,
             PROBLEM(.code = "pooler_unguarded",
                     .message = text_printf("The agent cannot guard PgBouncer, because %s.",
-                                           find_guard_obstacle(setup)),
+                                           pooler_guard_obstacle(setup)),
                     .detail =
                         "While this host's controller is down, its PgBouncer does not follow a failover."));
     }
     if (changes[POOLER_CONFIGURATION].path != NULL) {
         plan_add(setup, "Include the routes before the settings in " POOLER_INI ".");
     }
-    if (is_new && setup_has_done(setup, agent_step.name)) {
+    if (is_new && setup_has_done(setup, STEP_AGENT)) {
         plan_add(setup, "Restart pgregent-agent%s. PostgreSQL keeps running.",
                  setup->host.is_controller ? " and pgregentd" : "");
     }
@@ -256,14 +242,14 @@ static int run_units(struct setup *setup, struct error *err)
         rv = write_change(&changes[i], i == SERVER_UNIT || i == POOLER_UNIT, err);
     }
     rv = rv == ERR_OK ? SYSTEMCTL(err, "daemon-reload") : rv;
-    if (rv != ERR_OK || setup_has_done(setup, units_step.name)) {
+    if (rv != ERR_OK || setup_has_done(setup, STEP_UNITS)) {
         return rv;
     }
     rv = account_run(&setup->postgres, ARGUMENTS(AGENT, "--check-config"), NULL, err);
     rv = rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
-    return rv == ERR_OK && setup->host.is_controller && setup_has_done(setup, controller_step.name)
+    return rv == ERR_OK && setup->host.is_controller && setup_has_done(setup, STEP_CONTROLLER)
                ? SYSTEMCTL(err, "restart", "pgregentd")
                : rv;
 }
 
-const struct step units_step = {"units", plan_units, run_units, true};
+const struct step units_step = {STEP_UNITS, plan_units, run_units, true};

@@ -13,9 +13,6 @@ const char *agent_file_guard_pooler(const char *yaml);
 /* pgregent.yaml with `guarded` for the hook that `init` has written. An entry that was changed stays as it is. */
 const char *controller_file_guard_hook(const char *yaml);
 
-/* Does the agent guard this host's PgBouncer? */
-bool units_guard_pooler(const struct setup *setup);
-
 /* Removes the drop-in of a unit whose server the agent no longer manages, and disables the unit. With the drop-in, its
  * stop would switch the agent's server over. */
 int units_retire(const char *unit, struct error *err);
