@@ -1,5 +1,5 @@
 /* Blocking calls on paths and descriptors. A function that returns false has set errno. None creates or removes a file:
- * the agent does that as itself (agent/files.h), and the set-up commands first switch their user (setup/system.h). */
+ * the agent does that as itself (agent/files.h), and the set-up commands first switch their user (setup/host/system.h). */
 #ifndef BASE_FILESYSTEM_H
 #define BASE_FILESYSTEM_H
 

@@ -11,9 +11,9 @@
 
 #include "base/error.h"
 #include "cluster/agent_protocol.h"
-#include "setup/bundle.h"
-#include "setup/system.h"
-#include "setup/text.h"
+#include "setup/host/system.h"
+#include "setup/host/text.h"
+#include "setup/invitation/bundle.h"
 
 #define ETC_DIR              "/etc/pgregent"
 #define CA_DIR               ETC_DIR "/ca"
@@ -73,7 +73,7 @@ struct host {
     int keeps_local_pools; /* PgBouncer's entries for this host's server do not follow the primary. */
     json_t *former;   /* The paths and unit from before a major upgrade, until nothing names them; or NULL. */
     json_t *imported; /* What to declare of Patroni's configuration (cluster/declaration.h); or NULL. */
-    json_t *patroni;  /* What becomes of its other keys (patroni.h); or NULL. */
+    json_t *patroni;  /* What becomes of its other keys (patroni/patroni.h); or NULL. */
 };
 
 /* From the command line; NULL where not given. */
@@ -133,7 +133,7 @@ void plan_warn(struct setup *setup, struct problem problem);
 bool plan_step(struct setup *setup, const struct step *step);
 int setup_run_step(struct setup *setup, const struct step *step, struct error *err);
 
-/* --- survey.c. ERR_REFUSED says what the operator has to do first. */
+/* --- survey/survey.c. ERR_REFUSED says what the operator has to do first. */
 
 /* Needs the bundle's name, address, cluster and networks, and fills in the rest. */
 int survey_founder(struct setup *setup, struct error *err);
@@ -147,22 +147,22 @@ int survey_is_bare(struct error *err);
 /* Updates the bundle with the current configuration and passwords of this host, for the next one. */
 int survey_origin(struct setup *setup, struct error *err);
 
-/* --- witness.c */
+/* --- survey/witness.c */
 
 /* As survey_joiner(). */
 int survey_witness(struct setup *setup, const char *ca_file, struct error *err);
 
-/* --- major_upgrade.c */
+/* --- services/major_upgrade.c */
 
 /* Updates the loaded decisions if the server now runs under another major release. */
 void survey_major_upgrade(struct setup *setup);
 
-/* --- roles.c */
+/* --- postgres/roles.c */
 
 /* Grants what this release of PostgreSQL needs. On a standby it does nothing. */
 int roles_update_privileges(const struct setup *setup, struct error *err);
 
-/* --- credentials.c */
+/* --- credentials/credentials.c */
 
 /* Puts new certificates for the bundle's name and address into it. Needs the CA's key. */
 int credentials_issue(struct bundle *bundle, struct error *err);
@@ -175,7 +175,7 @@ void credentials_refresh(struct bundle *bundle);
 /* What cli.yaml has for these endpoints. */
 const char *credentials_cli_settings(const char *endpoints);
 
-/* --- services.c: this host in the specification, as the members that follow `name`. */
+/* --- services/services.c: this host in the specification, as the members that follow `name`. */
 
 const char *node_members(const struct setup *setup);
 const char *frontend_members(const struct setup *setup); /* NULL: it is none. */

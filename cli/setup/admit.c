@@ -5,7 +5,7 @@
 #include "cli/setup/internal.h"
 #include "cluster/admission.h"
 #include "cluster/reasons.h"
-#include "setup/server.h"
+#include "setup/postgres/server.h"
 
 enum { PATIENCE_MS = 60000, STANDBYS_MS = 5000 };
 

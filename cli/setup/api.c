@@ -7,7 +7,7 @@
 #include "cli/setup/internal.h"
 #include "cluster/reasons.h"
 #include "cluster/spec.h"
-#include "setup/spec_edit.h"
+#include "setup/files/spec_edit.h"
 
 enum { POLL_MS = 200, PATIENCE_MS = 30000, CHANGE_PATIENCE_MS = 60000, DOUBT_MS = 5000, REMOVAL_MS = 120000 };
 

@@ -10,8 +10,8 @@
 #include "cli/setup/internal.h"
 #include "cluster/clone_source.h"
 #include "cluster/stamp.h"
-#include "setup/clone.h"
-#include "setup/server.h"
+#include "setup/postgres/clone.h"
+#include "setup/postgres/server.h"
 
 /* A client that only receives would notice a lost host after two hours. */
 #define TIMEOUTS " connect_timeout=10 keepalives_idle=5 keepalives_interval=5 keepalives_count=3"

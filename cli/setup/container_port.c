@@ -4,8 +4,8 @@
 #include "base/problem_json.h"
 #include "cli/setup/internal.h"
 #include "cluster/reasons.h"
-#include "setup/exchange.h"
-#include "setup/network.h"
+#include "setup/host/network.h"
+#include "setup/invitation/exchange.h"
 
 enum { ANSWER_MS = 3000 };
 

@@ -9,13 +9,13 @@
 #include "base/file.h"
 #include "base/json_stream.h"
 #include "cli/setup/internal.h"
-#include "setup/data_files.h"
-#include "setup/exchange.h"
-#include "setup/layout.h"
-#include "setup/network.h"
-#include "setup/patroni.h"
-#include "setup/server_unit.h"
-#include "setup/spec_edit.h"
+#include "setup/files/spec_edit.h"
+#include "setup/host/network.h"
+#include "setup/invitation/exchange.h"
+#include "setup/patroni/patroni.h"
+#include "setup/postgres/data_files.h"
+#include "setup/postgres/server_unit.h"
+#include "setup/survey/layout.h"
 
 enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 

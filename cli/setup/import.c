@@ -7,7 +7,7 @@
 #include "cli/setup/internal.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
-#include "setup/patroni.h"
+#include "setup/patroni/patroni.h"
 #include "yaml/tree.h"
 
 /* The leader itself rolls back a trial that makes no progress, long before the second. */

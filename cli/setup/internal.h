@@ -5,7 +5,7 @@
 #include <uv.h>
 
 #include "cli/cli.h"
-#include "setup/container.h"
+#include "setup/container/container.h"
 #include "setup/setup.h"
 
 int run_init(struct cli *cli);
@@ -34,7 +34,7 @@ int run_unattended(struct setup *setup, struct error *err);
 
 /* --- container_port.c */
 
-/* The answers for setup/container.h. */
+/* The answers for setup/container/container.h. */
 json_t *container_ask_peers(const struct container *container);
 /* From the first of @members that gives one. */
 int container_fetch_bundle(const struct container *container, const json_t *members,

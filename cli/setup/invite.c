@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/units.h"
 #include "cli/setup/internal.h"
-#include "setup/exchange.h"
-#include "setup/network.h"
+#include "setup/host/network.h"
+#include "setup/invitation/exchange.h"
 
 #define UNIT            "pgregent-invite"
 #define INVITATION_FILE CA_DIR "/invitation.json"

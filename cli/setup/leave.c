@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "cli/setup/internal.h"
-#include "setup/leave.h"
+#include "setup/leave/leave.h"
 
 enum { ELECTION_MS = 5000, REQUEST_MS = 30000 };
 

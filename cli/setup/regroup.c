@@ -5,7 +5,7 @@
 #include "cli/setup/internal.h"
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
-#include "setup/succession.h"
+#include "setup/succession/succession.h"
 
 /* It stands among the finished steps until the command ends. */
 static const char *former_group(const struct setup *setup)

@@ -1,7 +1,7 @@
 /* rotate certificates --answer: root's part on each host, for one message of the CA's host (rotate_certificates.c).
  *
  *     {"inquiry": true}                  answers {"certificates": {"agent.crt": …}}, and changes nothing
- *     {"rotation": ID}                   answers {"request": …} (setup/renewal.h)
+ *     {"rotation": ID}                   answers {"request": …} (setup/credentials/renewal.h)
  *     {"rotation": ID, "grant": …}       installs the certificates, and has the programs load them
  *
  * Once they are loaded, the last two answer {"issued": {"agent": SECONDS, …}}. A failure answers {"problem": …}.
@@ -12,9 +12,9 @@
 #include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "cli/setup/rotation.h"
-#include "setup/pem.h"
-#include "setup/pooler.h"
-#include "setup/renewal.h"
+#include "setup/credentials/pem.h"
+#include "setup/credentials/renewal.h"
+#include "setup/pooler/pooler.h"
 
 #define CONTROLLER_SERVER_CA CONTROLLER_HOME "/.postgresql/root.crt"
 

@@ -10,7 +10,7 @@
  *   3. Root on the host verifies them against the CAs that it has, exchanges its whole directory in one rename, and
  *      reloads the programs.
  *
- * The agent only carries the messages, and can forge neither (setup/renewal.h). On a witness, the controller's API does
+ * The agent only carries the messages, and can forge neither (setup/credentials/renewal.h). On a witness, the controller's API does
  * that. Otherwise the controllers only say which hosts there are, so nothing enters the Raft log.
  * The CAs keep their keys: old and new certificates work together, in any order and for any time, and the old ones
  * stay valid.
@@ -31,7 +31,7 @@
 #include "base/fields.h"
 #include "base/problem_json.h"
 #include "cli/setup/rotation.h"
-#include "setup/renewal.h"
+#include "setup/credentials/renewal.h"
 
 #define UNIT "pgregent-rotation"
 

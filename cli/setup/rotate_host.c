@@ -11,8 +11,8 @@
 #include "cli/setup/rotation.h"
 #include "cluster/reasons.h"
 #include "hooks/agent_call.h"
-#include "setup/renewal.h"
-#include "setup/spec_edit.h"
+#include "setup/credentials/renewal.h"
+#include "setup/files/spec_edit.h"
 
 enum { LOAD_MS = 20000, RECOVERY_MS = 60000 };
 

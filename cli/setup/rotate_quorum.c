@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "cli/setup/rotation.h"
 #include "hooks/agent_call.h"
-#include "setup/renewal.h"
+#include "setup/credentials/renewal.h"
 
 enum { RELOAD_MS = 10000 };
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "cli/setup/rotation.h"
-#include "setup/renewal.h"
+#include "setup/credentials/renewal.h"
 
 /* This host's agent shows it to the leader (agent/process/expiry.c). */
 #define FAILURE_FILE "/run/pgregent-rotation/failure.json"

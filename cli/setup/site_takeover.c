@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "cli/setup/internal.h"
 #include "cluster/reasons.h"
-#include "setup/succession.h"
+#include "setup/succession/succession.h"
 #include "yaml/tree.h"
 
 #define TAKEOVER_KEY "takeover"

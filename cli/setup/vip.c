@@ -5,12 +5,12 @@
 
 #include "base/clock.h"
 #include "cli/setup/internal.h"
-#include "setup/install_paths.h"
-#include "setup/kernel.h"
-#include "setup/network.h"
-#include "setup/pooler.h"
-#include "setup/pooler_ini.h"
-#include "setup/server.h"
+#include "setup/files/pooler_ini.h"
+#include "setup/host/install_paths.h"
+#include "setup/host/network.h"
+#include "setup/pooler/pooler.h"
+#include "setup/postgres/server.h"
+#include "setup/survey/kernel.h"
 #include "vip/filter.h"
 #include "vip/neighbors.h"
 

@@ -4,11 +4,11 @@
 
 #include "cli/config.h"
 #include "cluster/declaration.h"
-#include "setup/patroni_keys.h"
-#include "setup/patroni_parse.h"
-#include "setup/patroni_settings.h"
-#include "setup/patroni_unit.h"
-#include "setup/text.h"
+#include "setup/host/text.h"
+#include "setup/patroni/keys.h"
+#include "setup/patroni/parse.h"
+#include "setup/patroni/settings.h"
+#include "setup/patroni/unit.h"
 #include "tests/fuzz/fuzz.h"
 #include "yaml/tree.h"
 

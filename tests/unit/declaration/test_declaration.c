@@ -7,9 +7,9 @@
 
 #include "cli/config.h"
 #include "cluster/declaration.h"
-#include "setup/patroni_settings.h"
-#include "setup/spec_edit.h"
-#include "setup/text.h"
+#include "setup/files/spec_edit.h"
+#include "setup/host/text.h"
+#include "setup/patroni/settings.h"
 #include "yaml/tree.h"
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

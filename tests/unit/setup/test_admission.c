@@ -9,9 +9,9 @@
 
 #include "base/revoked.h"
 #include "cluster/admission.h"
-#include "setup/hba.h"
-#include "setup/text.h"
-#include "setup/undo.h"
+#include "setup/files/hba.h"
+#include "setup/files/undo.h"
+#include "setup/host/text.h"
 
 #define ROLES                                                                                                \
     "hostssl all pgregent,pgregent_replicator 10.1.0.0/24 scram-sha-256\n"                                   \

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "setup/container.h"
-#include "setup/network.h"
+#include "setup/container/container.h"
+#include "setup/host/network.h"
 
 #define PEERS  "db1,db2,db3"
 #define SECRET "0123456789abcdef0123456789abcdef"

@@ -12,11 +12,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "setup/bundle.h"
-#include "setup/exchange.h"
-#include "setup/network.h"
-#include "setup/system.h"
-#include "setup/text.h"
+#include "setup/host/network.h"
+#include "setup/host/system.h"
+#include "setup/host/text.h"
+#include "setup/invitation/bundle.h"
+#include "setup/invitation/exchange.h"
 
 #define SECRET "000102030405060708090a0b0c0d0e0f"
 

@@ -7,10 +7,10 @@
 
 #include "base/json_stream.h"
 #include "cluster/hba.h"
-#include "setup/hba.h"
-#include "setup/login.h"
-#include "setup/text.h"
-#include "setup/verifier.h"
+#include "setup/credentials/verifier.h"
+#include "setup/files/hba.h"
+#include "setup/files/login.h"
+#include "setup/host/text.h"
 
 /* JSON with single quotes. */
 static json_t *parse(const char *text)

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "setup/system.h"
-#include "setup/text.h"
+#include "setup/host/system.h"
+#include "setup/host/text.h"
 
 static struct account user;
 static char base[] = "/run/pgregent-test.XXXXXX"; /* Unlike /tmp, only root can change its parent. */

@@ -9,12 +9,12 @@
 
 #include "base/json_stream.h"
 #include "controller/service/config/specification.h"
-#include "setup/patroni.h"
-#include "setup/patroni_keys.h"
-#include "setup/patroni_local.h"
-#include "setup/patroni_parse.h"
-#include "setup/patroni_settings.h"
-#include "setup/spec_edit.h"
+#include "setup/files/spec_edit.h"
+#include "setup/patroni/keys.h"
+#include "setup/patroni/local.h"
+#include "setup/patroni/parse.h"
+#include "setup/patroni/patroni.h"
+#include "setup/patroni/settings.h"
 
 static json_t *parse(const char *yaml)
 {

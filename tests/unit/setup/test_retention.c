@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "setup/retention.h"
+#include "setup/postgres/retention.h"
 
 static void test_limits_fit_the_disk_and_spare_consumers(void **state)
 {

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "setup/rpm_servers.h"
-#include "setup/text.h"
+#include "setup/host/text.h"
+#include "setup/postgres/rpm_servers.h"
 
 static bool parse(const char *program, const char *arguments, const char *rest, struct rpm_server *ret_server)
 {

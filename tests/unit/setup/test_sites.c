@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "base/json_stream.h"
-#include "setup/layout.h"
-#include "setup/spec_edit.h"
+#include "setup/files/spec_edit.h"
+#include "setup/survey/layout.h"
 
 static struct setup setup;
 

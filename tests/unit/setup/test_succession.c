@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "cluster/stamp.h"
-#include "setup/succession.h"
+#include "setup/succession/succession.h"
 
 #define FORMER "0123456789ab"
 

@@ -11,15 +11,15 @@
 #include <unistd.h>
 
 #include "controller/service/config/specification.h"
-#include "setup/console.h"
-#include "setup/network.h"
-#include "setup/pooler.h"
-#include "setup/pooler_ini.h"
-#include "setup/spec_edit.h"
-#include "setup/system.h"
-#include "setup/text.h"
-#include "setup/units.h"
-#include "setup/verifier.h"
+#include "setup/credentials/verifier.h"
+#include "setup/files/pooler_ini.h"
+#include "setup/files/spec_edit.h"
+#include "setup/host/network.h"
+#include "setup/host/system.h"
+#include "setup/host/text.h"
+#include "setup/pooler/console.h"
+#include "setup/pooler/pooler.h"
+#include "setup/services/units.h"
 
 static void test_block_is_removed_only_with_both_of_its_lines(void **state)
 {

@@ -5,9 +5,9 @@
 #include <cmocka.h>
 
 #include "cluster/declared_files.h"
-#include "setup/pooler_ini.h"
-#include "setup/text.h"
-#include "setup/undo.h"
+#include "setup/files/pooler_ini.h"
+#include "setup/files/undo.h"
+#include "setup/host/text.h"
 
 static void test_settings_keep_edits_and_what_needs_a_restart(void **state)
 {

@@ -1,0 +1,1 @@
+configure_file(output: 'install_paths.h', configuration: paths_header)

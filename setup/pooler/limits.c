@@ -1,0 +1,65 @@
+/* The step that corrects the timeouts of a PgBouncer that release 0.2.0 has set up. */
+#include <string.h>
+
+#include "setup/pooler/pooler.h"
+#include "setup/pooler/user.h"
+#include "setup/postgres/server.h"
+
+#define BLOCK_BEGIN "# BEGIN pgregent settings\n"
+#define BLOCK_END   "# END pgregent settings\n"
+
+/* Its timeouts cut a client that paused for two seconds. Lines that the operator has edited stay. */
+static const char *replace_timeouts(const struct setup *setup, const char *ini)
+{
+    const char *begin = strstr(ini, BLOCK_BEGIN), *end = begin == NULL ? NULL : strstr(begin, BLOCK_END);
+    if (end == NULL) {
+        return ini;
+    }
+    bool is_new = setup->host.pooler == POOLER_NEW;
+    const char *block = text_printf("%.*s", (int)(end - begin), begin);
+    block = text_replace(block, "\ntcp_user_timeout = 2000\n", "\n");
+    block = text_replace(block, "\nserver_connect_timeout = 5\n", "\n");
+    block = text_replace(block, "\ntcp_keepidle = 1\n", is_new ? "\ntcp_keepidle = 10\n" : "\n");
+    block = text_replace(block, "\ntcp_keepintvl = 1\n", is_new ? "\ntcp_keepintvl = 10\n" : "\n");
+    return text_printf("%.*s%s%s", (int)(begin - ini), ini, block, end);
+}
+
+bool pooler_is_of_old_release(const struct setup *setup)
+{
+    return setup_has_done(setup, STEP_CONTROLLER);
+}
+
+/* By lists_step, which comes next. */
+static bool will_restart(const struct setup *setup)
+{
+    return setup->host.pooler == POOLER_NEW && pooler_is_guarded(setup);
+}
+
+static bool plan_limits(struct setup *setup)
+{
+    if (setup->host.pooler == POOLER_NONE || !pooler_is_of_old_release(setup)) {
+        return setup->host.pooler != POOLER_NONE; /* So that it is recorded as done. */
+    }
+    plan_add(setup, "Remove the short timeouts of release 0.2.0 from " POOLER_INI ".");
+    if (!will_restart(setup)) { /* Clients inherit it from the listening socket. */
+        plan_warn(
+            setup,
+            PROBLEM(.code = "pooler_needs_restart",
+                    .message =
+                        "A PgBouncer that has started with tcp_user_timeout keeps it until you restart it."));
+    }
+    return true;
+}
+
+static int run_limits(struct setup *setup, struct error *err)
+{
+    const char *ini;
+    if (!pooler_is_of_old_release(setup)) {
+        return ERR_OK;
+    }
+    int rv = file_get(POOLER_INI, &ini, err);
+    rv = rv == ERR_OK ? file_edit(POOLER_INI, replace_timeouts(setup, ini), err) : rv;
+    return rv == ERR_OK && !will_restart(setup) ? SYSTEMCTL(err, "try-reload-or-restart", "pgbouncer") : rv;
+}
+
+const struct step limits_step = {"limits", plan_limits, run_limits, false};

@@ -1,0 +1,209 @@
+/* The steps that turn the data directory into a copy of the primary.
+ *
+ * The copy is made inside the data directory, which may be a mount point, and then moved up. PG_VERSION moves last,
+ * so PostgreSQL refuses to start in a directory that is not complete. */
+#include "setup/postgres/clone.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/failpoint.h"
+#include "setup/postgres/tuning.h"
+
+#define STAGING "pgregent-join"
+
+const char *clone_directory(const struct setup *setup)
+{
+    return text_printf("%s/" STAGING, setup->host.data_dir);
+}
+
+static int remove_tree(const struct setup *setup, const char *path, struct error *err)
+{
+    return account_run(&setup->postgres, ARGUMENTS("rm", "-rf", "--one-file-system", "--", path), NULL, err);
+}
+
+/* --- The old data */
+
+static bool plan_aside(struct setup *setup)
+{
+    const struct host *host = &setup->host;
+    if (host->fate == DATA_UNUSED) {
+        plan_add(setup,
+                 "Stop the empty cluster in %s, which nothing has used since initdb, and keep it as %s.",
+                 host->data_dir, host->aside);
+    } else if (host->fate == DATA_REPLACED) {
+        plan_add(setup, "STOP the server in %s, and keep its data as %s.", host->data_dir, host->aside);
+    }
+    return *host->aside != '\0';
+}
+
+static int rename_directory(const struct setup *setup, const char *from, const char *to, struct error *err)
+{
+    act_as(path_is_fixed_by_root(from) ? &root_account
+                                       : &setup->postgres); /* The survey has checked the path. */
+    int rv = rename(from, to) == 0 ? directory_sync(path_parent(to), err) : path_error(err, "rename", from);
+    act_as(&root_account);
+    return rv;
+}
+
+/* Copies the entries of the data directory to @target, or removes them if that is NULL. */
+static int handle_entries(const struct setup *setup, const char *target, struct error *err)
+{
+    int rv = ERR_OK;
+    act_as(&setup->postgres);
+    char **name = list_directory(setup->host.data_dir);
+    act_as(&root_account);
+    for (; rv == ERR_OK && name != NULL && *name != NULL; name++) {
+        const char *path = text_printf("%s/%s", setup->host.data_dir, *name);
+        if (strcmp(*name, "lost+found") != 0) {
+            rv = target == NULL
+                     ? remove_tree(setup, path, err)
+                     : account_run(&setup->postgres, ARGUMENTS("cp", "-a", "--", path, target), NULL, err);
+        }
+    }
+    return rv;
+}
+
+/* A mount point cannot be renamed. It is emptied only once the copy is on disk under its final name. */
+static int copy_aside(const struct setup *setup, struct error *err)
+{
+    const char *draft = text_printf("%s.pgregent-new", setup->host.aside);
+    int rv = ERR_OK;
+    if (!path_exists(setup->host.aside)) {
+        rv = directory_make_for(&setup->postgres, draft, err);
+        rv = rv == ERR_OK ? handle_entries(setup, draft, err) : rv;
+        rv = rv == ERR_OK ? account_run(&setup->postgres, ARGUMENTS("sync", "-f", draft), NULL, err) : rv;
+        rv = rv == ERR_OK ? rename_directory(setup, draft, setup->host.aside, err) : rv;
+    }
+    (void)FAILPOINT("setup.aside.copied");
+    return rv == ERR_OK ? handle_entries(setup, NULL, err) : rv;
+}
+
+static int run_aside(struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    int rv = server_stop(setup, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    /* It follows a link, too, whose target is where the operator wants the data. */
+    bool stays =
+        account_run(&setup->postgres, ARGUMENTS("mountpoint", "-q", host->data_dir), NULL, NULL) == ERR_OK ||
+        readlink(host->data_dir, (char[1]){0}, 1) > 0;
+    return stays                      ? copy_aside(setup, err)
+           : path_exists(host->aside) ? ERR_OK
+                                      : rename_directory(setup, host->data_dir, host->aside, err);
+}
+
+const struct step aside_step = {"aside", plan_aside, run_aside, false};
+
+/* --- The copy */
+
+static bool plan_clone(struct setup *setup)
+{
+    if (setup->host.fate != DATA_KEPT) {
+        plan_add(setup, "Copy the primary at %s to %s, with pg_basebackup and an immediate checkpoint.",
+                 host_and_port(setup->primary_host, setup->primary_port), setup->host.data_dir);
+    }
+    return setup->host.fate != DATA_KEPT;
+}
+
+static const char *primary_conninfo(const struct setup *setup)
+{
+    return replication_conninfo(setup, setup->primary_host, setup->primary_port, SERVER_CA_FILE);
+}
+
+int clone_make_standby(const struct setup *setup, const char *stamp, struct error *err)
+{
+    const char *path = text_printf("%s/postgresql.auto.conf", clone_directory(setup)), *old;
+    struct text text;
+    int rv = file_get_as(&setup->postgres, path, &old, err);
+    if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
+        return rv;
+    }
+    text_begin(&text);
+    for (char **line = text_split(old, '\n'); *line != NULL; line++) {
+        const char *name = text_printf("%.*s", (int)strcspn(*line, " ="), *line);
+        if (stamp != NULL && strcmp(name, "pgregent.stamp") == 0) {
+            text_add(&text, "pgregent.stamp = %s\n", quote_setting(stamp));
+        } else if (!setting_is_local(name)) {
+            text_add(&text, "%s\n", *line);
+        }
+    }
+    text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n",
+             quote_setting(text_printf("%s" STANDBY_OPTIONS, primary_conninfo(setup))));
+    rv = file_put(path, text_end(&text), setup->postgres.uid, setup->postgres.gid, 0600, err);
+    return rv == ERR_OK ? file_put(text_printf("%s/standby.signal", clone_directory(setup)), "",
+                                   setup->postgres.uid, setup->postgres.gid, 0600, err)
+                        : rv;
+}
+
+int clone_fetch(const struct setup *setup, const char *conninfo, struct error *err)
+{
+    int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
+    rv = rv == ERR_OK ? remove_tree(setup, clone_directory(setup), err) : rv;
+    if (rv == ERR_OK && server_has_data(setup)) {
+        rv = error_report(err, ERR_REFUSED,
+                          PROBLEM(.code = "data_directory_in_use",
+                                  .message = text_printf("%s has received files since the plan was made",
+                                                         setup->host.data_dir),
+                                  .hint = "Move them away."));
+    }
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    const char *const *arguments = ARGUMENTS(
+        server_program(setup, "pg_basebackup"), "--dbname", conninfo, "--pgdata", clone_directory(setup),
+        "--no-password", "--checkpoint=fast", isatty(STDERR_FILENO) ? "--progress" : NULL);
+    rv = program_show(&setup->postgres, arguments, err);
+    (void)FAILPOINT("setup.clone.copied");
+    return rv;
+}
+
+static int run_clone(struct setup *setup, struct error *err)
+{
+    int rv = clone_fetch(setup, primary_conninfo(setup), err);
+    return rv == ERR_OK ? clone_make_standby(setup, NULL, err) : rv;
+}
+
+const struct step clone_step = {"clone", plan_clone, run_clone, false};
+
+static bool plan_unpack(struct setup *setup)
+{
+    return setup->host.fate != DATA_KEPT;
+}
+
+static int move_up(const struct setup *setup, const char *name, struct error *err)
+{
+    const char *from = text_printf("%s/%s", clone_directory(setup), name);
+    return !path_exists(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
+               ? ERR_OK
+               : path_error(err, "rename", from);
+}
+
+static int run_unpack(struct setup *setup, struct error *err)
+{
+    int rv = ERR_OK;
+    act_as(&setup->postgres);
+    for (char **name = list_directory(clone_directory(setup)); rv == ERR_OK && name != NULL && *name != NULL;
+         name++) {
+        if (strcmp(*name, "lost+found") == 0) {
+            (void)rmdir(text_printf("%s/%s", clone_directory(setup), *name));
+        } else if (strcmp(*name, "PG_VERSION") != 0) {
+            rv = move_up(setup, *name, err);
+            (void)FAILPOINT("setup.unpack.moving");
+        }
+    }
+    rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
+    rv = rv == ERR_OK ? move_up(setup, "PG_VERSION", err) : rv;
+    if (rv == ERR_OK && rmdir(clone_directory(setup)) != 0 && errno != ENOENT) {
+        rv = path_error(err, "remove", clone_directory(setup));
+    }
+    rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
+    act_as(&root_account);
+    return rv;
+}
+
+const struct step unpack_step = {"unpack", plan_unpack, run_unpack, false};

@@ -1,0 +1,150 @@
+/* The steps that run SQL on the primary: pgregent's roles and their privileges. */
+#include "cluster/policy.h"
+#include "setup/credentials/verifier.h"
+#include "setup/postgres/server.h"
+
+/* The same as in docs/manual.md, with its optional grants. */
+static const char controller_grants[] =
+    "GRANT pg_monitor, pg_signal_backend, pg_checkpoint TO " CONTROLLER_ROLE ";"
+    "GRANT EXECUTE ON FUNCTION pg_promote(boolean, integer), pg_reload_conf(), pg_wal_replay_resume(),"
+    " pg_show_all_file_settings(), pg_hba_file_rules(), pg_ident_file_mappings(), pg_switch_wal()"
+    " TO " CONTROLLER_ROLE ";"
+    "GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO " CONTROLLER_ROLE ";"
+    "GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_name,"
+    " synchronous_standby_names, wal_receiver_timeout, wal_receiver_status_interval,"
+    " wal_retrieve_retry_interval, recovery_min_apply_delay, max_standby_streaming_delay,"
+    " default_transaction_read_only, session_preload_libraries, max_connections, max_prepared_transactions,"
+    " max_locks_per_transaction, max_wal_senders, max_worker_processes TO " CONTROLLER_ROLE;
+
+static const char failover_slot_grants[] =
+    "GRANT ALTER SYSTEM ON PARAMETER synchronized_standby_slots TO " CONTROLLER_ROLE ";"
+    "GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO " CONTROLLER_ROLE ";"
+    "ALTER ROLE " CONTROLLER_ROLE " SET transaction_timeout = 0;"
+    "ALTER ROLE " CONTROLLER_ROLE " SET event_triggers = off";
+
+static const char common_grants[] =
+    "GRANT CONNECT ON DATABASE postgres TO " CONTROLLER_ROLE ", " REPLICATION_ROLE ";"
+    "ALTER ROLE " CONTROLLER_ROLE " SET session_preload_libraries = 'plpgsql';"
+    "GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),"
+    " pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO " REPLICATION_ROLE;
+
+static bool plan_roles(struct setup *setup)
+{
+    if (setup->host.is_founder) {
+        plan_add(
+            setup, "Create the roles " CONTROLLER_ROLE "%s and " REPLICATION_ROLE ", with random passwords.",
+            setup->bundle.version < 15 ? " (a superuser, as this version requires)"
+            : setup->host.has_archive  ? " (which may set restore_command, and so run programs as the server)"
+                                       : "");
+    }
+    return setup->host.is_founder;
+}
+
+/* The server gets only the verifier. */
+static void create_role(struct session *session, const char *name, const char *options, const char *password)
+{
+    bool exists = session_holds(session, text_printf("to_regrole('%s') IS NOT NULL", name));
+    (void)session_run(session, "%s ROLE %s LOGIN %s PASSWORD %s", exists ? "ALTER" : "CREATE", name, options,
+                      session_literal(session, verifier_format(password)));
+}
+
+static void grant_for_version(const struct setup *setup, struct session *session)
+{
+    const struct bundle *bundle = &setup->bundle;
+    if (bundle->version >= 14) {
+        (void)session_run(session, "ALTER ROLE " CONTROLLER_ROLE " SET idle_session_timeout = 0");
+    }
+    if (bundle->version >= 15) {
+        (void)session_run(session, "%s", controller_grants);
+    }
+    if (bundle->version >= 15 && setup->host.has_archive) {
+        (void)session_run(session, "GRANT ALTER SYSTEM ON PARAMETER restore_command TO " CONTROLLER_ROLE);
+    }
+    if (bundle->version >= 17) {
+        (void)session_run(session, "%s", failover_slot_grants);
+    }
+}
+
+static int run_roles(struct setup *setup, struct error *err)
+{
+    const struct bundle *bundle = &setup->bundle;
+    struct session session = session_open(setup, "postgres", err);
+    (void)session_run(&session, "BEGIN");
+    create_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
+                bundle->controller_password);
+    create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
+    (void)session_run(&session, "%s", common_grants);
+    if (*bundle->client_method != '\0') {
+        (void)session_run(&session, POLICY_GRANTS_SQL);
+    }
+    grant_for_version(setup, &session);
+    (void)session_run(&session, "COMMIT");
+    return session_close(&session);
+}
+
+const struct step roles_step = {"roles", plan_roles, run_roles, false};
+
+static bool plan_application(struct setup *setup)
+{
+    if (setup->wishes.application != NULL) {
+        plan_add(setup, "Create the role %s and its database.", setup->wishes.application);
+    }
+    return setup->wishes.application != NULL;
+}
+
+/* A person may have chosen this password, so libpq hashes it, with all its iterations. */
+static int run_application(struct setup *setup, struct error *err)
+{
+    const char *name = setup->wishes.application;
+    struct session session = session_open(setup, "postgres", err);
+    if (session_holds(&session,
+                      text_printf("NOT EXISTS (SELECT FROM pg_roles WHERE rolname = '%s')", name))) {
+        const char *verifier = keep_memory(
+            PQencryptPasswordConn(session.conn, setup->wishes.application_password, name, "scram-sha-256"));
+        (void)session_run(&session, "CREATE ROLE \"%s\" LOGIN PASSWORD %s", name,
+                          session_literal(&session, verifier));
+    }
+    if (session_holds(&session,
+                      text_printf("NOT EXISTS (SELECT FROM pg_database WHERE datname = '%s')", name))) {
+        (void)session_run(&session, "CREATE DATABASE \"%s\" OWNER \"%s\"", name, name);
+    }
+    return session_close(&session);
+}
+
+const struct step application_step = {"application", plan_application, run_application, false};
+
+int roles_update_privileges(const struct setup *setup, struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    if (session_holds(&session, "NOT pg_is_in_recovery()")) {
+        grant_for_version(setup, &session);
+    }
+    return session_close(&session);
+}
+
+/* --- For a cluster of an earlier release, on the primary's host */
+
+static bool plan_grant(struct setup *setup)
+{
+    if (*setup->bundle.client_method == '\0' || !setup_has_done(setup, STEP_AGENT)) {
+        return false;
+    }
+    struct session session = session_open(setup, "postgres", NULL);
+    bool is_needed =
+        session_holds(&session, "NOT pg_is_in_recovery() AND NOT has_function_privilege('" REPLICATION_ROLE
+                                "', 'pg_hba_file_rules()', 'EXECUTE')");
+    (void)session_close(&session);
+    if (is_needed) {
+        plan_add(setup, "Let " REPLICATION_ROLE " read the roles, rules and sessions, for PgBouncer.");
+    }
+    return is_needed;
+}
+
+static int run_grant(struct setup *setup, struct error *err)
+{
+    struct session session = session_open(setup, "postgres", err);
+    (void)session_run(&session, POLICY_GRANTS_SQL);
+    return session_close(&session);
+}
+
+const struct step grant_step = {"grant", plan_grant, run_grant, true};

@@ -1,0 +1,221 @@
+/* Inspects, starts and stops the server. */
+#include "setup/postgres/server.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/container.h"
+#include "base/failpoint.h"
+#include "cluster/reasons.h"
+
+enum { POLL_US = 50000, APPEAR_MS = 5000 };
+
+/* The lines of postmaster.pid. */
+enum { LOCK_PID, LOCK_PORT = 3, LOCK_SOCKET_DIR };
+
+const char *server_program(const struct setup *setup, const char *name)
+{
+    return text_printf("%s/%s", setup->host.bin_dir, name);
+}
+
+static const char *read_lock(const struct setup *setup, unsigned index)
+{
+    const char *text;
+    (void)file_get_as(&setup->postgres, text_printf("%s/postmaster.pid", setup->host.data_dir), &text, NULL);
+    char **line = text_split(text, '\n');
+    for (unsigned i = 0; i < index && *line != NULL; i++) {
+        line++;
+    }
+    return *line == NULL ? "" : *line;
+}
+
+long server_pid(const struct setup *setup)
+{
+    return strtol(read_lock(setup, LOCK_PID), NULL, 10);
+}
+
+const char *server_process_file(const struct setup *setup, const char *name)
+{
+    return text_printf("/proc/%ld/%s", server_pid(setup), name);
+}
+
+bool server_has_data(const struct setup *setup)
+{
+    act_as(path_is_fixed_by_root(setup->host.data_dir) ? &root_account : &setup->postgres);
+    char **name = list_directory(setup->host.data_dir);
+    act_as(&root_account);
+    return name != NULL && name[0] != NULL && (name[1] != NULL || strcmp(name[0], "lost+found") != 0);
+}
+
+/* After a reboot, another process may have the pid. */
+bool server_is_running(const struct setup *setup)
+{
+    return path_is_same(server_process_file(setup, "cwd"), setup->host.data_dir);
+}
+
+bool server_is_in_service(const struct setup *setup)
+{
+    const char *groups;
+    (void)file_get(server_process_file(setup, "cgroup"), &groups, NULL);
+    return *setup->host.service != '\0' &&
+           strstr(groups, text_printf("/%s.service", setup->host.service)) != NULL;
+}
+
+int server_ask_setting(const struct setup *setup, const char *name, const char **ret_value, struct error *err)
+{
+    int rv = account_run(
+        &setup->postgres,
+        ARGUMENTS(server_program(setup, "postgres"), "-D", path_parent(setup->host.config_file), "-C", name),
+        ret_value, err);
+    if (rv == ERR_OK && strrchr(*ret_value, '\n') != NULL) { /* After warnings. */
+        *ret_value = strrchr(*ret_value, '\n') + 1;
+    }
+    return rv;
+}
+
+/* --- Running it */
+
+static const char *local_conninfo(const struct setup *setup)
+{
+    const char *user = getenv("PGUSER"), *directory = read_lock(setup, LOCK_SOCKET_DIR);
+    /* A commit must not wait for a standby that has yet to join, and a failed statement must not log a verifier.
+     * A database's owner may have set a search_path or a role for everyone who logs in to it. */
+    return text_printf(
+        "host=%s hostaddr='' port=%s user=%s passfile=%s connect_timeout=30 client_encoding=UTF8"
+        " application_name=pgregent_setup target_session_attrs=any"
+        " options='-c search_path=pg_catalog -c role=none -c synchronous_commit=local -c statement_timeout=0"
+        " -c default_transaction_read_only=off -c client_min_messages=error -c log_statement=none"
+        " -c log_min_duration_statement=-1 -c log_min_error_statement=panic'",
+        quote_setting(*directory == '\0' ? "localhost" : directory),
+        quote_setting(read_lock(setup, LOCK_PORT)), quote_setting(user != NULL ? user : setup->postgres.name),
+        quote_setting(text_printf("%s/.pgpass", setup->postgres.home)));
+}
+
+struct session session_open(const struct setup *setup, const char *database, struct error *err)
+{
+    const char *conninfo = text_printf("%s dbname=%s", local_conninfo(setup), quote_setting(database));
+    act_as(&setup->postgres); /* For peer authentication. */
+    struct session session = {.conn = PQconnectdb(conninfo), .err = err};
+    act_as(&root_account);
+    if (PQstatus(session.conn) != CONNECTION_OK) {
+        session.code =
+            error_report(err, ERR_REFUSED,
+                         PROBLEM(.code = "local_query_failed",
+                                 .message = text_printf("could not log in to PostgreSQL: %.300s",
+                                                        text_trim(PQerrorMessage(session.conn))),
+                                 .hint = text_printf("pgregent logs in over the Unix socket as %s. "
+                                                     "Set PGUSER or PGPASSWORD if it needs them.",
+                                                     setup->postgres.name)));
+    }
+    return session;
+}
+
+static const char *find_log(const struct setup *setup)
+{
+    const char *service = setup->host.service;
+    if (container_is_here()) {
+        return CONTAINER_SERVER_LOG;
+    }
+    return *service == '\0' ? text_printf("%s/server.log", setup->host.data_dir)
+           : starts_with(service, "postgresql@")
+               ? text_printf("/var/log/postgresql/postgresql-%s.log", strchr(service, '@') + 1)
+               : text_printf("\"journalctl -u %s\", or in its log_directory", service);
+}
+
+/* Recovery takes as long as it takes, so this waits while the postmaster lives. */
+static int wait_until_ready(const struct setup *setup, struct error *err)
+{
+    for (uint64_t seen_ms = clock_now_ms(); clock_now_ms() - seen_ms < APPEAR_MS; (void)usleep(POLL_US)) {
+        if (server_is_running(setup)) {
+            seen_ms = clock_now_ms();
+            const char *conninfo = text_printf("%s dbname=postgres", local_conninfo(setup));
+            act_as(&setup->postgres);
+            PGPing answer = PQping(conninfo);
+            act_as(&root_account);
+            if (answer == PQPING_OK) {
+                return ERR_OK;
+            }
+        }
+    }
+    return error_report(err, ERR_IO,
+                        PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start",
+                                .detail = text_printf("The reason is in %s.", find_log(setup))));
+}
+
+/* Debian starts a cluster at boot only if its start.conf says so, and Patroni's says "manual". */
+int server_enable(const struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    const char *start_conf;
+    (void)file_get_as(&setup->postgres, text_printf("%s/start.conf", path_parent(host->config_file)),
+                      &start_conf, NULL);
+    bool is_automatic = strstr(text_printf("\n%s", start_conf), "\nauto") != NULL;
+    return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
+}
+
+int server_launch(const struct setup *setup, struct error *err)
+{
+    const struct host *host = &setup->host;
+    int rv = ERR_OK;
+    if (!server_is_running(setup) && *host->service != '\0') {
+        /* Unlike "start", this also works if systemd has not noticed that the server ended. */
+        rv = SYSTEMCTL(err, "restart", host->service);
+    } else if (!server_is_running(setup)) {
+        rv = account_run(&setup->postgres,
+                         ARGUMENTS(server_program(setup, "pg_ctl"), "start", "--no-wait", "-D",
+                                   path_parent(host->config_file), "-l", find_log(setup)),
+                         NULL, err);
+    }
+    return rv == ERR_OK ? wait_until_ready(setup, err) : rv;
+}
+
+int server_stop(const struct setup *setup, struct error *err)
+{
+    int rv = *setup->host.service == '\0' ? ERR_OK : SYSTEMCTL(err, "stop", setup->host.service);
+    if (rv == ERR_OK && server_is_running(setup)) {
+        rv = account_run(&setup->postgres,
+                         ARGUMENTS(server_program(setup, "pg_ctl"), "stop", "--mode=fast", "--timeout=3600",
+                                   "-D", setup->host.data_dir),
+                         NULL, err);
+    }
+    return rv;
+}
+
+int server_restart(const struct setup *setup, struct error *err)
+{
+    /* systemd finishes a restart even if this process dies. */
+    int rv = server_is_in_service(setup) ? SYSTEMCTL(err, "restart", setup->host.service)
+                                         : server_stop(setup, err);
+    (void)FAILPOINT("setup.restart.stopped");
+    return rv == ERR_OK ? server_launch(setup, err) : rv;
+}
+
+const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file)
+{
+    return text_printf("host=%s port=%d user=" REPLICATION_ROLE " passfile=" REPLICATION_PASSFILE
+                       " channel_binding=require sslmode=%s%s",
+                       quote_setting(host), port,
+                       setup->bundle.verifies ? "verify-full sslrootcert=" : "require",
+                       setup->bundle.verifies ? ca_file : "");
+}
+
+/* A run that was killed between the stop and the start of a restart has left the server down. */
+static bool plan_start(struct setup *setup)
+{
+    bool is_needed = setup->host.fate == DATA_KEPT && setup_has_done(setup, STEP_ACCESS) &&
+                     !setup_has_done(setup, STEP_RESTART) && !server_is_running(setup);
+    if (is_needed) {
+        plan_add(setup, "Start PostgreSQL, which an interrupted run has stopped.");
+    }
+    return is_needed;
+}
+
+static int run_start(struct setup *setup, struct error *err)
+{
+    return server_launch(setup, err);
+}
+
+const struct step start_step = {"start", plan_start, run_start, true};
