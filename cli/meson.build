@@ -6,7 +6,7 @@ cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_ch
   'history.c', 'move.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c', 'sites.c',
   'status.c', 'table.c', 'wait.c')
 
-cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone_standby.c', 'setup/commands.c', 'setup/group.c',
+cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone.c', 'setup/commands.c', 'setup/group.c',
   'setup/host.c', 'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c',
   'setup/container.c', 'setup/container_port.c',
   'setup/rotate_call.c', 'setup/rotate_quorum.c', 'setup/rotate_unit.c',

@@ -1,6 +1,12 @@
-/* What an agent and `join` ask, as the replication role, when they copy a standby instead of the primary. */
+/* Where an agent puts a copy, for itself or for `join`, and what it asks about the source as the replication role. */
 #ifndef CLUSTER_CLONE_SOURCE_H
 #define CLUSTER_CLONE_SOURCE_H
+
+/* In the data directory. Base backups and pg_rewind's callers skip names with PostgreSQL's prefix for temporary files. */
+#define WORK_DIRECTORY "pgsql_tmp.pgregent"
+
+/* The copy's own postgresql.auto.conf, set aside in WORK_DIRECTORY. */
+#define SOURCE_CONF "source.conf"
 
 /* For the standby. A base backup takes two WAL senders, and the controllers need three more in a failover. */
 #define CLONE_SOURCE_HAS_ROOM_SQL                                                                            \

@@ -28,6 +28,7 @@
 #define CONTROLLER_PASSFILE  ETC_DIR "/pgpass"
 #define REPLICATION_PASSFILE ETC_DIR "/replication.pgpass"
 #define CONTROLLER_HOME      "/var/lib/pgregent"
+#define AGENT_HOME           "/var/lib/pgregent-agent"
 #define RAFT_DIR             CONTROLLER_HOME "/record"
 
 #define CONTROLLER_USER  "pgregent" /* The system user. */
@@ -111,6 +112,7 @@ struct step {
 /* The names of the steps that the files below their own ask setup_has_done() about. */
 #define STEP_ACCESS     "access"
 #define STEP_AGENT      "agent"
+#define STEP_CLONE      "clone"
 #define STEP_CONTROLLER "controller"
 #define STEP_POOLER     "pooler"
 #define STEP_RESTART    "restart"
@@ -188,14 +190,21 @@ const char *controller_file_set_site(const char *yaml, const char *site, bool is
  * missing. */
 void link_rotation_units(void);
 
+/* The section `clone` of agent.yaml, which the operator may write before the set-up. NULL: there is none. */
+int agent_file_read_clone(json_t **ret_clone, struct error *err);
+/* Whether the file has that section and nothing else. */
+bool agent_file_has_only_clone(void);
+/* Replaces all of it but that section. */
+int agent_file_write(const struct setup *setup, struct error *err);
+
 /* Lets it start and stop the unit, checks agent.yaml, and starts or restarts the agent. */
 int agent_launch(const struct setup *setup, struct error *err);
 
 /* The steps, in their order. */
 extern const struct step server_unit_step;
-extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, clone_step,
-    unpack_step, settings_step, access_step, restart_step, roles_step, application_step, probe_step,
-    login_step, grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step,
-    units_step, limits_step, policy_step, lists_step, witness_units_step, controller_step;
+extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, unpack_step,
+    settings_step, access_step, restart_step, roles_step, application_step, probe_step, login_step,
+    grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step, units_step,
+    limits_step, policy_step, lists_step, witness_units_step, controller_step;
 
 #endif

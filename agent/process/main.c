@@ -223,15 +223,21 @@ static int serve_unit(int option)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"config", required_argument, NULL, 'c'},  {"check-config", no_argument, NULL, 'k'},
-        {"worker", no_argument, NULL, 'w'},        {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'V'},       {"before-stop", no_argument, NULL, 's'},
-        {"await-route", no_argument, NULL, 'r'},   {"barrier", no_argument, NULL, 'b'},
-        {"supervise", no_argument, NULL, 'S'},     {"check-health", no_argument, NULL, 'H'},
-        {"service", required_argument, NULL, 'v'}, {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"config", required_argument, NULL, 'c'},
+                                            {"check-config", no_argument, NULL, 'k'},
+                                            {"worker", no_argument, NULL, 'w'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"version", no_argument, NULL, 'V'},
+                                            {"before-stop", no_argument, NULL, 's'},
+                                            {"await-route", no_argument, NULL, 'r'},
+                                            {"barrier", no_argument, NULL, 'b'},
+                                            {"supervise", no_argument, NULL, 'S'},
+                                            {"check-health", no_argument, NULL, 'H'},
+                                            {"service", required_argument, NULL, 'v'},
+                                            {"join", required_argument, NULL, 'j'},
+                                            {NULL, 0, NULL, 0}};
     struct error err = {0};
-    const char *verb = NULL;
+    const char *verb = NULL, *copy = NULL;
     int task = 0;
     (void)signal(SIGPIPE, SIG_IGN);
     for (int option; (option = getopt_long(argc, argv, "c:h", options, NULL)) != -1;) {
@@ -244,6 +250,7 @@ int main(int argc, char **argv)
         case 'H':
         case 'r': task = option; break;
         case 'v': verb = optarg; break;
+        case 'j': copy = optarg; break;
         case 'w': worker_main();
         case 'h': return fputs(usage, stdout) < 0;
         case 'V': return puts("pgregent-agent " PGREGENT_VERSION) < 0;
@@ -281,6 +288,9 @@ int main(int argc, char **argv)
     if (task == 'k') {
         warn_of_environment();
         return printf("%s: good\n", config_path) < 0;
+    }
+    if (copy != NULL) {
+        worker_join(&agent.config, copy);
     }
     return run();
 }

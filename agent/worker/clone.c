@@ -26,9 +26,6 @@
 /* The primary keeps no WAL for a finished copy, so an old one would never catch up. */
 enum { COPY_KEPT_S = 600 };
 
-/* The copy's own postgresql.auto.conf, set aside in WORK_DIRECTORY. */
-#define SOURCE_CONF "source.conf"
-
 /* --- The file `copy`: "copying e7 pg2", then "copied e7 pg2" or "restored e7 pg2" */
 
 static char *format_mark(const struct job *job, const char *word, char ret_text[TEXT_SIZE])
@@ -221,6 +218,23 @@ static void verify_copy(struct job *job, struct primary *primary, const struct i
     inventory_release(&copied);
 }
 
+/* False: see primary->error. */
+static bool fetch_file(struct job *job, struct primary *primary, const char *name, const char *path)
+{
+    char *escaped = primary_ask(job, primary, TEXT("SELECT pg_catalog.pg_read_binary_file('%s')", name));
+    size_t length = 0;
+    unsigned char *bytes = escaped == NULL ? NULL : PQunescapeBytea((unsigned char *)escaped, &length);
+    const bool is_read = bytes != NULL;
+    if (is_read) {
+        char *text = memcpy(allocate(length + 1), bytes, length);
+        job_require(job, file_replace(path, text, true), "write", path);
+        free(text);
+    }
+    PQfreemem(bytes);
+    free(escaped);
+    return is_read;
+}
+
 /* A node that has lost its rules must not get those of a backup, which may admit clients who were shut out since. */
 static enum copy_outcome restore_with_current_rules(struct job *job, struct copy *copy,
                                                     struct primary *primary)
@@ -235,21 +249,11 @@ static enum copy_outcome restore_with_current_rules(struct job *job, struct copy
             (used != NULL && path_exists(used))) {
             continue;
         }
-        char *escaped =
-            primary_ask(job, primary, TEXT("SELECT pg_catalog.pg_read_binary_file('%s')", names[i]));
-        size_t length = 0;
-        unsigned char *bytes = escaped == NULL ? NULL : PQunescapeBytea((unsigned char *)escaped, &length);
-        if (bytes == NULL) {
+        if (!fetch_file(job, primary, names[i], path)) {
             job_say(job, "using pg_basebackup instead of clone.command: could not read %s on %s: %s",
                     names[i], primary->name, primary->error);
             outcome = COPY_UNUSABLE;
-        } else {
-            char *text = memcpy(allocate(length + 1), bytes, length);
-            job_require(job, file_replace(path, text, true), "write", path);
-            free(text);
         }
-        PQfreemem(bytes);
-        free(escaped);
     }
     return outcome;
 }
@@ -468,4 +472,26 @@ void verb_reclone(struct job *job)
         "write", path);
     clone_remove_leftovers(job);
     discard_after_repair(job);
+}
+
+void clone_for_joiner(struct job *job)
+{
+    struct primary primary;
+    char stamp[SETTING_VALUE_SIZE];
+    const char *settings = TEXT("%s/" SOURCE_CONF, job->work);
+    primary_choose_login(job, &primary);
+    primary_identify(job, &primary);
+    make_copy(job, &primary, standby_copy_is_proposed(job));
+    const bool is_restored = is_marked(job, "restored");
+    (void)settings_find(settings, "pgregent.stamp", stamp);
+    /* A backup has outdated settings, and those of its tool. */
+    if (is_restored && !fetch_file(job, &primary, AUTO_CONF, settings)) {
+        job_try_later(job, PROBLEM(.code = "primary_query_failed",
+                                   .message = TEXT("could not read " AUTO_CONF " on %s: %s", primary.name,
+                                                   primary.error)));
+    }
+    job_require(job, tree_remove(TEXT("%s/new/recovery.signal", job->work)), "remove recovery.signal from",
+                job->work);
+    backoff_forget(job->config);
+    job->result = json_pack("{s:b, s:s*}", "restored", is_restored, "stamp", stamp);
 }

@@ -10,6 +10,10 @@
 
 void verb_reclone(struct job *job);
 
+/* Only makes the copy, for an empty data directory, and leaves it in WORK_DIRECTORY. `pgregent join` installs it. The
+ * result says whether it was "restored", and has the "stamp" that it came with. */
+void clone_for_joiner(struct job *job);
+
 enum running_copy {
     RUNNING_COPY_NONE,
     RUNNING_COPY_WANTED, /* It is the one that @job asks for. */

@@ -47,11 +47,21 @@ static bool is_time_to_look(struct copy *copy)
     return is_due;
 }
 
+static bool answers(struct job *job, struct primary *primary)
+{
+    char *answer = primary_ask(job, primary, "SELECT");
+    const bool has_answered = answer != NULL;
+    free(answer);
+    return has_answered;
+}
+
+/* After a failover, a later request ends the copy of a primary that hangs. A host that joins gets none. */
 static bool should_stop_backup(struct job *job, void *data)
 {
     struct copy *copy = data;
-    if (copy->standby != NULL && clock_now_ms() - copy->heard_ms >= SILENCE_MS) {
-        copy->has_stalled = !copy->standby->is_working(copy->standby->data);
+    if ((copy->standby != NULL || job->is_joining) && clock_now_ms() - copy->heard_ms >= SILENCE_MS) {
+        copy->has_stalled = copy->standby != NULL ? !copy->standby->is_working(copy->standby->data)
+                                                  : !answers(job, copy->primary);
         copy->heard_ms = clock_now_ms();
     }
     return is_superseded || copy->is_short || copy->has_stalled ||
@@ -62,7 +72,8 @@ static bool should_stop_backup(struct job *job, void *data)
 static void check_space(const struct job *job, struct copy *copy, uint64_t bytes, uint64_t total_bytes)
 {
     uint64_t left = total_bytes > bytes ? total_bytes - bytes : 0;
-    copy->needed_bytes = (uint64_t)((double)total_bytes * copy->compression) + RESERVE_BYTES;
+    copy->needed_bytes =
+        job->is_joining ? 0 : (uint64_t)((double)total_bytes * copy->compression) + RESERVE_BYTES;
     copy->is_short |=
         left > 0 && places_free_bytes(job) < (uint64_t)((double)left * copy->compression) + RESERVE_BYTES / 2;
 }
@@ -71,7 +82,9 @@ static void begin(const struct job *job, struct copy *copy)
 {
     struct tree_size old = tree_measure(TEXT("%s/base", job->place));
     *copy = (struct copy){.primary = copy->primary, .free_bytes = places_free_bytes(job), .compression = 1};
-    if (*job->place != '\0' && old.allocated_bytes < old.apparent_bytes) {
+    if (job->is_joining) { /* No old data shows how the disk compresses, so only a full one ends the copy. */
+        copy->compression = 0;
+    } else if (*job->place != '\0' && old.allocated_bytes < old.apparent_bytes) {
         copy->compression = (double)old.allocated_bytes / (double)old.apparent_bytes;
     }
 }
@@ -146,6 +159,11 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
         char *location;
         unsigned long oid = strtoul(line, &location, 10);
         location += *location == ' ';
+        if (job->is_joining) { /* As pg_basebackup would. */
+            (void)program_run(
+                job, &(struct program){.arguments = ARGUMENTS("mkdir", "-p", "-m", "700",
+                                                              places_find_disk(TEXT("%s", location)))});
+        }
         (void)places_choose(job, TEXT("pg_tblspc/%lu", oid), location, place);
         names_add(arguments, TEXT("--tablespace-mapping=%s=%s", escape_equals(location, from),
                                   escape_equals(place, to)));
@@ -235,8 +253,9 @@ static enum copy_outcome take_backup(struct job *job, struct copy *copy, const s
     job->backs_off = copy->has_begun && !copy->is_short;
     names_release(&arguments);
     if (!is_explained) {
-        const char *error =
-            copy->has_stalled ? "the standby neither sends data nor replays WAL" : find_cause(program.output);
+        const char *error = !copy->has_stalled ? find_cause(program.output)
+                            : standby != NULL  ? "the standby neither sends data nor replays WAL"
+                                               : "the primary neither sends data nor answers";
         return fail_backup(job, copy, TEXT("pg_basebackup failed: %.*s", (int)strcspn(error, "\n"), error));
     }
     if (copy->is_short) {
@@ -315,6 +334,26 @@ static const char *find_flaw(struct job *job, const struct primary *primary, con
                : "the backup has prepared transactions that PostgreSQL could forget";
 }
 
+/* A host that joins keeps the backup's epoch and rule. And it waits for its server to start, with no second clone to
+ * fall back on. */
+static const char *find_flaw_for_joiner(struct job *job, struct primary *primary)
+{
+    char last[SEGMENT_NAME_SIZE] = "";
+    struct wal wal;
+    const char *new = TEXT("%s/new", job->work);
+    const struct stamp stamp = settings_read_stamp(new);
+    if (strcmp(stamp.group, job->stamp.group) != 0 || strcmp(stamp.cluster, job->stamp.cluster) != 0 ||
+        stamp.epoch != job->epoch) {
+        return "the backup is not from the cluster's current epoch";
+    }
+    char *answer = primary_ask(job, primary,
+                               TEXT(CLONE_WAL_IS_KEPT_SQL " OR current_setting('restore_command') <> ''",
+                                    wal_open(job, new, &wal) ? wal_newest_segment(&wal, last) : last));
+    const bool has_wal = answer != NULL && *answer == 't';
+    free(answer);
+    return has_wal ? NULL : "the primary has neither a restore_command nor the WAL that follows the backup";
+}
+
 /* With the primary's history file, recovery leaves an old timeline where the primary did, whatever the archive
  * holds beyond that. */
 static void arrange_wal(struct job *job, const struct primary *primary, const char *history)
@@ -379,6 +418,7 @@ enum copy_outcome copy_restore(struct job *job, struct copy *copy)
     primary_identify(job, copy->primary); /* The backup may be newer than its last position. */
     char *history = primary_history(job, copy->primary);
     const char *flaw = find_flaw(job, copy->primary, history);
+    flaw = flaw == NULL && job->is_joining ? find_flaw_for_joiner(job, copy->primary) : flaw;
     if (flaw == NULL) {
         arrange_wal(job, copy->primary, history);
     }

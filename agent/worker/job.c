@@ -33,6 +33,14 @@ static void append(struct job *job, const char *prefix, const char *line)
     job->output[used] = '\0';
 }
 
+/* On a terminal, it replaces the line of progress. */
+static void show(const struct job *job, const char *line)
+{
+    if (job->is_joining) {
+        (void)dprintf(STDERR_FILENO, "%s%s\n", isatty(STDERR_FILENO) ? "\r\033[K" : "", line);
+    }
+}
+
 void job_say(struct job *job, const char *format, ...)
 {
     char line[LINE_SIZE];
@@ -44,6 +52,7 @@ void job_say(struct job *job, const char *format, ...)
         line[end - 1] = '\0';
     }
     append(job, TEXT("%s: ", job->node), line);
+    show(job, line);
     log_info("operation.note", "verb=%s msg=\"%s\"", job->verb, line);
 }
 
@@ -79,6 +88,7 @@ void job_quote(struct job *job, const char *lines)
         size_t length = strcspn(lines, "\n");
         const char *line = TEXT("%.*s", (int)length, lines);
         append(job, "", line);
+        show(job, line);
         log_info("operation.output", "verb=%s msg=\"%s\"", job->verb, line);
         lines += length + strspn(lines + length, "\n");
     }
@@ -102,6 +112,9 @@ void job_finish(struct job *job)
 {
     if (job->phase != NULL) {
         (void)unlink(TEXT("%s/" PROGRESS_FILE, job->config->state_dir));
+    }
+    if (job->phase != NULL && job->is_joining && isatty(STDERR_FILENO)) {
+        (void)dprintf(STDERR_FILENO, "\n");
     }
     lock_release(); /* The next request may follow the answer at once. */
     unsigned long long took_ms = clock_now_ms() - job->started_ms;
@@ -219,6 +232,13 @@ void job_progress(struct job *job, const char *phase, uint64_t bytes, uint64_t t
              strcmp(job->verb, "reclone") == 0 ? "clone" : "rewind", phase, (unsigned long long)bytes,
              (unsigned long long)total_bytes, (unsigned long long)rate, getpid());
     (void)file_replace(TEXT("%s/" PROGRESS_FILE, job->config->state_dir), text, false);
+    if (job->is_joining && isatty(STDERR_FILENO)) {
+        (void)dprintf(STDERR_FILENO, "\r\033[K%s%s", phase,
+                      total_bytes == 0 ? ""
+                                       : TEXT(" %llu/%llu kB (%llu%%)", (unsigned long long)bytes >> 10,
+                                              (unsigned long long)total_bytes >> 10,
+                                              (unsigned long long)(bytes * 100 / total_bytes)));
+    }
 }
 
 void job_step(struct job *job, const char *name)

@@ -12,12 +12,10 @@
 #include "agent/files.h"
 #include "base/problem.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/clone_source.h"
 #include "cluster/stamp.h"
 
 enum { WORKER_FD = 3 }; /* A socket to the agent: the configuration and the request in, the answer out. */
-
-/* Base backups and pg_rewind's callers skip names with PostgreSQL's prefix for temporary files. */
-#define WORK_DIRECTORY "pgsql_tmp.pgregent"
 
 struct job {
     const struct agent_config *config;
@@ -31,6 +29,7 @@ struct job {
     uint64_t system_identifier;
     const json_t *arguments; /* May be NULL. */
     uint64_t deadline_ms;    /* clock_now_ms() */
+    bool is_joining;         /* `pgregent join` has started it, and shows its standard error (clone.h). */
 
     json_t *result; /* For the verb to set. */
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */

@@ -10,7 +10,6 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/mutant.h"
-#include "cluster/clone_source.h"
 
 #define STAMP_SQL "SELECT current_setting('pgregent.stamp', true)"
 

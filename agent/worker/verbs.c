@@ -251,3 +251,23 @@ void worker_main(void)
     verb->run(&job);
     job_finish(&job);
 }
+
+void worker_join(const struct agent_config *config, const char *text)
+{
+    static struct job job = {.is_joining = true};
+    json_t *request = json_loads(text, 0, NULL);
+    if (dup2(STDOUT_FILENO, WORKER_FD) < 0 || fcntl(WORKER_FD, F_SETFD, FD_CLOEXEC) != 0) {
+        _exit(2);
+    }
+    job.config = config;
+    job.node = config->node;
+    log_configure(LOG_LEVEL_ERROR, false);
+    (void)json_object_set_new(request, "stamp",
+                              json_sprintf("%s/%s/%s/e%u/r0", config->group, config->cluster, config->node,
+                                           (unsigned)json_count_at(request, "epoch")));
+    read_request(&job, request);
+    node_locate(&job);
+    take_lock(&job, true);
+    clone_for_joiner(&job);
+    job_finish(&job);
+}

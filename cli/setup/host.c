@@ -21,7 +21,7 @@ enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 
 static const struct step *const steps[] = {
     &site_step,          &major_upgrade_step, &server_unit_step, &start_step,   &credentials_step,
-    &admit_step,         &aside_step,         &copy_step,        &unpack_step,  &lost_found_step,
+    &admit_step,         &aside_step,         &clone_step,       &unpack_step,  &lost_found_step,
     &settings_step,      &access_step,        &restart_step,     &hosts_step,   &roles_step,
     &application_step,   &probe_step,         &login_step,       &refit_step,   &grant_step,
     &pooler_step,        &pools_step,         &binding_step,     &console_step, &agent_step,

@@ -140,9 +140,9 @@ extern const struct step vip_step;
 /* Waits until the address is here, if this host has the primary of @cluster. */
 int vip_await(const struct setup *setup, const json_t *cluster, struct error *err);
 
-/* --- clone_standby.c */
+/* --- clone.c */
 
-extern const struct step copy_step;
+extern const struct step clone_step;
 
 /* --- import.c */
 

@@ -456,7 +456,7 @@ static void show_outcome(const struct leave *leave, size_t n_warned)
 
 static int report_nothing(const struct cli *cli, const struct error *why)
 {
-    if (path_exists(AGENT_FILE) || path_exists(CONTROLLER_FILE)) {
+    if ((path_exists(AGENT_FILE) && !agent_file_has_only_clone()) || path_exists(CONTROLLER_FILE)) {
         return complain_of(EXIT_REFUSED,
                            PROBLEM(why->reason_code, why->subject, why->message, why->detail,
                                    .hint = "To undo a set-up by hand, see docs/without-pgregent.md."));

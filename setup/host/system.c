@@ -367,7 +367,7 @@ const char *program_find(const char *name)
 }
 
 static void become_program(const struct account *account, const char *path, const char *const *arguments,
-                           int output, pid_t parent)
+                           int output, int errors, pid_t parent)
 {
     char *environment[] = {text_printf("PATH=" SEARCH_PATH), text_printf("HOME=%s", account->home),
                            text_printf("LANG=C"), NULL};
@@ -377,7 +377,7 @@ static void become_program(const struct account *account, const char *path, cons
     }
     char **words = keep_memory(calloc(n + 1, sizeof *words));
     (void)memcpy(words, arguments, n * sizeof *words);
-    bool is_ready = dup2(output, STDOUT_FILENO) >= 0 && dup2(output, STDERR_FILENO) >= 0 &&
+    bool is_ready = dup2(output, STDOUT_FILENO) >= 0 && dup2(errors, STDERR_FILENO) >= 0 &&
                     dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 && chdir("/") == 0 &&
                     (getuid() != 0 || (initgroups(account->name, account->gid) == 0 &&
                                        setgid(account->gid) == 0 && setuid(account->uid) == 0)) &&
@@ -389,7 +389,8 @@ static void become_program(const struct account *account, const char *path, cons
     _exit(127);
 }
 
-static int run(const struct account *account, const char *const *arguments, int output, struct error *err)
+static int run(const struct account *account, const char *const *arguments, int output, int errors,
+               struct error *err)
 {
     const char *path = program_find(arguments[0]);
     pid_t parent = getpid();
@@ -402,7 +403,7 @@ static int run(const struct account *account, const char *const *arguments, int 
     (void)fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
-        become_program(account, path, arguments, output, parent);
+        become_program(account, path, arguments, output, errors, parent);
     }
     if (child < 0 || waitpid(child, &status, 0) != child) {
         return path_error(err, "run", path);
@@ -410,19 +411,14 @@ static int run(const struct account *account, const char *const *arguments, int 
     return status == 0 ? ERR_OK : error_set(err, ERR_REJECTED, "%s failed", arguments[0]);
 }
 
-int program_show(const struct account *account, const char *const *arguments, struct error *err)
-{
-    return run(account, arguments, STDERR_FILENO, err);
-}
-
-int account_run(const struct account *account, const char *const *arguments, const char **ret_output,
-                struct error *err)
+static int capture(const struct account *account, const char *const *arguments, bool shows_errors,
+                   const char **ret_output, struct error *err)
 {
     int fd = memfd_create("output", MFD_CLOEXEC); /* Unlike a pipe, it does not wait for a daemon's end. */
     if (fd < 0) {
         return path_error(err, "run", arguments[0]);
     }
-    int rv = run(account, arguments, fd, err);
+    int rv = run(account, arguments, fd, shows_errors ? STDERR_FILENO : fd, err);
     const char *output = lseek(fd, 0, SEEK_SET) == 0 ? read_to_end(fd) : NULL;
     (void)close(fd);
     output = text_trim(output == NULL ? "" : output);
@@ -430,7 +426,21 @@ int account_run(const struct account *account, const char *const *arguments, con
         *ret_output = output;
     }
     size_t skipped = strlen(output) > OUTPUT_SHOWN_MAX ? strlen(output) - OUTPUT_SHOWN_MAX : 0;
-    return rv == ERR_REJECTED ? error_set(err, rv, "%s failed: %s", arguments[0], output + skipped) : rv;
+    return rv == ERR_REJECTED && !shows_errors
+               ? error_set(err, rv, "%s failed: %s", arguments[0], output + skipped)
+               : rv;
+}
+
+int account_run(const struct account *account, const char *const *arguments, const char **ret_output,
+                struct error *err)
+{
+    return capture(account, arguments, false, ret_output, err);
+}
+
+int program_show(const struct account *account, const char *const *arguments, const char **ret_output,
+                 struct error *err)
+{
+    return capture(account, arguments, true, ret_output, err);
 }
 
 int systemctl(const char *const *arguments, struct error *err)

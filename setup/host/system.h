@@ -65,8 +65,9 @@ const char *file_in_memory(const char *text);
  * @ret_output, which may be NULL, and its end into the error. */
 int account_run(const struct account *account, const char *const *arguments, const char **ret_output,
                 struct error *err);
-/* The same, with its output on our standard error. */
-int program_show(const struct account *account, const char *const *arguments, struct error *err);
+/* The same, but its standard error is ours. */
+int program_show(const struct account *account, const char *const *arguments, const char **ret_output,
+                 struct error *err);
 /* The path of a program in the standard directories; NULL if it is not installed. */
 const char *program_find(const char *name);
 

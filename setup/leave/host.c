@@ -13,9 +13,8 @@
 #include "setup/postgres/server.h"
 #include "setup/postgres/server_unit.h"
 
-#define UNIT_DIR   "/etc/systemd/system"
-#define AGENT_HOME "/var/lib/pgregent-agent"
-#define AGENT_RUN  "/run/pgregent-agent"
+#define UNIT_DIR  "/etc/systemd/system"
+#define AGENT_RUN "/run/pgregent-agent"
 
 enum { WORKER_WAIT_MS = 30000, POLL_US = 100000 };
 

@@ -52,7 +52,7 @@ bool leave_has_copy(const struct leave *leave)
     struct account owner;
     return account_owning(setup->host.data_dir, &owner) && owner.uid == setup->postgres.uid &&
            is_readable(leave, data_file(leave, "PG_VERSION")) &&
-           (!leave->has_state || setup->host.fate == DATA_KEPT || setup_has_done(setup, clone_step.name));
+           (!leave->has_state || setup->host.fate == DATA_KEPT || setup_has_done(setup, STEP_CLONE));
 }
 
 bool leave_is_standby(const struct leave *leave)

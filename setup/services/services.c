@@ -13,6 +13,7 @@
 #include "setup/pooler/user.h"
 #include "setup/postgres/permission.h"
 #include "setup/services/units.h"
+#include "yaml/tree.h"
 
 enum { AGENT_START_MS = 30000, POLL_US = 20000 };
 
@@ -96,6 +97,42 @@ static const char *agent_configuration(const struct setup *setup)
     return text_end(&text);
 }
 
+static int read_agent_file(const char *key, json_t **ret_json, struct error *err)
+{
+    const char *text = file_text(AGENT_FILE);
+    *ret_json = NULL;
+    int rv = *text == '\0' ? ERR_OK : tree_read(text, strlen(text), AGENT_FILE, key, ret_json, err);
+    (void)keep_json(*ret_json);
+    return rv;
+}
+
+int agent_file_read_clone(json_t **ret_clone, struct error *err)
+{
+    return read_agent_file("clone", ret_clone, err);
+}
+
+bool agent_file_has_only_clone(void)
+{
+    json_t *all;
+    return read_agent_file(NULL, &all, NULL) == ERR_OK && json_object_size(all) == 1 &&
+           json_object_get(all, "clone") != NULL;
+}
+
+int agent_file_write(const struct setup *setup, struct error *err)
+{
+    const char *text = agent_configuration(setup);
+    json_t *clone;
+    int rv = agent_file_read_clone(&clone, err);
+    if (clone != NULL) {
+        text = text_printf("%s%s", text,
+                           (char *)keep_memory(tree_write(keep_json(json_pack("{s:O}", "clone", clone)))));
+    }
+    return rv == ERR_OK
+               ? file_put(AGENT_FILE, pooler_is_guarded(setup) ? agent_file_guard_pooler(text) : text, 0, 0,
+                          0644, err)
+               : rv;
+}
+
 int agent_launch(const struct setup *setup, struct error *err)
 {
     int rv = permission_grant(setup, err);
@@ -127,9 +164,7 @@ static int await_agent(const struct setup *setup, struct error *err)
 
 static int run_agent(struct setup *setup, struct error *err)
 {
-    const char *text = agent_configuration(setup);
-    int rv = file_put(AGENT_FILE, pooler_is_guarded(setup) ? agent_file_guard_pooler(text) : text, 0, 0, 0644,
-                      err);
+    int rv = agent_file_write(setup, err);
     rv = rv == ERR_OK ? agent_launch(setup, err) : rv;
     return rv == ERR_OK ? await_agent(setup, err) : rv;
 }

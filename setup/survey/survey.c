@@ -39,7 +39,7 @@ int survey_is_bare(struct error *err)
     static const char *const paths[] = {CONTROLLER_FILE, AGENT_FILE, CONTROLLER_PASSFILE, CLI_FILE, TLS_DIR,
                                         CA_DIR,          RAFT_DIR};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        if (path_exists(paths[i])) {
+        if (path_exists(paths[i]) && (strcmp(paths[i], AGENT_FILE) != 0 || !agent_file_has_only_clone())) {
             return error_report(
                 err, ERR_REFUSED,
                 PROBLEM(.code = "host_already_set_up",

@@ -188,7 +188,10 @@ def join_without_controller(db1, db4):
     assert "Stop the empty cluster" in db4.run("pgregent join --dry-run", typed=token)
     assert "another server listens" in db4.run("pgregent join --data-dir /srv/data --yes", typed=token, expect=3)
     db4.run(f"systemctl stop {db4.unit}")
-    plan = db4.run("pgregent join --data-dir /srv/data --yes", typed=token)
+    kill_at(db4, ["clone"], f"pgregent join {token} --data-dir /srv/data")
+    db4.run("cd /srv/data; mv pgsql_tmp.pgregent/new pgregent-join; rm -r pgsql_tmp.pgregent")  # As 0.3.0 left it.
+    plan = db4.run("pgregent join --yes")
+    assert not db4.path("/srv/data/pgregent-join").exists()
     assert "pgregentd" not in plan and "PgBouncer" not in plan, plan
     assert not db4.path("/etc/pgregent/pgpass").exists() and len(db4.status()["controllers"]) == 3
 

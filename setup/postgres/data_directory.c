@@ -1,22 +1,22 @@
-/* The steps that turn the data directory into a copy of the primary.
+/* The steps that move the old data aside, and a copy in.
  *
  * The copy is made inside the data directory, which may be a mount point, and then moved up. PG_VERSION moves last,
  * so PostgreSQL refuses to start in a directory that is not complete. */
-#include "setup/postgres/clone.h"
+#include "setup/postgres/data_directory.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "cluster/clone_source.h"
 #include "setup/postgres/tuning.h"
 
-#define STAGING "pgregent-join"
+#define OLD_STAGING "pgregent-join" /* Where release 0.3.0 made the copy. */
 
-const char *clone_directory(const struct setup *setup)
+static const char *inside(const struct setup *setup, const char *name)
 {
-    return text_printf("%s/" STAGING, setup->host.data_dir);
+    return text_printf("%s/%s", setup->host.data_dir, name);
 }
 
 static int remove_tree(const struct setup *setup, const char *path, struct error *err)
@@ -101,25 +101,31 @@ const struct step aside_step = {"aside", plan_aside, run_aside, false};
 
 /* --- The copy */
 
-static bool plan_clone(struct setup *setup)
+int data_directory_prepare(const struct setup *setup, struct error *err)
 {
-    if (setup->host.fate != DATA_KEPT) {
-        plan_add(setup, "Copy the primary at %s to %s, with pg_basebackup and an immediate checkpoint.",
-                 host_and_port(setup->primary_host, setup->primary_port), setup->host.data_dir);
+    int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
+    rv = rv == ERR_OK ? remove_tree(setup, inside(setup, OLD_STAGING), err) : rv;
+    act_as(&setup->postgres);
+    char **name = list_directory(setup->host.data_dir);
+    act_as(&root_account);
+    for (; rv == ERR_OK && name != NULL && *name != NULL; name++) {
+        if (!text_lists("lost+found," WORK_DIRECTORY, *name)) {
+            rv = error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "data_directory_in_use",
+                                      .message = text_printf("%s has received files since the plan was made",
+                                                             setup->host.data_dir),
+                                      .hint = "Move them away."));
+        }
     }
-    return setup->host.fate != DATA_KEPT;
+    return rv;
 }
 
-static const char *primary_conninfo(const struct setup *setup)
+int data_directory_make_standby(const struct setup *setup, const char *conninfo, const char *stamp,
+                                struct error *err)
 {
-    return replication_conninfo(setup, setup->primary_host, setup->primary_port, SERVER_CA_FILE);
-}
-
-int clone_make_standby(const struct setup *setup, const char *stamp, struct error *err)
-{
-    const char *path = text_printf("%s/postgresql.auto.conf", clone_directory(setup)), *old;
+    const char *old;
     struct text text;
-    int rv = file_get_as(&setup->postgres, path, &old, err);
+    int rv = file_get_as(&setup->postgres, inside(setup, WORK_DIRECTORY "/" SOURCE_CONF), &old, err);
     if (rv != ERR_OK && rv != ERR_NOT_FOUND) {
         return rv;
     }
@@ -133,77 +139,47 @@ int clone_make_standby(const struct setup *setup, const char *stamp, struct erro
         }
     }
     text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n",
-             quote_setting(text_printf("%s" STANDBY_OPTIONS, primary_conninfo(setup))));
-    rv = file_put(path, text_end(&text), setup->postgres.uid, setup->postgres.gid, 0600, err);
-    return rv == ERR_OK ? file_put(text_printf("%s/standby.signal", clone_directory(setup)), "",
+             quote_setting(text_printf("%s" STANDBY_OPTIONS, conninfo)));
+    rv = file_put(inside(setup, WORK_DIRECTORY "/new/postgresql.auto.conf"), text_end(&text),
+                  setup->postgres.uid, setup->postgres.gid, 0600, err);
+    return rv == ERR_OK ? file_put(inside(setup, WORK_DIRECTORY "/new/standby.signal"), "",
                                    setup->postgres.uid, setup->postgres.gid, 0600, err)
                         : rv;
 }
-
-int clone_fetch(const struct setup *setup, const char *conninfo, struct error *err)
-{
-    int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
-    rv = rv == ERR_OK ? remove_tree(setup, clone_directory(setup), err) : rv;
-    if (rv == ERR_OK && server_has_data(setup)) {
-        rv = error_report(err, ERR_REFUSED,
-                          PROBLEM(.code = "data_directory_in_use",
-                                  .message = text_printf("%s has received files since the plan was made",
-                                                         setup->host.data_dir),
-                                  .hint = "Move them away."));
-    }
-    if (rv != ERR_OK) {
-        return rv;
-    }
-    const char *const *arguments = ARGUMENTS(
-        server_program(setup, "pg_basebackup"), "--dbname", conninfo, "--pgdata", clone_directory(setup),
-        "--no-password", "--checkpoint=fast", isatty(STDERR_FILENO) ? "--progress" : NULL);
-    rv = program_show(&setup->postgres, arguments, err);
-    (void)FAILPOINT("setup.clone.copied");
-    return rv;
-}
-
-static int run_clone(struct setup *setup, struct error *err)
-{
-    int rv = clone_fetch(setup, primary_conninfo(setup), err);
-    return rv == ERR_OK ? clone_make_standby(setup, NULL, err) : rv;
-}
-
-const struct step clone_step = {"clone", plan_clone, run_clone, false};
 
 static bool plan_unpack(struct setup *setup)
 {
     return setup->host.fate != DATA_KEPT;
 }
 
-static int move_up(const struct setup *setup, const char *name, struct error *err)
+static int move_up(const struct setup *setup, const char *copy, const char *name, struct error *err)
 {
-    const char *from = text_printf("%s/%s", clone_directory(setup), name);
-    return !path_exists(from) || rename(from, text_printf("%s/%s", setup->host.data_dir, name)) == 0
-               ? ERR_OK
-               : path_error(err, "rename", from);
+    const char *from = text_printf("%s/%s", copy, name);
+    return !path_exists(from) || rename(from, inside(setup, name)) == 0 ? ERR_OK
+                                                                        : path_error(err, "rename", from);
 }
 
 static int run_unpack(struct setup *setup, struct error *err)
 {
     int rv = ERR_OK;
     act_as(&setup->postgres);
-    for (char **name = list_directory(clone_directory(setup)); rv == ERR_OK && name != NULL && *name != NULL;
-         name++) {
-        if (strcmp(*name, "lost+found") == 0) {
-            (void)rmdir(text_printf("%s/%s", clone_directory(setup), *name));
-        } else if (strcmp(*name, "PG_VERSION") != 0) {
-            rv = move_up(setup, *name, err);
+    const bool is_old = !path_exists(inside(setup, WORK_DIRECTORY));
+    const char *copy = inside(setup, is_old ? OLD_STAGING : WORK_DIRECTORY "/new");
+    char **name = list_directory(copy);
+    if (name == NULL && !path_exists(inside(setup, "PG_VERSION"))) {
+        rv = path_error(err, "read", copy);
+    }
+    for (; rv == ERR_OK && name != NULL && *name != NULL; name++) {
+        if (!text_lists("lost+found,PG_VERSION," WORK_DIRECTORY, *name)) {
+            rv = move_up(setup, copy, *name, err);
             (void)FAILPOINT("setup.unpack.moving");
         }
     }
     rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
-    rv = rv == ERR_OK ? move_up(setup, "PG_VERSION", err) : rv;
-    if (rv == ERR_OK && rmdir(clone_directory(setup)) != 0 && errno != ENOENT) {
-        rv = path_error(err, "remove", clone_directory(setup));
-    }
+    rv = rv == ERR_OK ? move_up(setup, copy, "PG_VERSION", err) : rv;
     rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
     act_as(&root_account);
-    return rv;
+    return rv == ERR_OK ? remove_tree(setup, is_old ? copy : path_parent(copy), err) : rv;
 }
 
 const struct step unpack_step = {"unpack", plan_unpack, run_unpack, false};
