@@ -9,12 +9,10 @@
 
 #include "agent/postmaster.h"
 #include "agent/settings.h"
+#include "base/block.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 
-#define BEGIN   "# BEGIN pgregent " DECLARED_BLOCK "\n"
-#define END     "# END pgregent " DECLARED_BLOCK "\n"
-#define OWN_END "# END pgregent roles\n"
 #define HEADING "# pgregent overwrites this file. Change it with \"pgregent config\".\n"
 
 const char *const declared_sections[DECLARED_NR] = {"parameters", "hba", "ident"};
@@ -51,59 +49,28 @@ static char *copy_part(const char *text, size_t length)
     return memcpy(allocate(length + 1), text, length);
 }
 
-/* The first line from @text on that is @line. The last line of a file may lack its line break. */
-static const char *find_line(const char *text, const char *line)
-{
-    for (size_t length = 0; *text != '\0'; text += length + (text[length] == '\n')) {
-        length = strcspn(text, "\n");
-        if (length + 1 == strlen(line) && strncmp(text, line, length) == 0) {
-            return text;
-        }
-    }
-    return NULL;
-}
-
-static const char *next_line(const char *line)
-{
-    line += strcspn(line, "\n");
-    return line + (*line == '\n');
-}
-
-/* Returns its first line, or NULL. What follows a BEGIN without an END of its own may be the operator's. */
-static const char *find_block(const char *text, const char **ret_end)
-{
-    const char *begin = find_line(text, BEGIN);
-    *ret_end = begin == NULL ? NULL : find_line(begin, END);
-    if (*ret_end == NULL) {
-        return NULL;
-    }
-    for (const char *later; (later = find_line(next_line(begin), BEGIN)) != NULL && later < *ret_end;) {
-        begin = later;
-    }
-    return begin;
-}
-
 char *declared_block_get(const char *text)
 {
-    const char *end, *begin = find_block(text, &end);
-    return begin == NULL ? copy_part("", 0) : copy_part(next_line(begin), (size_t)(end - next_line(begin)));
+    const struct block block = block_find(text, DECLARED_BLOCK);
+    return block.end == NULL ? copy_part("", 0) : copy_part(block.first, (size_t)(block.end - block.first));
 }
 
 char *declared_block_put(const char *text, const char *content, bool is_last)
 {
     char *rest = copy_part(text, strlen(text)), *result;
     size_t length;
-    for (const char *begin, *end; (begin = find_block(rest, &end)) != NULL;) {
-        (void)memmove(rest + (begin - rest), next_line(end), strlen(next_line(end)) + 1);
+    for (struct block old; (old = block_find(rest, DECLARED_BLOCK)).end != NULL;) {
+        (void)memmove(rest + (old.begin - rest), old.after, strlen(old.after) + 1);
     }
     if (*content == '\0') {
         return rest;
     }
-    const char *own = find_line(rest, OWN_END);
-    const char *place = is_last ? rest + strlen(rest) : own != NULL ? next_line(own) : rest;
+    const char *own = block_skip(rest, "roles");
+    const char *place = is_last ? rest + strlen(rest) : own != NULL ? own : rest;
     FILE *out = open_text(&result, &length);
-    (void)fprintf(out, "%.*s%s" BEGIN "%s" END "%s", (int)(place - rest), rest,
-                  place == rest || place[-1] == '\n' ? "" : "\n", content, place);
+    (void)fprintf(out, "%.*s%s" BLOCK_FORMAT "%s", (int)(place - rest), rest,
+                  place == rest || place[-1] == '\n' ? "" : "\n", DECLARED_BLOCK, content, DECLARED_BLOCK,
+                  place);
     (void)fclose(out);
     free(rest);
     return result;

@@ -1,6 +1,6 @@
 # Pure pieces: no allocation, clock or I/O. The decision core links these and nothing else.
-base_pure = static_library('base-pure', 'address.c', 'mutant.c', 'position.c', 'problem.c', 'text.c', 'units.c',
-  include_directories: root)
+base_pure = static_library('base-pure', 'address.c', 'block.c', 'mutant.c', 'position.c', 'problem.c', 'text.c',
+  'units.c', include_directories: root)
 
 base = static_library('base', 'clock.c', 'error.c', 'failpoint.c', 'fields.c', 'file.c', 'filesystem.c', 'log.c',
   'memory.c', 'names.c', 'problem_json.c', 'timestamp.c',

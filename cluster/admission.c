@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/block.h"
 #include "base/memory.h"
 #include "base/revoked.h"
 #include "base/text.h"
@@ -80,12 +81,6 @@ static size_t line_length(const char *line)
     return strcspn(line, "\n");
 }
 
-static const char *next_line(const char *line)
-{
-    line += line_length(line);
-    return line + (*line == '\n');
-}
-
 static size_t field_length(const char *field)
 {
     return strcspn(field, " \t\n");
@@ -140,25 +135,6 @@ static bool may_be_copied(const char *line)
 
 /* --- Blocks */
 
-struct block {
-    const char *first, *end; /* Its first line, and that of its END. Both NULL if the text has none. */
-};
-
-static const char *find_line(const char *text, const char *line)
-{
-    while (*text != '\0' && (line_length(text) != strlen(line) || !starts_with(text, line))) {
-        text = next_line(text);
-    }
-    return *text != '\0' ? text : NULL;
-}
-
-static struct block find_block(const char *text, const char *label)
-{
-    const char *begin = find_line(text, PHRASE("# BEGIN pgregent %s", label));
-    const char *end = begin == NULL ? NULL : find_line(begin, PHRASE("# END pgregent %s", label));
-    return (struct block){.first = end == NULL ? NULL : next_line(begin), .end = end};
-}
-
 /* The first that the standbys may stream from, as a field. NULL: there is none. */
 static const char *find_network(struct block roles)
 {
@@ -204,8 +180,8 @@ static void write_copies(FILE *out, struct block block, const char *network, con
 /* Takes over @text. @login is the database and the role that this block admits a witness to. */
 static char *rewrite_block(char *text, const char *label, const char *login, const struct host *host)
 {
-    const struct block block = find_block(text, label);
-    const char *network = find_network(find_block(text, "roles"));
+    const struct block block = block_find(text, label);
+    const char *network = find_network(block_find(text, "roles"));
     char *result;
     size_t length;
     if (block.end == NULL) {
@@ -244,7 +220,7 @@ char *admission_apply(const char *rules, const json_t *list)
         (void)text_format(host.subnet, sizeof host.subnet, "%s/%d", address,
                           strchr(address, ':') == NULL ? 32 : 128);
         if (revoked_is_name(host.name) && admission_is_address(address) &&
-            !(host.is_admitted && has_rules(find_block(text, "roles"), &host))) {
+            !(host.is_admitted && has_rules(block_find(text, "roles"), &host))) {
             text = rewrite_block(text, "roles", "all " INIT_CONTROLLER_ROLE, &host);
             text = rewrite_block(text, "clients", PROBE_DATABASE " " PROBE_ROLE, &host);
         }

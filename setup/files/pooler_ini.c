@@ -125,16 +125,15 @@ const char *ini_edit(const char *text, json_t *settings, json_t *moved, const ch
 
 const char *ini_set(const char *text, const char *key, const char *value)
 {
-    static const char begin[] = "# BEGIN pgregent settings", end[] = "# END pgregent settings";
     struct text edited;
     const char *section = "databases", *old, *setting = text_printf("%s = %s\n", key, value);
-    bool lacks_block = strstr(text, begin) == NULL, is_ours = false;
+    bool lacks_block = strstr(text, "# BEGIN pgregent settings") == NULL, is_ours = false;
     text_begin(&edited);
     for (char **line = text_split(text, '\n'); *line != NULL; line++) {
         const char *found = read_line(*line, &section, &old);
         bool is_main = strcmp(section, "pgbouncer") == 0;
         bool is_replaced = is_main && found != NULL && strcmp(found, key) == 0;
-        is_ours = strcmp(*line, begin) == 0 || (is_ours && strcmp(*line, end) != 0);
+        (void)block_follow(*line, "settings", &is_ours);
         if (!is_replaced || !is_ours) {
             text_add(&edited, "%s%s\n", is_replaced ? REPLACED : "", *line);
         }

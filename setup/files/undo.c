@@ -34,15 +34,11 @@ static const char *drop_lines(const char *text, line_test drops, const void *dat
 /* Takes the markers of a block away, and those of its lines that @drops. */
 static const char *unwrap(const char *text, const char *label, line_test drops, const void *data)
 {
-    const char *begin = text_printf("# BEGIN pgregent %s", label),
-               *end = text_printf("# END pgregent %s", label);
     struct text rest;
     bool is_inside = false;
     text_begin(&rest);
     for (char **line = text_split(text, '\n'); *line != NULL; line++) {
-        bool is_marker = strcmp(*line, begin) == 0 || strcmp(*line, end) == 0;
-        is_inside = is_marker ? strcmp(*line, begin) == 0 : is_inside;
-        if (!is_marker && !(is_inside && drops(*line, data))) {
+        if (!block_follow(*line, label, &is_inside) && !(is_inside && drops(*line, data))) {
             text_add(&rest, "%s\n", *line);
         }
     }

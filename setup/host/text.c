@@ -168,25 +168,22 @@ const char *host_and_port(const char *host, int port)
 
 const char *block_format(const char *label, const char *content)
 {
-    return text_printf("# BEGIN pgregent %s\n%s# END pgregent %s\n", label, content, label);
+    return text_printf(BLOCK_FORMAT, label, content, label);
 }
 
 const char *block_remove(const char *text, const char *label)
 {
-    const char *begin = text_printf("# BEGIN pgregent %s", label),
-               *end = text_printf("# END pgregent %s", label);
-    char **lines = text_split(text, '\n'), **first = NULL, **last = NULL;
-    /* Without both of its lines it is no block: what follows a lone BEGIN may be the operator's. */
-    for (char **line = lines; *line != NULL && last == NULL; line++) {
-        first = strcmp(*line, begin) == 0 ? line : first;
-        last = first != NULL && strcmp(*line, end) == 0 ? line : NULL;
-    }
-    struct text rest;
-    text_begin(&rest);
-    for (char **line = lines; *line != NULL; line++) {
-        if (last == NULL || line < first || line > last) {
-            text_add(&rest, "%s\n", *line);
-        }
-    }
-    return text_end(&rest);
+    text = *text == '\0' || ends_with(text, "\n") ? text : text_printf("%s\n", text);
+    const struct block block = block_find(text, label);
+    return block.end == NULL ? text : text_printf("%.*s%s", (int)(block.begin - text), text, block.after);
+}
+
+const char *block_replace(const char *text, const char *label, const char *lines, const char *replacement)
+{
+    const struct block block = block_find(text, label);
+    const char *found = block.end == NULL ? NULL : strstr(block.first - 1, text_printf("\n%s", lines));
+    return found == NULL || found + 1 + strlen(lines) > block.end
+               ? text
+               : text_printf("%.*s%s%s", (int)(found + 1 - text), text, replacement,
+                             found + 1 + strlen(lines));
 }

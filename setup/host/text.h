@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "base/block.h"
 #include "base/text.h"
 
 char *text_printf(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -44,9 +45,11 @@ const char *quote_yaml(const char *value);
 const char *quote_setting(const char *value);
 const char *host_and_port(const char *host, int port);
 
-/* A block is what stands between "# BEGIN pgregent LABEL" and "# END pgregent LABEL", with those lines. */
+/* See base/block.h. */
 const char *block_format(const char *label, const char *content);
 /* @text without the block, and with a newline at its end unless it is empty. */
 const char *block_remove(const char *text, const char *label);
+/* With @replacement for these whole @lines of the block; "" stands for its start. Without them it returns @text. */
+const char *block_replace(const char *text, const char *label, const char *lines, const char *replacement);
 
 #endif

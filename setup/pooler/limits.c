@@ -1,27 +1,16 @@
 /* The step that corrects the timeouts of a PgBouncer that release 0.2.0 has set up. */
-#include <string.h>
-
 #include "setup/pooler/pooler.h"
 #include "setup/pooler/user.h"
 #include "setup/postgres/server.h"
 
-#define BLOCK_BEGIN "# BEGIN pgregent settings\n"
-#define BLOCK_END   "# END pgregent settings\n"
-
 /* Its timeouts cut a client that paused for two seconds. Lines that the operator has edited stay. */
 static const char *replace_timeouts(const struct setup *setup, const char *ini)
 {
-    const char *begin = strstr(ini, BLOCK_BEGIN), *end = begin == NULL ? NULL : strstr(begin, BLOCK_END);
-    if (end == NULL) {
-        return ini;
-    }
     bool is_new = setup->host.pooler == POOLER_NEW;
-    const char *block = text_printf("%.*s", (int)(end - begin), begin);
-    block = text_replace(block, "\ntcp_user_timeout = 2000\n", "\n");
-    block = text_replace(block, "\nserver_connect_timeout = 5\n", "\n");
-    block = text_replace(block, "\ntcp_keepidle = 1\n", is_new ? "\ntcp_keepidle = 10\n" : "\n");
-    block = text_replace(block, "\ntcp_keepintvl = 1\n", is_new ? "\ntcp_keepintvl = 10\n" : "\n");
-    return text_printf("%.*s%s%s", (int)(begin - ini), ini, block, end);
+    ini = block_replace(ini, "settings", "tcp_user_timeout = 2000\n", "");
+    ini = block_replace(ini, "settings", "server_connect_timeout = 5\n", "");
+    ini = block_replace(ini, "settings", "tcp_keepidle = 1\n", is_new ? "tcp_keepidle = 10\n" : "");
+    return block_replace(ini, "settings", "tcp_keepintvl = 1\n", is_new ? "tcp_keepintvl = 10\n" : "");
 }
 
 bool pooler_is_of_old_release(const struct setup *setup)

@@ -14,37 +14,32 @@
 #include "setup/postgres/client_access.h"
 #include "setup/postgres/server.h"
 
-#define BLOCK_BEGIN "# BEGIN pgregent settings\n"
-#define BLOCK_END   "# END pgregent settings\n"
-#define INCLUDE     "%include " POOLER_LIMITS "\n"
+#define INCLUDE "%include " POOLER_LIMITS "\n"
 
 enum { DEFAULT_CONNECTIONS = 97 };
 
 /* --- The limits */
 
 /* Release 0.3.0 wrote these for a server with @connections. They stay together if the operator has edited one. */
-static const char *remove_fixed_sizes(const char *block, long connections)
+static const char *remove_fixed_sizes(const char *ini, long connections)
 {
     const long share = (connections - 10) / 3 < 2 ? 2 : (connections - 10) / 3;
-    return text_replace(
-        block,
-        text_printf("\ndefault_pool_size = %ld\nmax_db_connections = %ld\nmax_user_connections = %ld\n",
+    return block_replace(
+        ini, "settings",
+        text_printf("default_pool_size = %ld\nmax_db_connections = %ld\nmax_user_connections = %ld\n",
                     share / 2 < 20 ? share / 2 : 20, share, share),
-        "\n");
+        "");
 }
 
 const char *pooler_include_limits(const char *ini, long connections)
 {
-    const char *begin = strstr(ini, BLOCK_BEGIN), *end = begin == NULL ? NULL : strstr(begin, BLOCK_END);
-    if (end == NULL || strstr(ini, POOLER_LIMITS) != NULL) {
+    if (strstr(ini, POOLER_LIMITS) != NULL) {
         return ini;
     }
-    const char *block =
-        text_replace(text_printf("%.*s", (int)(end - begin), begin), BLOCK_BEGIN, BLOCK_BEGIN INCLUDE);
-    block = text_replace(text_replace(block, "\nmax_client_conn = 800\n", "\n"),
-                         "\nserver_idle_timeout = 3\n", "\n");
-    block = remove_fixed_sizes(remove_fixed_sizes(block, connections), DEFAULT_CONNECTIONS);
-    return text_printf("%.*s%s%s", (int)(begin - ini), ini, block, end);
+    ini = block_replace(ini, "settings", "", INCLUDE);
+    ini = block_replace(ini, "settings", "max_client_conn = 800\n", "");
+    ini = block_replace(ini, "settings", "server_idle_timeout = 3\n", "");
+    return remove_fixed_sizes(remove_fixed_sizes(ini, connections), DEFAULT_CONNECTIONS);
 }
 
 static bool lacks_limits(void)

@@ -173,7 +173,6 @@ int command_line_survey(struct setup *setup, struct error *err)
 
 int command_line_write(const struct setup *setup, struct error *err)
 {
-    static const char block[] = "# END pgregent settings\n";
     const char *file, *name, *lines = "";
     struct session session = session_open(setup, "postgres", err);
     json_t *lost = find_lost(setup, &session), *value;
@@ -185,8 +184,10 @@ int command_line_write(const struct setup *setup, struct error *err)
         session.code = file_get_as(&setup->postgres, setup->host.config_file, &file, err);
     }
     if (session.code == ERR_OK && *lines != '\0') {
-        file = strstr(file, block) != NULL ? text_replace(file, block, text_printf("%s%s", block, lines))
-                                           : text_printf("%s\n%s", file, lines);
+        file = *file == '\0' || ends_with(file, "\n") ? file : text_printf("%s\n", file);
+        const char *after = block_skip(file, "settings");
+        file = after != NULL ? text_printf("%.*s%s%s", (int)(after - file), file, lines, after)
+                             : text_printf("%s\n%s", file, lines);
         session.code = file_edit_as(&setup->postgres, setup->host.config_file, file, err);
         reset_overrides(&session, lost);
     }

@@ -1,7 +1,5 @@
 /* The step that corrects pgregent's own lines in postgresql.conf: limits that were chosen for another disk, and the
  * server-wide wal_sender_timeout of release 0.2.0. A line that the operator has edited stays. */
-#include <string.h>
-
 #include "setup/postgres/retention.h"
 
 /* Its line, if the block still has it and it is in force. Otherwise NULL. */
@@ -12,12 +10,11 @@ static const char *find_own_line(const struct setup *setup, struct session *sess
     if (value == NULL) {
         return NULL;
     }
-    const char *line = text_printf("\n%s = %s\n", name, quote_setting(value));
-    const char *block = strstr(file, "# BEGIN pgregent settings");
-    const char *found = block != NULL ? strstr(block, line) : NULL;
-    return found != NULL && session_holds(session, text_printf("current_setting('%s') = %s", name,
-                                                               session_literal(session, value)))
-               ? found + 1
+    const char *line = text_printf("%s = %s\n", name, quote_setting(value));
+    return block_replace(file, "settings", line, "") != file &&
+                   session_holds(session, text_printf("current_setting('%s') = %s", name,
+                                                      session_literal(session, value)))
+               ? line
                : NULL;
 }
 
@@ -89,9 +86,8 @@ static int run_refit(struct setup *setup, struct error *err)
     {
         const char *line = find_own_line(setup, &session, file, name), *text = json_string_value(value);
         if (line != NULL) {
-            file = text_printf("%.*s%s%s", (int)(line - file), file,
-                               *text == '\0' ? "" : text_printf("%s = %s\n", name, quote_setting(text)),
-                               strchr(line, '\n') + 1);
+            file = block_replace(file, "settings", line,
+                                 *text == '\0' ? "" : text_printf("%s = %s\n", name, quote_setting(text)));
         }
     }
     if (session.code == ERR_OK && json_object_size(changes) > 0) {

@@ -30,6 +30,16 @@ static void test_block_is_removed_only_with_both_of_its_lines(void **state)
         block_remove(text_printf("# BEGIN pgregent x\ntheirs\n%s", block_format("x", "")), "x"),
         "# BEGIN pgregent x\ntheirs\n");
     assert_string_equal(block_remove(block_format("y", ""), "x"), block_format("y", ""));
+    assert_string_equal(block_remove(block_format("xx", ""), "x"), block_format("xx", ""));
+    assert_string_equal(block_remove("a\n# BEGIN pgregent x\n# END pgregent x", "x"), "a\n");
+
+    const char *text = text_printf("a\n%sb\n", block_format("x", "aa\na\n"));
+    assert_string_equal(block_replace(text, "x", "a\n", "c\n"),
+                        text_printf("a\n%sb\n", block_format("x", "aa\nc\n")));
+    assert_string_equal(block_replace(text, "x", "", "c\n"),
+                        text_printf("a\n%sb\n", block_format("x", "c\naa\na\n")));
+    assert_ptr_equal(block_replace(text, "x", "b\n", ""), text);
+    assert_ptr_equal(block_replace(text, "y", "a\n", ""), text);
 }
 
 static void test_values_stay_on_their_line(void **state)
