@@ -107,6 +107,15 @@ bool setup_has_done(const struct setup *setup, const char *step)
     return json_object_get(setup->done, step) != NULL;
 }
 
+int setup_find_controller(struct account *ret_account, struct error *err)
+{
+    return account_find(CONTROLLER_USER, ret_account)
+               ? ERR_OK
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "system_user_missing",
+                                      .message = "the user " CONTROLLER_USER " does not exist"));
+}
+
 void plan_add(struct setup *setup, const char *format, ...)
 {
     va_list args;

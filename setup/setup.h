@@ -127,6 +127,8 @@ int setup_lock(struct error *err);
 int setup_load(struct setup *setup, struct error *err);
 int setup_save(const struct setup *setup, struct error *err);
 bool setup_has_done(const struct setup *setup, const char *step);
+/* CONTROLLER_USER. ERR_REFUSED. */
+int setup_find_controller(struct account *ret_account, struct error *err);
 
 void plan_add(struct setup *setup, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* All parts of @problem are whole sentences. */

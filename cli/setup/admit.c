@@ -33,7 +33,7 @@ static void await_standbys(const struct setup *setup)
     json_t *cluster = NULL, *node;
     uint64_t start_ms = clock_now_ms();
     size_t i;
-    (void)api_ask(setup->data, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster, NULL);
+    (void)api_ask(setup->data, cluster_target(setup, ""), NULL, &cluster, NULL);
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
         struct setup other = *setup;
@@ -80,7 +80,7 @@ const struct step admit_step = {"admit", plan_admit, run_admit, false};
 static int read_hosts(const struct setup *setup, json_t **ret_hosts, struct error *err)
 {
     json_t *answer = NULL;
-    int rv = api_read(setup->data, text_printf("/v1/clusters/%s/hosts", setup->bundle.cluster), &answer, err);
+    int rv = api_read(setup->data, cluster_target(setup, "/hosts"), &answer, err);
     *ret_hosts = json_object_get(answer, "hosts");
     return rv == ERR_NOT_FOUND ? ERR_OK : rv;
 }

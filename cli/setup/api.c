@@ -141,9 +141,14 @@ json_t *find_named(const json_t *answer, const char *list, const char *name)
     return NULL;
 }
 
+const char *cluster_target(const struct setup *setup, const char *rest)
+{
+    return text_printf("/v1/clusters/%s%s", setup->bundle.cluster, rest);
+}
+
 int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err)
 {
-    int rv = api_read(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), ret_cluster, err);
+    int rv = api_read(cli, cluster_target(setup, ""), ret_cluster, err);
     setup->primary_host = setup->bundle.origin_address;
     setup->primary_port = setup->bundle.origin_port;
     if (rv != ERR_OK) {

@@ -64,8 +64,7 @@ static bool plan_clone(struct setup *setup)
         return false;
     }
     if (*host->site != '\0') {
-        (void)api_ask(setup->data, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster,
-                      NULL);
+        (void)api_ask(setup->data, cluster_target(setup, ""), NULL, &cluster, NULL);
     }
     (void)agent_file_read_clone(&settings, NULL);
     if (json_array_size(json_object_get(settings, "command")) > 0) {

@@ -8,11 +8,6 @@
 
 enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
 
-static const char *status_target(const struct setup *setup)
-{
-    return text_printf("/v1/clusters/%s", setup->bundle.cluster);
-}
-
 /* --- The Raft group */
 
 void survey_peers(struct setup *setup)
@@ -120,7 +115,7 @@ static int run_node_step(struct setup *setup, struct error *err)
     }
     int rv = api_change_spec(setup->data, &change, &answer, err);
     for (uint64_t start_ms = clock_now_ms(); rv == ERR_OK;) {
-        rv = api_read(setup->data, status_target(setup), &answer, err);
+        rv = api_read(setup->data, cluster_target(setup, ""), &answer, err);
         if (rv == ERR_OK && has_arrived(setup, answer)) {
             break;
         }
@@ -178,11 +173,11 @@ static bool plan_routes(struct setup *setup)
 
 static int run_routes(struct setup *setup, struct error *err)
 {
-    const char *target = text_printf("%s/hooks/" POOLER_HOOK "@%s/run?event=replicas", status_target(setup),
-                                     setup->bundle.name);
+    const char *target = text_printf("%s/hooks/" POOLER_HOOK "@%s/run?event=replicas",
+                                     cluster_target(setup, ""), setup->bundle.name);
     uint64_t start_ms = clock_now_ms();
     json_t *cluster;
-    int rv = api_read(setup->data, status_target(setup), &cluster, err);
+    int rv = api_read(setup->data, cluster_target(setup, ""), &cluster, err);
     if (rv != ERR_OK) {
         return rv == ERR_NOT_FOUND ? ERR_OK : rv; /* The adoption will run it. */
     }
@@ -206,7 +201,7 @@ json_t *await_readiness(struct cli *cli, const struct setup *setup)
     json_t *cluster = NULL;
     int rv;
     do {
-        rv = api_ask(cli, status_target(setup), NULL, &cluster, NULL);
+        rv = api_ask(cli, cluster_target(setup, ""), NULL, &cluster, NULL);
     } while (rv != ERR_NOT_FOUND &&
              (rv != ERR_OK ||
               ((should_fail_over(cluster) || json_array_size(json_object_get(cluster, "nodes")) > 2) &&

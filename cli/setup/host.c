@@ -329,10 +329,9 @@ static int check_joiner(struct cli *cli, const struct setup *setup, const json_t
     if (setup->host.is_witness || *setup->host.site != '\0') {
         return ERR_OK;
     }
-    const char *spec =
-        api_read(cli, text_printf("/v1/clusters/%s/spec", setup->bundle.cluster), &answer, NULL) == ERR_OK
-            ? text_of(answer, "specification")
-            : setup->bundle.specification;
+    const char *spec = api_read(cli, cluster_target(setup, "/spec"), &answer, NULL) == ERR_OK
+                           ? text_of(answer, "specification")
+                           : setup->bundle.specification;
     return !spec_commits_elsewhere(spec)
                ? ERR_OK
                : error_report(
@@ -446,25 +445,12 @@ static bool plan_steps(struct setup *setup, int ret_ends[STEPS_NR])
     return has_work;
 }
 
-static int run_steps(struct setup *setup, const int ends[STEPS_NR], struct error *err)
-{
-    int rv = setup_save(setup, err), shown = 0;
-    for (int i = 0; i < STEPS_NR && rv == ERR_OK; i++) {
-        if (ends[i] > shown) {
-            plan_show_progress(setup, (size_t)ends[i]);
-            shown = ends[i];
-        }
-        rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
-    }
-    return rv;
-}
-
 int run_unattended(struct setup *setup, struct error *err)
 {
     int ends[STEPS_NR];
     (void)plan_steps(setup, ends);
     plan_show_warnings(setup, 0);
-    return run_steps(setup, ends, err);
+    return plan_run(setup, steps, ends, STEPS_NR, err);
 }
 
 static void show_outcome(const struct setup *setup, const json_t *cluster)
@@ -546,7 +532,7 @@ int run_setup(struct cli *cli, bool is_init)
         return EXIT_DONE;
     }
     exit_code = json_array_size(setup.plan) > 0 ? plan_confirm(cli) : EXIT_DONE;
-    if (exit_code == EXIT_DONE && (run_steps(&setup, ends, &err) != ERR_OK ||
+    if (exit_code == EXIT_DONE && (plan_run(&setup, steps, ends, STEPS_NR, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
         exit_code = setup_complain_midway(&err, is_init ? "init" : "join");
     }

@@ -15,7 +15,7 @@ enum { PATIENCE_MS = 120000, TRIAL_MS = 900000 };
 
 static const char *settings_target(const struct setup *setup)
 {
-    return text_printf("/v1/clusters/%s/settings", setup->bundle.cluster);
+    return cluster_target(setup, "/settings");
 }
 
 /* --- The survey */

@@ -55,6 +55,9 @@ json_t *plan_describe(const struct setup *setup);
 int plan_confirm(const struct cli *cli);
 /* @number counts the lines of the plan from 1. */
 void plan_show_progress(const struct setup *setup, size_t number);
+/* Saves the decisions, and runs the steps. @ends has, for each, the size of the plan after it, or -1 if it is not to run. */
+int plan_run(struct setup *setup, const struct step *const *steps, const int *ends, size_t n,
+             struct error *err);
 
 /* --- api.c */
 
@@ -76,6 +79,8 @@ int api_read(struct cli *cli, const char *target, json_t **ret_json, struct erro
 void api_relieve(struct cli *cli, const char *name);
 /* The object called @name in the array @list of @answer; NULL if there is none. */
 json_t *find_named(const json_t *answer, const char *list, const char *name);
+/* "/v1/clusters/NAME", and @rest. */
+const char *cluster_target(const struct setup *setup, const char *rest);
 /* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */
 int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, struct error *err);
 /* ERR_REFUSED unless this host has the key of the CA. */

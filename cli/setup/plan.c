@@ -1,4 +1,4 @@
-/* How init, join and leave show their plan. */
+/* How init, join and leave show their plan, and run it. */
 #include <string.h>
 
 #include "base/problem_json.h"
@@ -59,4 +59,18 @@ void plan_show_progress(const struct setup *setup, size_t number)
     const char *stop = strstr(line, ". ");
     length = stop != NULL && (size_t)(stop - line) < length ? (size_t)(stop - line) : length;
     say_in(stderr, COLOR_NONE, "[%zu/%zu] %.*s\n", number, json_array_size(setup->plan), (int)length, line);
+}
+
+int plan_run(struct setup *setup, const struct step *const *steps, const int *ends, size_t n,
+             struct error *err)
+{
+    int rv = setup_save(setup, err), shown = 0;
+    for (size_t i = 0; i < n && rv == ERR_OK; i++) {
+        if (ends[i] > shown) {
+            plan_show_progress(setup, (size_t)ends[i]);
+            shown = ends[i];
+        }
+        rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
+    }
+    return rv;
 }

@@ -70,7 +70,7 @@ static bool controllers_know_of_takeover(const struct cli *cli, const struct set
     json_t *cluster = NULL;
     asker.curl = NULL;
     api_use_installed(&asker, setup);
-    (void)api_ask(&asker, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster, NULL);
+    (void)api_ask(&asker, cluster_target(setup, ""), NULL, &cluster, NULL);
     client_close(&asker);
     const json_t *first = json_array_get(json_object_get(cluster, "problems"), 0);
     return strcmp(text_of(first, "reason_code"), REASON_TAKEN_OVER) == 0;
@@ -119,15 +119,8 @@ static int accept_invitation(struct cli *cli, struct setup *setup, struct error 
 
 static int run_steps(struct cli *cli, struct setup *setup, const int ends[STEPS_NR], struct error *err)
 {
-    int rv = setup_save(setup, err), shown = 0;
     api_use_installed(cli, setup);
-    for (size_t i = 0; i < STEPS_NR && rv == ERR_OK; i++) {
-        if (ends[i] > shown) {
-            plan_show_progress(setup, (size_t)ends[i]);
-            shown = ends[i];
-        }
-        rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
-    }
+    int rv = plan_run(setup, steps, ends, STEPS_NR, err);
     (void)json_object_del(setup->done, REGROUP_KEY);
     return rv == ERR_OK ? setup_save(setup, err) : rv;
 }

@@ -17,7 +17,7 @@ static bool plan_site(struct setup *setup)
 static int move_node(struct setup *setup, struct error *err)
 {
     json_t *answer;
-    int rv = api_read(setup->data, text_printf("/v1/clusters/%s", setup->bundle.cluster), &answer, err);
+    int rv = api_read(setup->data, cluster_target(setup, ""), &answer, err);
     if (rv != ERR_OK) {
         return rv == ERR_NOT_FOUND ? ERR_OK : rv;
     }

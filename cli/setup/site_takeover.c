@@ -41,11 +41,6 @@ static bool has_doubts(const struct setup *setup)
     return json_array_size(json_object_get(decisions(setup), "doubts")) > 0;
 }
 
-static const char *cluster_target(const struct setup *setup, const char *rest)
-{
-    return text_printf("/v1/clusters/%s%s", setup->bundle.cluster, rest);
-}
-
 static void use_controller(struct cli *cli, const char *endpoint)
 {
     api_use_installed(cli, &(struct setup){.bundle.endpoints = endpoint});

@@ -27,7 +27,7 @@ static bool is_in_cluster(struct cli *cli, const struct setup *setup, const char
     size_t i;
     bool is_found = false;
     if (setup_has_done(setup, controller_step.name)) {
-        (void)api_ask(cli, text_printf("/v1/clusters/%s", setup->bundle.cluster), NULL, &cluster, NULL);
+        (void)api_ask(cli, cluster_target(setup, ""), NULL, &cluster, NULL);
     }
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
@@ -221,7 +221,7 @@ static int run_vip(struct setup *setup, struct error *err)
     int rv = SYSTEMCTL(NULL, "is-active", VIP_UNIT) == ERR_OK ? SYSTEMCTL(err, "stop", VIP_UNIT) : ERR_OK;
     if (rv == ERR_OK && setup->bundle.vip == NULL) {
         (void)SYSTEMCTL(NULL, "disable", VIP_UNIT);
-        return unlink(VIP_FILE) == 0 || errno == ENOENT ? ERR_OK : path_error(err, "remove", VIP_FILE);
+        return file_remove(VIP_FILE, err);
     }
     rv = rv == ERR_OK ? file_put(VIP_FILE, configuration(setup), 0, 0, 0644, err) : rv;
     rv = rv == ERR_OK ? SYSTEMCTL(err, "enable", PGREGENT_UNITDIR "/" VIP_UNIT ".service") : rv;

@@ -345,6 +345,19 @@ int file_edit(const char *path, const char *text, struct error *err)
     return file_edit_as(&keeper, path, text, err);
 }
 
+int file_remove(const char *path, struct error *err)
+{
+    return unlink(path) == 0 || errno == ENOENT || errno == ENOTDIR ? ERR_OK
+                                                                    : path_error(err, "remove", path);
+}
+
+int drop_in_remove(const char *path, struct error *err)
+{
+    int rv = file_remove(path, err);
+    (void)rmdir(path_parent(path));
+    return rv;
+}
+
 const char *file_in_memory(const char *text)
 {
     int fd = memfd_create("pgregent", MFD_CLOEXEC);
@@ -452,6 +465,15 @@ int systemctl(const char *const *arguments, struct error *err)
     return text_lists("enable,link,daemon-reload", verb)
                ? ERR_OK
                : account_run(&root_account, ARGUMENTS(agent, "--service", verb, service), NULL, err);
+}
+
+const char *unit_property(const char *unit, const char *name)
+{
+    const char *value = "";
+    (void)account_run(&root_account,
+                      ARGUMENTS("systemctl", "show", text_printf("--property=%s", name), "--value", unit),
+                      &value, NULL);
+    return value;
 }
 
 const char *random_hex(size_t n_bytes)

@@ -58,6 +58,9 @@ int file_edit(const char *path, const char *text, struct error *err);
 int file_edit_as(const struct account *user, const char *path, const char *text, struct error *err);
 /* For a survey: ERR_REFUSED unless @user can read the file and, if @edits, owns it or can write to its directory. */
 int file_check_as(const struct account *user, const char *path, bool edits, struct error *err);
+/* A file that is missing is no error. The second also removes its directory if that is empty then. */
+int file_remove(const char *path, struct error *err);
+int drop_in_remove(const char *path, struct error *err);
 /* A path under which this process alone can read @text; nothing reaches a disk. NULL on failure. */
 const char *file_in_memory(const char *text);
 
@@ -74,6 +77,8 @@ const char *program_find(const char *name);
 /* In a container it asks the supervisor, for which there is nothing to enable or link. */
 int systemctl(const char *const *arguments, struct error *err);
 #define SYSTEMCTL(err, ...) systemctl(ARGUMENTS("systemctl", __VA_ARGS__), (err))
+/* As `systemctl show` has it. */
+const char *unit_property(const char *unit, const char *name);
 
 /* @n_bytes random bytes as hexadecimal digits. */
 const char *random_hex(size_t n_bytes);

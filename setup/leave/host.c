@@ -132,18 +132,9 @@ static bool plan_services(struct leave *leave)
     return true;
 }
 
-static int remove_file(const char *path, struct error *err)
-{
-    return unlink(path) == 0 || errno == ENOENT || errno == ENOTDIR ? ERR_OK
-                                                                    : path_error(err, "remove", path);
-}
-
 static int stop_service(const char *unit, struct error *err)
 {
-    const char *state = "";
-    (void)account_run(&root_account,
-                      ARGUMENTS("systemctl", "show", "--property=ActiveState", "--value", unit), &state,
-                      NULL);
+    const char *state = unit_property(unit, "ActiveState");
     int rv = strcmp(state, "inactive") == 0 ? ERR_OK : SYSTEMCTL(err, "stop", unit);
     (void)SYSTEMCTL(NULL, "reset-failed", unit);
     return rv == ERR_OK && SYSTEMCTL(NULL, "is-enabled", unit) == ERR_OK &&
@@ -188,17 +179,16 @@ static int run_services(struct leave *leave, struct error *err)
 {
     static const char *const units[] = {"pgregent-invite", "pgregent-rotation", "pgregent-vip", "pgregentd",
                                         "pgregent-agent"};
-    int rv = remove_file(POLKIT_RULE, err);
-    rv = rv == ERR_OK ? remove_file(SUDO_RULE, err) : rv;
-    rv = rv == ERR_OK && leave->has_unused_unit ? server_unit_remove(&leave->setup, err) : rv;
+    int rv = file_remove(POLKIT_RULE, err);
+    rv = rv == ERR_OK ? file_remove(SUDO_RULE, err) : rv;
+    rv = rv == ERR_OK && leave->has_unused_unit ? file_remove(server_unit_path(&leave->setup), err) : rv;
     if (leave->setup.host.is_witness) { /* Only a drop-in ties it to the controller. */
         (void)SYSTEMCTL(NULL, "stop", "pgregent-certificates.socket");
     }
     for (char **name = list_directory(UNIT_DIR); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf(UNIT_DIR "/%s/pgregent.conf", *name), *text;
         if (file_get(path, &text, NULL) == ERR_OK && starts_with(text, "# Written by pgregent")) {
-            rv = remove_file(path, err);
-            (void)rmdir(path_parent(path));
+            rv = drop_in_remove(path, err);
         }
     }
     rv = rv == ERR_OK ? SYSTEMCTL(err, "daemon-reload") : rv;

@@ -307,12 +307,10 @@ static int write_password(struct error *err)
     struct account user;
     const char *password = random_hex(PASSWORD_BYTES);
     credentials_reread(CONSOLE_PASSFILE, CONSOLE_USER, &password);
-    return account_find(CONTROLLER_USER, &user)
+    return setup_find_controller(&user, err) == ERR_OK
                ? file_put(CONSOLE_PASSFILE, text_printf("*:*:*:" CONSOLE_USER ":%s\n", password), user.uid,
                           user.gid, 0600, err)
-               : error_report(err, ERR_REFUSED,
-                              PROBLEM(.code = "system_user_missing",
-                                      .message = "the user " CONTROLLER_USER " does not exist"));
+               : ERR_REFUSED;
 }
 
 /* The old login stays until the new one works and the hook has it. */

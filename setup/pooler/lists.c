@@ -186,11 +186,7 @@ static int test_settings(const struct setup *setup, struct error *err)
 
 static pid_t find_process(void)
 {
-    const char *output = "";
-    (void)account_run(&root_account,
-                      ARGUMENTS("systemctl", "show", "--property=MainPID", "--value", "pgbouncer"), &output,
-                      NULL);
-    return (pid_t)strtol(output, NULL, 10);
+    return (pid_t)strtol(unit_property("pgbouncer", "MainPID"), NULL, 10);
 }
 
 /* A PgBouncer that is told to stop holds all clients until the last transaction has ended. One that is down stays so. */

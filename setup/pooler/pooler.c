@@ -104,17 +104,6 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
     return settings;
 }
 
-static const char *list_keys(json_t *object)
-{
-    const char *list = "", *key;
-    json_t *value;
-    json_object_foreach(object, key, value)
-    {
-        list = text_printf("%s%s%s", list, *list == '\0' ? "" : ", ", key);
-    }
-    return list;
-}
-
 static bool plan_pooler(struct setup *setup)
 {
     const char *ini = ini_restore(file_text(POOLER_INI));
@@ -136,7 +125,7 @@ static bool plan_pooler(struct setup *setup)
         plan_add(setup,
                  "Move PgBouncer's entries %s to " POOLER_ROUTES
                  ", where they follow the primary. Reload it with:\n%s",
-                 list_keys(takeover_entries(setup, ini)),
+                 text_list_keys(takeover_entries(setup, ini)),
                  text_trim(pools_format(choose_settings(setup, ini))));
     }
     return setup->host.pooler != POOLER_NONE;
@@ -147,10 +136,8 @@ static bool plan_pooler(struct setup *setup)
 int pooler_put_file(const struct setup *setup, const char *path, const char *text, struct error *err)
 {
     struct account controller;
-    if (!account_find(CONTROLLER_USER, &controller)) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+    if (setup_find_controller(&controller, err) != ERR_OK) {
+        return ERR_REFUSED;
     }
     mode_t mode = setup->host.pooler == POOLER_NEW ? 0660 : 0640;
     gid_t group = pooler_group(setup);
@@ -248,7 +235,7 @@ static bool plan_pools(struct setup *setup)
     }
     (void)find_missing_pools(setup, &routes, &missing, NULL);
     if (json_object_size(missing) > 0) {
-        plan_add(setup, "Add the pools %s to PgBouncer.", list_keys(missing));
+        plan_add(setup, "Add the pools %s to PgBouncer.", text_list_keys(missing));
     }
     return json_object_size(missing) > 0;
 }

@@ -61,17 +61,14 @@ static int read_facts(struct comparison *it, struct error *err)
     const struct setup *setup = it->setup;
     struct account account = account_choosing(POOLER_INI, &setup->postgres);
     struct session session = session_open(setup, "postgres", err);
-    const char *text, *unit_user = "";
+    const char *text;
     it->rules = read_rows(&session, RULES_SQL);
     it->roles = read_rows(&session, ROLES_SQL);
     it->databases = session_column(&session, "SELECT datname FROM pg_database WHERE datallowconn ORDER BY 1");
     it->has_tls = session_holds(&session, "current_setting('ssl')::bool");
     it->has_host_names = session_holds(&session, "EXISTS (SELECT FROM pg_hba_file_rules WHERE netmask IS NULL"
                                                  " AND address NOT IN ('all', 'samehost', 'samenet'))");
-    (void)account_run(&root_account,
-                      ARGUMENTS("systemctl", "show", "--property=User", "--value", "pgbouncer"), &unit_user,
-                      NULL);
-    it->user = setting(it, "user", text_trim(unit_user));
+    it->user = setting(it, "user", unit_property("pgbouncer", "User"));
     (void)file_get_as(&account, setting(it, "auth_file", POOLER_USERS), &text, NULL);
     json_t *users = login_read_users(text), *role;
     size_t i;

@@ -1,8 +1,6 @@
 #include "setup/pooler/user.h"
 
-#include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/container.h"
 #include "setup/files/pooler_ini.h"
@@ -12,13 +10,7 @@
 
 const char *pooler_user(void)
 {
-    const char *user = "";
-    if (container_is_here()) {
-        return "postgres";
-    }
-    (void)account_run(&root_account,
-                      ARGUMENTS("systemctl", "show", "--property=User", "--value", "pgbouncer"), &user, NULL);
-    return user;
+    return container_is_here() ? "postgres" : unit_property("pgbouncer", "User");
 }
 
 static bool has_package_user(void)
@@ -57,12 +49,7 @@ bool pooler_is_guarded(const struct setup *setup)
 /* As that of Ubuntu 22.04. systemd then knows neither its user nor its process. */
 static bool has_only_init_script(void)
 {
-    const char *source = "";
-    return !container_is_here() &&
-           account_run(&root_account,
-                       ARGUMENTS("systemctl", "show", "--property=SourcePath", "--value", "pgbouncer"),
-                       &source, NULL) == ERR_OK &&
-           starts_with(source, "/etc/init.d/");
+    return !container_is_here() && starts_with(unit_property("pgbouncer", "SourcePath"), "/etc/init.d/");
 }
 
 int pooler_user_survey(const struct setup *setup, struct error *err)
@@ -136,9 +123,6 @@ int pooler_user_change(const struct setup *setup, struct error *err)
 
 int pooler_user_restore(struct error *err)
 {
-    if (unlink(POOLER_USER_DROP_IN) != 0 && errno != ENOENT) {
-        return path_error(err, "remove", POOLER_USER_DROP_IN);
-    }
-    (void)rmdir(path_parent(POOLER_USER_DROP_IN));
-    return SYSTEMCTL(err, "daemon-reload");
+    int rv = drop_in_remove(POOLER_USER_DROP_IN, err);
+    return rv == ERR_OK ? SYSTEMCTL(err, "daemon-reload") : rv;
 }

@@ -26,11 +26,7 @@ static int check_for_sudo(const char *service, struct error *err)
 
 static int check_polkit(struct error *err)
 {
-    const char *state = "";
-    (void)account_run(&root_account,
-                      ARGUMENTS("systemctl", "show", "--property=LoadState", "--value", "polkit"), &state,
-                      NULL);
-    return strcmp(state, "masked") != 0
+    return strcmp(unit_property("polkit", "LoadState"), "masked") != 0
                ? ERR_OK
                : error_report(
                      err, ERR_REFUSED,

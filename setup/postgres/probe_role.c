@@ -86,11 +86,9 @@ static bool plan_probe(struct setup *setup)
 static int write_passfile(const struct setup *setup, struct error *err)
 {
     struct account user;
-    return account_find(CONTROLLER_USER, &user)
+    return setup_find_controller(&user, err) == ERR_OK
                ? file_put(passfile_path(setup), passfile_text(setup), user.uid, user.gid, 0600, err)
-               : error_report(err, ERR_REFUSED,
-                              PROBLEM(.code = "system_user_missing",
-                                      .message = "the user " CONTROLLER_USER " does not exist"));
+               : ERR_REFUSED;
 }
 
 static int run_probe(struct setup *setup, struct error *err)

@@ -1,7 +1,6 @@
 #include "setup/postgres/server_unit.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -30,14 +29,9 @@ const char *server_unit_path(const struct setup *setup)
     return text_printf("/etc/systemd/system/%s.service", own_name(setup));
 }
 
-static const char *ask(const char *unit, const char *properties)
+static const char *ask(const char *unit, const char *property)
 {
-    const char *value = "";
-    (void)account_run(
-        &root_account,
-        ARGUMENTS("systemctl", "show", "--value", "--property", properties, text_printf("%s.service", unit)),
-        &value, NULL);
-    return value;
+    return unit_property(text_printf("%s.service", unit), property);
 }
 
 /* A server also stays in the control group of whatever has started it, such as Patroni or cron. NULL then. */
@@ -87,13 +81,6 @@ bool server_unit_is_unused(const struct setup *setup)
     return server_unit_is_new(setup) && (!path_exists(server_unit_path(setup)) ||
                                          (!setup_has_done(setup, STEP_RESTART) &&
                                           SYSTEMCTL(NULL, "is-enabled", setup->host.service) != ERR_OK));
-}
-
-int server_unit_remove(const struct setup *setup, struct error *err)
-{
-    return unlink(server_unit_path(setup)) == 0 || errno == ENOENT
-               ? ERR_OK
-               : path_error(err, "remove", server_unit_path(setup));
 }
 
 /* --- Its text */

@@ -18,7 +18,6 @@ bool server_unit_is_unused(const struct setup *setup);
 /* The file of the unit that set-up writes. */
 const char *server_unit_path(const struct setup *setup);
 int server_unit_write(const struct setup *setup, struct error *err);
-int server_unit_remove(const struct setup *setup, struct error *err);
 
 /* Whether the unit is one that set-up writes. */
 bool server_unit_is_own(const struct setup *setup);

@@ -268,10 +268,8 @@ static int bootstrap(const struct account *user, struct error *err)
 static int run_controller_step(struct setup *setup, struct error *err)
 {
     struct account user;
-    if (!account_find(CONTROLLER_USER, &user)) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+    if (setup_find_controller(&user, err) != ERR_OK) {
+        return ERR_REFUSED;
     }
     const char *text = controller_configuration(setup);
     int rv = file_put(CONTROLLER_FILE, pooler_is_guarded(setup) ? controller_file_guard_hook(text) : text, 0,

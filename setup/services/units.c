@@ -1,8 +1,6 @@
 /* The step that ties PostgreSQL's and PgBouncer's systemd units to the agent. It compares what is there with what should
  * be, so it also converts a host that an earlier release has set up. */
-#include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "setup/files/pooler_ini.h"
 #include "setup/host/install_paths.h"
@@ -74,11 +72,10 @@ static const char *drop_in_path(const char *unit)
 
 int units_retire(const char *unit, struct error *err)
 {
-    const char *path = drop_in_path(unit);
-    if (unlink(path) != 0 && errno != ENOENT) {
-        return path_error(err, "remove", path);
+    int rv = drop_in_remove(drop_in_path(unit), err);
+    if (rv != ERR_OK) {
+        return rv;
     }
-    (void)rmdir(path_parent(path));
     (void)SYSTEMCTL(NULL, "disable", unit); /* It may be gone with its package. */
     return SYSTEMCTL(err, "daemon-reload");
 }

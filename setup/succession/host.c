@@ -137,10 +137,8 @@ int succession_recover(const struct setup *setup, const char *former, bool keeps
 {
     const char *program = PGREGENT_SBINDIR "/pgregentd";
     struct account user;
-    if (!account_find(CONTROLLER_USER, &user)) {
-        return error_report(
-            err, ERR_REFUSED,
-            PROBLEM(.code = "system_user_missing", .message = "the user " CONTROLLER_USER " does not exist"));
+    if (setup_find_controller(&user, err) != ERR_OK) {
+        return ERR_REFUSED;
     }
     int rv = SYSTEMCTL(err, "stop", "pgregentd"); /* The host may have booted since the last run. */
     return rv == ERR_OK ? account_run(&user,
