@@ -11,6 +11,8 @@
 #include "agent/process/vip_policy.h"
 #include "base/tls.h"
 
+enum { AGENT_TICK_MS = 1000 };
+
 struct agent {
     uv_loop_t *loop;
     struct agent_config config;
@@ -24,20 +26,25 @@ int control_open(struct agent *agent, struct error *err);
 /* The certificates have changed: every peer has to show its own again. */
 void control_disconnect_all(void);
 
-/* The other agents that are connected to this one. */
-bool control_has_peers(void);
-void control_tell_peers(const json_t *report);
+/* Runs the first tick at once. */
+void schedule_start(struct agent *agent);
 
 void health_open(struct agent *agent);
 
-/* The arguments of a `status` request. */
-void health_hear_controller(const json_t *view);
+/* Every second. @is_guarded: a barrier needs the evidence, even if no health check or PgBouncer does. */
+void health_tick(bool is_guarded);
+
+/* The arguments of a `status` request, and another agent's report. False: it may be from before a stall. */
+bool health_hear_controller(const json_t *view);
+bool health_hear_peer(const char *name, const json_t *report);
 
 const struct routing *health_routing(void);
 uint64_t health_awake_ms(void); /* When the agent started, or last came out of a stall. */
 bool health_is_watching(void);  /* Does it sample the server, and listen to the other agents? */
 bool health_is_connected(void); /* To the local server, right now. */
 
+/* Adds a member to every later report for the other agents. It keeps a reference. */
+void health_share(const char *key, json_t *value);
 /* Tells the other agents at once if it has changed. */
 void health_share_vip(struct vip_standing standing);
 void health_tell_peers(void);
@@ -66,9 +73,8 @@ void own_roles_describe(json_t *result);
 /* Is this the primary, with another password for the replication role than the host's passfile? */
 bool own_roles_are_locked_out(void);
 
-/* Drops the password lookup of release 0.2.0. Every second, and with the reports to and from the other agents. */
+/* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
 void old_lookup_tick(const struct agent *agent);
-void old_lookup_report(json_t *report);
 void old_lookup_hear_peer(const char *name, const json_t *report);
 
 /* Every second, and with the arguments of each `status` request that is current. */

@@ -11,6 +11,7 @@
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/passwords.h"
+#include "agent/process/peers.h"
 #include "agent/process/revocations.h"
 #include "agent/trial.h"
 #include "agent/worker/archiver.h"
@@ -36,20 +37,22 @@ struct client {
     struct client *next; /* Newest first. */
     struct agent *agent;
     struct tls_stream stream;
-    struct guest guest; /* During the handshake. */
+    struct guest guest;       /* During the handshake. */
+    struct listener listener; /* Of a peer. */
     struct json_reader reader;
     enum kind kind;
     struct operation *operation; /* For its request, if one is running. */
     uint64_t told_discarded;     /* For kept_describe(). */
 };
 
-static uv_tcp_t listener;
+static uv_tcp_t port;
 static struct client *clients;
 
 static void dismiss(void *data)
 {
     struct client *client = data;
     client->kind = KIND_DISMISSED;
+    peers_remove_listener(&client->listener);
     tls_stream_close(&client->stream, NULL);
 }
 
@@ -124,7 +127,9 @@ static bool on_request(void *data, json_t *request)
                          "Run \"pgregent join\" on each host, with a token from the host that took over."));
     } else if (strcmp(verb, "status") == 0) {
         revocations_hear_controller(config, json_object_get(request, "arguments"));
-        health_hear_controller(json_object_get(request, "arguments"));
+        if (health_hear_controller(json_object_get(request, "arguments"))) {
+            restarter_hear_controller(client->agent, json_object_get(request, "arguments"));
+        }
         direct_hear_controller(json_object_get(request, "arguments"));
         admissions_hear_controller(client->agent, json_object_get(request, "arguments"));
         answer_status(client);
@@ -176,6 +181,7 @@ static void on_opened(struct tls_stream *stream)
         client->kind = KIND_CONTROLLER;
     } else if (is_of_group && is_peer(client, &peer) && tls_stream_speaks(stream, AGENT_PEER_PROTOCOL)) {
         client->kind = KIND_PEER;
+        peers_add_listener(&client->listener, stream);
     } else {
         log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
                          client->agent->config.group));
@@ -214,6 +220,7 @@ static void on_closed(struct tls_stream *stream, const struct error *why)
         link = &(*link)->next;
     }
     *link = client->next;
+    peers_remove_listener(&client->listener);
     lobby_leave(&client->guest);
     json_reader_release(&client->reader);
     free(client);
@@ -237,31 +244,13 @@ int control_open(struct agent *agent, struct error *err)
 {
     struct sockaddr_storage address;
     (void)listen_address_parse(agent->config.listen, &address);
-    (void)uv_tcp_init(agent->loop, &listener);
-    listener.data = agent;
-    int rv = uv_tcp_bind(&listener, (const struct sockaddr *)&address, 0);
-    rv = rv == 0 ? uv_listen((uv_stream_t *)&listener, SOMAXCONN, on_connection) : rv;
+    (void)uv_tcp_init(agent->loop, &port);
+    port.data = agent;
+    int rv = uv_tcp_bind(&port, (const struct sockaddr *)&address, 0);
+    rv = rv == 0 ? uv_listen((uv_stream_t *)&port, SOMAXCONN, on_connection) : rv;
     return rv == 0
                ? ERR_OK
                : error_set(err, ERR_IO, "could not listen on %s: %s", agent->config.listen, uv_strerror(rv));
-}
-
-bool control_has_peers(void)
-{
-    const struct client *client = clients;
-    while (client != NULL && client->kind != KIND_PEER) {
-        client = client->next;
-    }
-    return client != NULL;
-}
-
-void control_tell_peers(const json_t *report)
-{
-    for (struct client *client = clients; client != NULL; client = client->next) {
-        if (client->kind == KIND_PEER) {
-            json_stream_write(&client->stream, report);
-        }
-    }
 }
 
 void control_disconnect_all(void)

@@ -6,18 +6,14 @@
 
 #include "agent/files.h"
 #include "agent/process/agent.h"
-#include "agent/process/direct.h"
 #include "agent/process/health_server.h"
-#include "agent/process/passwords.h"
 #include "agent/process/peers.h"
-#include "agent/process/pool_sizer.h"
 #include "agent/process/sampler.h"
 #include "agent/process/storage.h"
 #include "base/clock.h"
 #include "cluster/storage_report.h"
 
 enum {
-    TICK_MS = 1000,
     SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
     DRAIN_MS = 500,
 };
@@ -26,8 +22,7 @@ static struct {
     struct agent *agent;
     struct routing routing;
     struct sampler sampler;
-    uv_timer_t timer;
-    json_t *saved;
+    json_t *saved, *shared;
     struct {
         uv_work_t work;
         char path[PATH_MAX];
@@ -47,7 +42,7 @@ static bool serves_checks(void)
 static bool is_deaf(void)
 {
     uint64_t now = clock_now_ms();
-    if (now - health.ticked_ms > TICK_MS + EVIDENCE_MS) {
+    if (now - health.ticked_ms > AGENT_TICK_MS + EVIDENCE_MS) {
         health.ticked_ms = health.awake_ms = now;
         health.deaf_until_ms = now + DRAIN_MS;
     }
@@ -96,9 +91,8 @@ static void save(void)
 static void tell_peers(uint64_t now)
 {
     json_t *report = routing_describe(&health.routing, now);
-    old_lookup_report(report);
-    pool_sizer_report(report);
-    control_tell_peers(report);
+    (void)json_object_update(report, health.shared);
+    peers_tell(report);
     json_decref(report);
 }
 
@@ -131,31 +125,37 @@ static void on_request(void)
     }
 }
 
-static void on_peer(const char *name, const json_t *state)
+bool health_hear_peer(const char *name, const json_t *report)
 {
-    uint32_t epoch = health.routing.primary_epoch;
-    if (!is_deaf()) {
-        routing_hear_peer(&health.routing, name, state, clock_now_ms());
-        old_lookup_hear_peer(name, state);
-        pool_sizer_hear_peer(name, state);
+    if (is_deaf()) {
+        return false;
     }
+    uint32_t epoch = health.routing.primary_epoch;
+    routing_hear_peer(&health.routing, name, report, clock_now_ms());
     if (health.routing.primary_epoch != epoch) {
         save();
     }
+    return true;
 }
 
-void health_hear_controller(const json_t *view)
+bool health_hear_controller(const json_t *view)
 {
-    if (is_deaf()) {
+    const bool is_current = !is_deaf();
+    if (is_current) {
+        routing_hear_controller(&health.routing, view, clock_now_ms());
+    } else {
         /* The nodes' addresses are sent only once, and do not age. */
         json_t *peers = json_pack("{s:O*}", "peers", json_object_get(view, "peers"));
         routing_hear_controller(&health.routing, peers, clock_now_ms());
         json_decref(peers);
-    } else {
-        routing_hear_controller(&health.routing, view, clock_now_ms());
-        restarter_hear_controller(health.agent, view);
     }
     save();
+    return is_current;
+}
+
+void health_share(const char *key, json_t *value)
+{
+    (void)json_object_set(health.shared, key, value);
 }
 
 void health_share_vip(struct vip_standing standing)
@@ -216,29 +216,18 @@ static bool look_at_storage(void)
     return finding.kind != NULL || strcmp(sampler->name, sampler->session_name) != 0;
 }
 
-static void on_tick(uv_timer_t *timer)
+void health_tick(bool is_guarded)
 {
-    (void)timer;
     (void)is_deaf();
     health.ticked_ms = clock_now_ms();
     if (serves_checks()) {
         health_server_open(health.agent, on_request);
     }
-    health.is_watching =
-        serves_checks() || *health.agent->config.pooler_routes != '\0' || direct_is_guarded();
-    if (health.is_watching) {
-        peers_maintain(health.agent, &health.routing, on_peer);
-    }
-    if (look_at_storage() || health.is_watching || control_has_peers()) {
+    health.is_watching = serves_checks() || *health.agent->config.pooler_routes != '\0' || is_guarded;
+    if (look_at_storage() || health.is_watching || peers_are_listening()) {
         health.is_report_due = true;
         sampler_ask(&health.sampler);
     }
-    restarter_tick(health.agent);
-    trial_watch_tick(health.agent);
-    pools_tick(health.agent);
-    own_roles_tick(health.agent);
-    passwords_tick(health.agent);
-    old_lookup_tick(health.agent);
 }
 
 void health_open(struct agent *agent)
@@ -255,8 +244,5 @@ void health_open(struct agent *agent)
     routing_load(&health.routing, saved);
     health.saved = saved; /* The next save() drops what no longer holds. */
     health.ticked_ms = health.awake_ms = clock_now_ms();
-    (void)uv_timer_init(agent->loop, &health.timer);
-    (void)uv_timer_start(&health.timer, on_tick, TICK_MS, TICK_MS);
-    space_start(agent);
-    on_tick(&health.timer);
+    health.shared = json_object();
 }

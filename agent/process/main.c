@@ -193,6 +193,8 @@ static int run(void)
     anchor_resume(&agent.config);
     recover_files();
     health_open(&agent);
+    space_start(&agent);
+    schedule_start(&agent);
     pooler_configure(&agent);
     direct_start(&agent);
     vip_start(&agent);

@@ -6,4 +6,4 @@ agent_process_sources = files(
   'patroni.c', 'peers.c', 'pool_files.c', 'pool_rules.c', 'pool_sizer.c', 'pool_sizes.c',
   'eviction.c', 'pooler_sockets.c', 'primary_view.c',
   'pool_lists.c', 'pooler.c', 'pools.c', 'reach.c', 'restarter.c', 'revocations.c', 'routes.c', 'routing.c',
-  'sampler.c', 'space.c', 'storage.c', 'stranded.c', 'throughput.c', 'trial_watch.c', 'vip.c', 'vip_policy.c')
+  'sampler.c', 'schedule.c', 'space.c', 'storage.c', 'stranded.c', 'throughput.c', 'trial_watch.c', 'vip.c', 'vip_policy.c')

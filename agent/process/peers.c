@@ -23,6 +23,7 @@ struct link {
 };
 
 static struct link *links;
+static struct listener *listeners;
 
 static void on_opened(struct tls_stream *stream)
 {
@@ -127,5 +128,33 @@ void peers_disconnect_all(void)
         if (link->is_connected) {
             tls_stream_close(&link->stream, NULL);
         }
+    }
+}
+
+void peers_add_listener(struct listener *listener, struct tls_stream *stream)
+{
+    *listener = (struct listener){.next = listeners, .stream = stream};
+    listeners = listener;
+}
+
+void peers_remove_listener(const struct listener *listener)
+{
+    for (struct listener **at = &listeners; *at != NULL; at = &(*at)->next) {
+        if (*at == listener) {
+            *at = listener->next;
+            return;
+        }
+    }
+}
+
+bool peers_are_listening(void)
+{
+    return listeners != NULL;
+}
+
+void peers_tell(const json_t *report)
+{
+    for (const struct listener *listener = listeners; listener != NULL; listener = listener->next) {
+        json_stream_write(listener->stream, report);
     }
 }

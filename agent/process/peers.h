@@ -12,4 +12,15 @@ void peers_maintain(struct agent *agent, const struct routing *routing, peers_st
 
 void peers_disconnect_all(void);
 
+/* A connection that another agent has opened, to get this one's reports. */
+struct listener {
+    struct listener *next;
+    struct tls_stream *stream;
+};
+
+void peers_add_listener(struct listener *listener, struct tls_stream *stream);
+void peers_remove_listener(const struct listener *listener); /* It need not have been added. */
+bool peers_are_listening(void);
+void peers_tell(const json_t *report);
+
 #endif

@@ -58,15 +58,6 @@ void pool_sizer_hear_peer(const char *name, const json_t *report)
                                         json_object_get(report, "pools")));
 }
 
-void pool_sizer_report(json_t *report)
-{
-    if (sizer.agent != NULL) {
-        (void)json_object_set(
-            report, "pools",
-            json_object_get(json_object_get(sizer.hosts, sizer.agent->config.node), "pools"));
-    }
-}
-
 static long count_at(const json_t *list, size_t i)
 {
     const json_int_t count = json_integer_value(json_array_get(list, i));
@@ -168,6 +159,7 @@ static long take_stock(const PGresult *pools)
         weight += 2 * use.held + use.waiting;
     }
     pool_sizer_hear_peer(sizer.agent->config.node, report);
+    health_share("pools", list);
     json_decref(report);
     if (labs(weight - sizer.told) >= NEWS_MIN) {
         sizer.told = weight;

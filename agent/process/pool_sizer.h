@@ -8,8 +8,6 @@
 /* After each round of pools.c. It goes on by itself from then on. */
 void pool_sizer_follow(const struct agent *agent, const struct pool_update *update);
 
-/* With the reports to and from the other agents. */
-void pool_sizer_report(json_t *report);
 void pool_sizer_hear_peer(const char *name, const json_t *report);
 
 #endif

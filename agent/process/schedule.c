@@ -1,0 +1,38 @@
+/* Gives each part of the agent its turn, once a second, and passes the other agents' reports around. */
+#include "agent/process/agent.h"
+#include "agent/process/direct.h"
+#include "agent/process/passwords.h"
+#include "agent/process/peers.h"
+#include "agent/process/pool_sizer.h"
+
+static void on_peer(const char *name, const json_t *report)
+{
+    if (health_hear_peer(name, report)) {
+        old_lookup_hear_peer(name, report);
+        pool_sizer_hear_peer(name, report);
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct agent *agent = timer->data;
+    health_tick(direct_is_guarded());
+    if (health_is_watching()) {
+        peers_maintain(agent, health_routing(), on_peer);
+    }
+    restarter_tick(agent);
+    trial_watch_tick(agent);
+    pools_tick(agent);
+    own_roles_tick(agent);
+    passwords_tick(agent);
+    old_lookup_tick(agent);
+}
+
+void schedule_start(struct agent *agent)
+{
+    static uv_timer_t timer;
+    (void)uv_timer_init(agent->loop, &timer);
+    timer.data = agent;
+    (void)uv_timer_start(&timer, on_tick, AGENT_TICK_MS, AGENT_TICK_MS);
+    on_tick(&timer);
+}
