@@ -131,6 +131,13 @@ const char *options_config_file(const struct names *options)
     return NULL;
 }
 
+void options_add(struct names *options, const char *const *words)
+{
+    for (; words != NULL && *words != NULL; words++) {
+        names_add(options, *words);
+    }
+}
+
 void options_add_last(const struct agent_config *config, const char *data, struct names *options)
 {
     char text[8192];

@@ -48,6 +48,9 @@ size_t processes_of_server(const char *data, struct processes *ret);
 /* Adds the options in the text of a postmaster.opts, except -D. */
 void options_parse(const char *text, struct names *options);
 
+/* @words ends with NULL, or is NULL. */
+void options_add(struct names *options, const char *const *words);
+
 /* Adds the options that the server was last started with, by whomever, with the configured file and @data. */
 void options_add_last(const struct agent_config *config, const char *data, struct names *options);
 

@@ -13,7 +13,9 @@
 
 #include "agent/config.h"
 
-#define ENDED_PATH(config) TEXT("%s/ended", (config)->run_dir)
+#define STOP_PATH(config)   TEXT("%s/stop", (config)->run_dir)
+#define ANSWER_PATH(config) TEXT("%s/stop.answer", (config)->run_dir)
+#define ENDED_PATH(config)  TEXT("%s/ended", (config)->run_dir)
 
 enum stop_state {
     STOP_NONE,
@@ -30,10 +32,13 @@ void planned_stop_answer(const struct agent_config *config, pid_t postmaster, co
 /* The server is wanted again. Does nothing while the stop is waiting. */
 void planned_stop_forget(const struct agent_config *config);
 
+/* Tells one start of the server from the next; 0 if it never ran. */
+long long planned_stop_identify_start(const struct agent_config *config);
+
 /* Has the unit last ended without being asked to, and was another postmaster started after its own? */
 bool planned_stop_was_overtaken(const struct agent_config *config);
 
-/* `pgregent-agent --before-stop`. Whatever happens, the stop goes on afterwards. */
+/* `pgregent-agent --before-stop` (before_stop.c). Whatever happens, the stop goes on afterwards. */
 void planned_stop_announce(const struct agent_config *config);
 
 #endif

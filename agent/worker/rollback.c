@@ -417,11 +417,31 @@ static void judge_start(struct job *job, json_t *trial)
     }
 }
 
-void rollback_after_start(struct job *job)
+static void after_start(struct job *job)
 {
     json_t *trial = trial_load(job->config);
     finish_interrupted(job, trial);
     judge_start(job, trial);
+}
+
+enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason)
+{
+    enum start_outcome outcome = server_start_once(job, ret_reason);
+    while (outcome != START_READY && rollback_after_failure(job, outcome, ret_reason->message)) {
+        outcome = server_start_once(job, ret_reason);
+    }
+    if (outcome == START_READY) {
+        after_start(job);
+    }
+    return outcome;
+}
+
+void server_start(struct job *job)
+{
+    struct kept_problem reason;
+    if (server_try_start(job, &reason) != START_READY) {
+        job_try_later(job, problem_borrow(&reason));
+    }
 }
 
 static void end_revival(struct job *job)
@@ -496,7 +516,7 @@ void rollback_settle(struct job *job)
     if (needs_revival(job, trial)) { /* First, so that a version that does not start gets the blame. */
         rollback_revive(job);
     }
-    rollback_after_start(job);
+    after_start(job);
     trial = trial_load(job->config);
     if (moment_has_passed(json_object_get(trial, "confirm_by"))) {
         rollback_to_previous(job, trial, "timeout", "no controller confirmed it in time");

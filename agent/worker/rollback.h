@@ -16,9 +16,8 @@ bool rollback_is_due(struct job *job);
  * whose time is over. */
 void rollback_settle(struct job *job);
 
-/* After a start. The first returns true if it has changed the files, so that another start is worth trying. */
+/* After a start. True: it has changed the files, so that another start is worth trying. */
 bool rollback_after_failure(struct job *job, enum start_outcome outcome, const char *reason);
-void rollback_after_start(struct job *job);
 
 /* --- For the verb `configure` */
 

@@ -34,20 +34,21 @@ enum start_outcome {
     START_UNRECOVERABLE, /* Recovery fails on its files. */
 };
 
-/* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. Settings
- * on trial that keep it from that are rolled back first (rollback.h). */
-enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason);
+/* Waits until the server accepts connections. Otherwise @ret_reason has PostgreSQL's explanation. */
+enum start_outcome server_start_once(struct job *job, struct kept_problem *ret_reason);
 
 /* The server ended as soon as it was started. Starts it once more to hear why, wherever it logs and whatever its
  * lc_messages. */
 enum start_outcome server_diagnose(struct job *job, struct kept_problem *ret_reason);
 
-/* Fails the job unless the server accepts connections. */
-void server_start(struct job *job);
-
 void server_start_without_waiting(struct job *job);
 
-/* Runs `postgres FIRST… OPTIONS… LAST…` with the server's last options. Both lists end with NULL. */
+/* Startups that roll back the settings on trial if those fail (rollback.c). The second fails the job unless the server
+ * accepts connections. */
+enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason);
+void server_start(struct job *job);
+
+/* Runs `postgres FIRST… OPTIONS… LAST…` with the server's last options (show.c). Both lists end with NULL. */
 int server_run_postgres(struct job *job, const char *const *first, const char *const *last,
                         struct program *ret_program);
 

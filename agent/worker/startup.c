@@ -8,7 +8,6 @@
 #include "agent/postmaster.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/proof.h"
-#include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "base/container.h"
@@ -19,45 +18,6 @@ enum {
     DIAGNOSIS_SHUTDOWN_MS = 40000,
     UNIT_LOOK_EVERY_MS = 200,
 };
-
-static void add_all(struct names *names, const char *const *words)
-{
-    for (; words != NULL && *words != NULL; words++) {
-        names_add(names, *words);
-    }
-}
-
-int server_run_postgres(struct job *job, const char *const *first, const char *const *last,
-                        struct program *ret_program)
-{
-    struct names arguments = {0};
-    names_add(&arguments, TEXT("%s/postgres", job->bin));
-    add_all(&arguments, first);
-    options_add_last(job->config, job->data, &arguments);
-    add_all(&arguments, last);
-    ret_program->arguments = (const char *const *)arguments.list;
-    int status = program_run(job, ret_program);
-    ret_program->arguments = NULL;
-    names_release(&arguments);
-    return status;
-}
-
-const char *server_show_with(struct job *job, const char *name, const char *const *options,
-                             struct program *ret_program)
-{
-    struct names last = {0};
-    add_all(&last, options);
-    add_all(&last, ARGUMENTS("-c", "log_min_messages=fatal")); /* They would be mixed into the value. */
-    *ret_program = (struct program){.has_no_deadline = true};
-    int status = server_run_postgres(job, ARGUMENTS("-C", name), (const char *const *)last.list, ret_program);
-    names_release(&last);
-    return status == 0 ? ret_program->output : NULL;
-}
-
-const char *server_show(struct job *job, const char *name, struct program *ret_program)
-{
-    return server_show_with(job, name, NULL, ret_program);
-}
 
 static bool is_ready(const struct job *job)
 {
@@ -95,7 +55,7 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
 {
     struct names options = {0};
     options_add_last(job->config, job->data, &options);
-    add_all(&options, more_options);
+    options_add(&options, more_options);
     char *quoted = quote_options(job, &options);
     struct program program = {.arguments = ARGUMENTS(TEXT("%s/pg_ctl", job->bin), "start", "--pgdata",
                                                      job->data, "--options", quoted, "--log",
@@ -206,7 +166,7 @@ static bool launch(struct job *job, bool waits)
     return true;
 }
 
-static enum start_outcome start_once(struct job *job, struct kept_problem *ret_reason)
+enum start_outcome server_start_once(struct job *job, struct kept_problem *ret_reason)
 {
     struct postmaster postmaster;
     if (!launch(job, true)) {
@@ -222,26 +182,6 @@ static enum start_outcome start_once(struct job *job, struct kept_problem *ret_r
     }
     job_step(job, "server.started");
     return START_READY;
-}
-
-enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason)
-{
-    enum start_outcome outcome = start_once(job, ret_reason);
-    while (outcome != START_READY && rollback_after_failure(job, outcome, ret_reason->message)) {
-        outcome = start_once(job, ret_reason);
-    }
-    if (outcome == START_READY) {
-        rollback_after_start(job);
-    }
-    return outcome;
-}
-
-void server_start(struct job *job)
-{
-    struct kept_problem reason;
-    if (server_try_start(job, &reason) != START_READY) {
-        job_try_later(job, problem_borrow(&reason));
-    }
 }
 
 void server_start_without_waiting(struct job *job)

@@ -9,7 +9,7 @@ sys.dont_write_bytecode = True
 from c_source import STRING, read_sources, strip_comments  # noqa: E402
 
 # With their subdirectories.
-DIRECTORIES = ["cli", "controller/diagnosis", "controller/service/api", "setup"]
+DIRECTORIES = ["agent", "cli", "controller/diagnosis", "controller/service/api", "setup"]
 # A function, or a table with its initializer.
 DEFINITION = re.compile(r"^(?!static\b|extern\b|typedef\b|enum \w* ?{)\w[\w *]*?(\w+)(?:\([^;{]*\)\n{|(?:\[\w*\])? =)",
                         re.MULTILINE)
