@@ -2,7 +2,9 @@
 #ifndef AGENT_ADMISSIONS_H
 #define AGENT_ADMISSIONS_H
 
-#include "agent/process/agent.h"
+#include <jansson.h>
+
+#include "agent/agent.h"
 
 /* The arguments of a `status` request. */
 void admissions_hear_controller(struct agent *agent, const json_t *view);

@@ -8,8 +8,9 @@
 #include <unistd.h>
 
 #include "agent/barrier/barrier.h"
+#include "agent/health/guard.h"
+#include "agent/health/health.h"
 #include "agent/postmaster.h"
-#include "agent/process/guard.h"
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/json_stream.h"

@@ -2,7 +2,9 @@
 #ifndef AGENT_DIRECT_H
 #define AGENT_DIRECT_H
 
-#include "agent/process/agent.h"
+#include <jansson.h>
+
+#include "agent/agent.h"
 
 void direct_start(const struct agent *agent);
 

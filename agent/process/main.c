@@ -9,21 +9,24 @@
 
 #include "agent/anchor.h"
 #include "agent/barrier/barrier.h"
+#include "agent/health/health.h"
+#include "agent/health/peers.h"
 #include "agent/lock.h"
-#include "agent/worker/planned_stop.h"
-#include "agent/process/agent.h"
+#include "agent/pooler/gate.h"
+#include "agent/pooler/pooler.h"
 #include "agent/process/direct.h"
 #include "agent/process/expiry.h"
-#include "agent/process/gate.h"
 #include "agent/process/operation.h"
-#include "agent/process/peers.h"
+#include "agent/process/parts.h"
 #include "agent/process/revocations.h"
 #include "agent/supervisor/health_check.h"
 #include "agent/supervisor/requests.h"
 #include "agent/supervisor/supervisor.h"
 #include "agent/worker/job.h"
+#include "agent/worker/planned_stop.h"
 #include "agent/worker/verbs.h"
 #include "base/certificate_check.h"
+#include "vip/message.h"
 
 enum { EXIT_BAD_CONFIGURATION = 2, RECOVER_TIMEOUT_MS = 60000 };
 

@@ -3,15 +3,16 @@
  *
  * The role stays, because dumps of that time have grants to it. Taking away its LOGIN ends this for good: the restore of
  * such a dump must not lose its schema half-way. */
+#include "agent/health/health.h"
 #include "cluster/old_lookup.h"
 
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/asker.h"
 #include "agent/files.h"
-#include "agent/process/agent.h"
-#include "agent/process/asker.h"
+#include "agent/process/parts.h"
 #include "base/clock.h"
 
 #define POOLER_INI "/etc/pgbouncer/pgbouncer.ini" /* The only one that init and join configure. */

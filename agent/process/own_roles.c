@@ -12,9 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/asker.h"
 #include "agent/files.h"
-#include "agent/process/agent.h"
-#include "agent/process/asker.h"
+#include "agent/health/health.h"
+#include "agent/process/parts.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/passfile.h"

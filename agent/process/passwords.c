@@ -9,10 +9,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/process/asker.h"
+#include "agent/asker.h"
+#include "agent/health/health.h"
+#include "agent/pooler/pools.h"
+#include "agent/process/parts.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/passfile_json.h"
+#include "base/scram.h"
 #include "cluster/passwords.h"
 
 enum {
@@ -20,7 +24,6 @@ enum {
     RETRY_MS = 200,     /* Less than the time between two ticks or two requests. */
     RECHECK_MS = 30000, /* A restore can bring an old password back. */
     REFUSED_MS = 5000,  /* Each attempt is a line in that server's log. */
-    CONSOLE_MS = 5000,  /* Later, the verifier in the auth_file is the operator's again. */
 };
 
 /* Channel binding proves the server, by its verifier. */
@@ -51,8 +54,6 @@ static struct {
     struct server servers[NODES_MAX];
     bool is_updating, is_update_due;
     struct update running, done;
-    struct console_change console;
-    uint64_t console_until_ms;
 } passwords;
 
 /* --- The file. In a thread: the guard must go on while a disk hangs. */
@@ -201,37 +202,6 @@ void passwords_tick(const struct agent *agent)
     }
 }
 
-/* --- The console */
-
-void passwords_ask_console(struct console_change *ret_change)
-{
-    *ret_change =
-        clock_now_ms() < passwords.console_until_ms ? passwords.console : (struct console_change){0};
-    ret_change->state = CONSOLE_PENDING;
-}
-
-void passwords_note_console(const struct console_change *change)
-{
-    if (strcmp(change->verifier, passwords.console.verifier) == 0) {
-        passwords.console.state = change->state;
-    }
-}
-
-static const char *change_console(const char *verifier)
-{
-    if (*passwords.agent->config.pooler_users == '\0' || !scram_is_verifier(verifier)) {
-        return "unmanaged";
-    }
-    if (strcmp(verifier, passwords.console.verifier) != 0 || clock_now_ms() >= passwords.console_until_ms) {
-        passwords.console = (struct console_change){0};
-        (void)text_format(passwords.console.verifier, sizeof passwords.console.verifier, "%s", verifier);
-    }
-    passwords.console_until_ms = clock_now_ms() + CONSOLE_MS;
-    return passwords.console.state == CONSOLE_LISTED    ? "loaded"
-           : passwords.console.state == CONSOLE_MISSING ? "unmanaged"
-                                                        : "pending";
-}
-
 /* --- The verb */
 
 json_t *passwords_answer(const struct agent *agent, const json_t *arguments)
@@ -254,7 +224,7 @@ json_t *passwords_answer(const struct agent *agent, const json_t *arguments)
                   passfile_find(&done->passfile, passfile_newest(&news)) != NULL, "generation",
                   (json_int_t)done->passfile.generation, "trouble", json_printable(done->err.message),
                   "misfit", done->fit == FIT_NO && strcmp(done->verifier, compared) == 0, "console",
-                  *console != '\0' ? change_console(console) : NULL);
+                  *console != '\0' ? pools_change_console(agent, console) : NULL);
     own_roles_describe(result);
     try_servers();
     begin_update();

@@ -3,15 +3,16 @@
 #include <string.h>
 
 #include "agent/activity.h"
+#include "agent/health/health.h"
 #include "agent/lock.h"
-#include "agent/worker/planned_stop.h"
 #include "agent/postmaster.h"
-#include "agent/process/agent.h"
 #include "agent/process/operation.h"
+#include "agent/process/parts.h"
 #include "agent/settings.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/backoff.h"
 #include "agent/worker/crash.h"
+#include "agent/worker/planned_stop.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 

@@ -1,9 +1,11 @@
 /* Gives each part of the agent its turn, once a second, and passes the other agents' reports around. */
-#include "agent/process/agent.h"
+#include "agent/health/health.h"
+#include "agent/health/peers.h"
+#include "agent/pooler/pool_sizer.h"
+#include "agent/pooler/pools.h"
 #include "agent/process/direct.h"
+#include "agent/process/parts.h"
 #include "agent/process/passwords.h"
-#include "agent/process/peers.h"
-#include "agent/process/pool_sizer.h"
 
 static void on_peer(const char *name, const json_t *report)
 {

@@ -2,7 +2,7 @@
 #include <sys/statvfs.h>
 
 #include "agent/files.h"
-#include "agent/process/agent.h"
+#include "agent/process/parts.h"
 #include "base/clock.h"
 #include "cluster/full_disk.h"
 

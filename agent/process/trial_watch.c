@@ -3,10 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/asker.h"
+#include "agent/health/health.h"
 #include "agent/lock.h"
-#include "agent/process/agent.h"
-#include "agent/process/asker.h"
 #include "agent/process/operation.h"
+#include "agent/process/parts.h"
 #include "agent/worker/rollback.h"
 #include "agent/worker/snapshot.h"
 #include "base/clock.h"

@@ -1,7 +1,10 @@
 /* Passes the orders of vip_policy.h to pgregent-vip, and its answers to the other agents and the leader. */
 #include <string.h>
 
-#include "agent/process/agent.h"
+#include "agent/health/health.h"
+#include "agent/pooler/pooler.h"
+#include "agent/process/parts.h"
+#include "agent/process/vip_policy.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 

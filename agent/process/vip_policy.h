@@ -6,15 +6,9 @@
 #ifndef AGENT_VIP_POLICY_H
 #define AGENT_VIP_POLICY_H
 
-#include "agent/process/routing.h"
+#include "agent/health/routing.h"
+#include "agent/pooler/pooler.h"
 #include "vip/message.h"
-
-enum pooler_service {
-    POOLER_UNAVAILABLE,
-    POOLER_UNWATCHED, /* The agent does not guard it, and takes it to work. */
-    POOLER_REROUTING, /* It admits clients, but may be holding them. */
-    POOLER_SERVING,
-};
 
 struct vip_facts {
     bool is_possible, holds, is_pooler_stopped; /* By pgregent-vip. */

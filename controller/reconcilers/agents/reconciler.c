@@ -80,7 +80,7 @@ static json_t *list_peers(const struct watch *watch)
     return peers;
 }
 
-/* For agent/process/routing.h. */
+/* For agent/health/routing.h. */
 static json_t *compose_view(const struct core *core, uint32_t node, json_t *peers)
 {
     const struct record *record = &core->record;

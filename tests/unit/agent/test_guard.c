@@ -7,8 +7,8 @@
 
 #include "agent/barrier/sockets.h"
 #include "agent/files.h"
-#include "agent/process/guard.h"
-#include "agent/process/routes.h"
+#include "agent/health/guard.h"
+#include "agent/pooler/routes.h"
 
 #define PEERS                                                                                                \
     "'peers': [{'name': 'pg1', 'address': 'a:1', 'server': 'a 5432'}, {'name': 'pg2', 'address': 'b:1', 'server': 'b 5432'}, {'name': 'pg3', 'address': 'c:1', 'server': 'c 5432'}]"

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "agent/files.h"
-#include "agent/process/pool_files.h"
-#include "agent/process/pool_lists.h"
+#include "agent/pooler/pool_files.h"
+#include "agent/pooler/pool_lists.h"
 #include "cluster/pool_lists.h"
 
 #define NOTE         ", kept by pgregent-agent. Put your own lines outside.\n"

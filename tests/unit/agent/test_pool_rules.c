@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/process/pool_lists.h"
-#include "agent/process/pool_rules.h"
+#include "agent/pooler/pool_lists.h"
+#include "agent/pooler/pool_rules.h"
 #include "cluster/hba.h"
 #include "cluster/lockout.h"
 

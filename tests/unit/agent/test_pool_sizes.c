@@ -4,7 +4,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "agent/process/pool_sizes.h"
+#include "agent/pooler/pool_sizes.h"
 
 enum { POOLS = 12, SEEDS = 300, STEPS = 200, OWN_SESSIONS = 8 };
 

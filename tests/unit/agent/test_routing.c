@@ -6,9 +6,9 @@
 #include <cmocka.h>
 
 #include "agent/files.h"
-#include "agent/process/http.h"
-#include "agent/process/patroni.h"
-#include "agent/process/routing.h"
+#include "agent/health/http.h"
+#include "agent/health/patroni.h"
+#include "agent/health/routing.h"
 
 #define PEERS                                                                                                \
     "'peers': [{'name': 'pg1', 'address': 'a:1'}, {'name': 'pg2', 'address': 'b:1'}, {'name': 'pg3', 'address': 'c:1'}]"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "agent/process/throughput.h"
+#include "agent/health/throughput.h"
 
 enum { DEVICE = 7, SECTORS_PER_MB = 2048 };
 

@@ -1,0 +1,249 @@
+/* Collects the evidence for routing.h: samples the server every second and before each answer, exchanges reports
+ * with the other agents, and keeps what has to survive a restart. */
+#include "agent/health/health.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "agent/health/health_server.h"
+#include "agent/health/peers.h"
+#include "agent/health/sampler.h"
+#include "agent/health/storage.h"
+#include "base/clock.h"
+#include "cluster/storage_report.h"
+
+enum {
+    SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
+    DRAIN_MS = 500,
+};
+
+static struct {
+    struct agent *agent;
+    struct routing routing;
+    struct sampler sampler;
+    json_t *saved, *shared;
+    struct {
+        uv_work_t work;
+        char path[PATH_MAX];
+        char *text; /* Not NULL while it is being written. */
+        int error;
+    } saving;
+    uint64_t ticked_ms, sampled_ms, deaf_until_ms, awake_ms;
+    bool is_watching, is_report_due, was_primary;
+} health;
+
+static bool serves_checks(void)
+{
+    return *health.agent->config.health_listen != '\0';
+}
+
+/* After the process or its host was paused, the sockets hold messages from before, which would pass for new. */
+static bool is_deaf(void)
+{
+    uint64_t now = clock_now_ms();
+    if (now - health.ticked_ms > AGENT_TICK_MS + EVIDENCE_MS) {
+        health.ticked_ms = health.awake_ms = now;
+        health.deaf_until_ms = now + DRAIN_MS;
+    }
+    return now < health.deaf_until_ms;
+}
+
+static void save(void);
+
+static void write_memory(uv_work_t *work)
+{
+    (void)work;
+    health.saving.error = file_replace(health.saving.path, health.saving.text, true) ? 0 : errno;
+}
+
+static void on_saved(uv_work_t *work, int status)
+{
+    (void)work;
+    (void)status;
+    if (health.saving.error != 0) {
+        log_warning("health.failed",
+                    "reason_code=file_access_failed message=\"%s\" msg=\"could not write %s\"",
+                    strerror(health.saving.error), health.saving.path);
+    }
+    free(health.saving.text);
+    health.saving.text = NULL;
+    save();
+}
+
+/* In a thread: a hung disk causes the very failover after which the pooler has to close. */
+static void save(void)
+{
+    if (health.saving.text != NULL) {
+        return;
+    }
+    json_t *state = routing_save(&health.routing);
+    health.saving.text = json_equal(state, health.saved) ? NULL : json_dumps(state, JSON_COMPACT);
+    if (health.saving.text != NULL) {
+        (void)text_format(health.saving.path, PATH_MAX, "%s/" CLUSTER_MEMORY_FILE,
+                          health.agent->config.state_dir);
+        (void)uv_queue_work(health.agent->loop, &health.saving.work, write_memory, on_saved);
+    }
+    json_decref(health.saved);
+    health.saved = state;
+}
+
+static void tell_peers(uint64_t now)
+{
+    json_t *report = routing_describe(&health.routing, now);
+    (void)json_object_update(report, health.shared);
+    peers_tell(report);
+    json_decref(report);
+}
+
+static void on_sample(void)
+{
+    uint64_t now = health.sampled_ms = clock_now_ms();
+    bool is_primary = routing_is_primary(&health.routing, now);
+    if (health.routing.local.is_taken_over && !routing_is_taken_over(&health.routing)) {
+        routing_note_takeover(&health.routing);
+        save();
+    }
+    health_server_answer(&health.routing);
+    if (is_primary != health.was_primary && serves_checks()) {
+        log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"",
+                 is_primary ? "yes" : "no", health.routing.local.epoch, is_primary ? 200 : 503);
+    }
+    if (health.is_report_due || is_primary != health.was_primary) {
+        tell_peers(now);
+    }
+    health.is_report_due = false;
+    health.was_primary = is_primary;
+}
+
+static void on_request(void)
+{
+    if (clock_now_ms() - health.sampled_ms < SAMPLE_KEPT_MS) {
+        health_server_answer(&health.routing);
+    } else {
+        sampler_ask(&health.sampler);
+    }
+}
+
+bool health_hear_peer(const char *name, const json_t *report)
+{
+    if (is_deaf()) {
+        return false;
+    }
+    uint32_t epoch = health.routing.primary_epoch;
+    routing_hear_peer(&health.routing, name, report, clock_now_ms());
+    if (health.routing.primary_epoch != epoch) {
+        save();
+    }
+    return true;
+}
+
+bool health_hear_controller(const json_t *view)
+{
+    const bool is_current = !is_deaf();
+    if (is_current) {
+        routing_hear_controller(&health.routing, view, clock_now_ms());
+    } else {
+        /* The nodes' addresses are sent only once, and do not age. */
+        json_t *peers = json_pack("{s:O*}", "peers", json_object_get(view, "peers"));
+        routing_hear_controller(&health.routing, peers, clock_now_ms());
+        json_decref(peers);
+    }
+    save();
+    return is_current;
+}
+
+void health_share(const char *key, json_t *value)
+{
+    (void)json_object_set(health.shared, key, value);
+}
+
+void health_share_vip(struct vip_standing standing)
+{
+    if (memcmp(&standing, &health.routing.vip, sizeof standing) != 0) {
+        health.routing.vip = standing;
+        tell_peers(clock_now_ms());
+    }
+}
+
+void health_tell_peers(void)
+{
+    tell_peers(clock_now_ms());
+}
+
+void health_follow_recovery(void)
+{
+    const struct routing *routing = &health.routing;
+    bool is_named = strcmp(routing->primary, health.agent->config.node) == 0;
+    if (routing_is_fresh(routing->leader_ms, clock_now_ms()) &&
+        (routing->controller_ms == 0 || is_named != health.was_primary)) {
+        sampler_ask(&health.sampler);
+    }
+}
+
+const struct routing *health_routing(void)
+{
+    return &health.routing;
+}
+
+uint64_t health_awake_ms(void)
+{
+    (void)is_deaf();
+    return health.awake_ms;
+}
+
+bool health_is_watching(void)
+{
+    return health.is_watching;
+}
+
+bool health_is_connected(void)
+{
+    return health.sampler.session != NULL && health.routing.local.is_running;
+}
+
+/* Returns whether the controllers have to be told something, or that it is over. */
+static bool look_at_storage(void)
+{
+    struct storage_finding finding = storage_tick(health.agent->loop, health.agent->config.data_dir);
+    struct sampler *sampler = &health.sampler;
+    health.routing.lacks_data = finding.lacks_data;
+    const char *fault =
+        finding.kind != NULL ? TEXT("/%s/%u/%u", finding.kind, finding.oid, finding.number) : "";
+    (void)text_format(sampler->name, sizeof sampler->name, AGENT_SESSION_NAME "%s%s%s", fault,
+                      finding.is_wal_busy ? REPORT_WAL_BUSY : "",
+                      finding.is_data_busy ? REPORT_DATA_BUSY : "");
+    return finding.kind != NULL || strcmp(sampler->name, sampler->session_name) != 0;
+}
+
+void health_tick(bool is_guarded)
+{
+    (void)is_deaf();
+    health.ticked_ms = clock_now_ms();
+    if (serves_checks()) {
+        health_server_open(health.agent, on_request);
+    }
+    health.is_watching = serves_checks() || *health.agent->config.pooler_routes != '\0' || is_guarded;
+    if (look_at_storage() || health.is_watching || peers_are_listening()) {
+        health.is_report_due = true;
+        sampler_ask(&health.sampler);
+    }
+}
+
+void health_open(struct agent *agent)
+{
+    health.agent = agent;
+    health.routing.config = &agent->config;
+    health.sampler = (struct sampler){.loop = agent->loop,
+                                      .config = &agent->config,
+                                      .sample = &health.routing.local,
+                                      .on_sample = on_sample,
+                                      .name = AGENT_SESSION_NAME,
+                                      .session_name = AGENT_SESSION_NAME};
+    json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, agent->config.state_dir), 0, NULL);
+    routing_load(&health.routing, saved);
+    health.saved = saved; /* The next save() drops what no longer holds. */
+    health.ticked_ms = health.awake_ms = clock_now_ms();
+    health.shared = json_object();
+}

@@ -1,0 +1,17 @@
+/* Disconnects the clients of PgBouncer whose login no longer holds: their role has a new password or may not log in, or
+ * their pool's name now stands for another database. pg_terminate_backend() does not reach them, and they would go on
+ * working over the server connections of later clients. Each goes between two of its transactions. */
+#ifndef AGENT_EVICTION_H
+#define AGENT_EVICTION_H
+
+#include <jansson.h>
+
+#include "agent/agent.h"
+
+/* The verifiers by role and the entries (database_list_read()), once they are in the files. It keeps references. */
+void eviction_note(json_t *roles, json_t *entries);
+
+/* As soon as PgBouncer has loaded those, and every second. */
+void eviction_tick(const struct agent *agent);
+
+#endif

@@ -1,0 +1,136 @@
+#include "agent/pooler/lost_hosts.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/files.h"
+#include "agent/health/guard.h"
+#include "agent/pooler/pooler_sockets.h"
+#include "agent/pooler/reach.h"
+#include "agent/pooler/routes.h"
+#include "base/clock.h"
+
+enum {
+    OVERDUE_MS =
+        1200, /* An agent reports every second. After this, its server's port is tried once a second. */
+    SILENT_ATTEMPTS = 3, /* One is enough when the hook has taken the server out of the routes. */
+    HUNG_ATTEMPTS = 3,   /* A busy server may miss one. */
+    SWEEP_EVERY_MS = 1000,
+    ROUTES_SIZE = 64 * 1024,
+};
+
+static struct {
+    struct reach reach;
+    unsigned n_handled; /* Of reach.n_unanswered. */
+} hosts[NODES_MAX];
+
+static struct {
+    struct departure departure;
+    uint64_t due_ms;
+    bool is_resolving; /* The rest is for that. */
+    struct resolve resolve;
+    char name[NAME_SIZE];
+    int port;
+    pid_t (*find_pooler)(void);
+} replaced;
+
+/* Unlike getpeername(), SO_PEERNAME also answers while the socket is connecting. */
+static bool leads_to(int fd, const void *data)
+{
+    const struct sockaddr_in6 *server = data;
+    struct sockaddr_in6 peer = {0};
+    bool is_ipv6 = server->sin6_family == AF_INET6;
+    socklen_t size = is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERNAME, &peer, &size) != 0 ||
+        peer.sin6_family != server->sin6_family || peer.sin6_port != server->sin6_port) {
+        return false;
+    }
+    /* An IPv4 address lies where IPv6 has its flow label. */
+    return is_ipv6 ? memcmp(&peer.sin6_addr, &server->sin6_addr, sizeof peer.sin6_addr) == 0
+                   : peer.sin6_flowinfo == server->sin6_flowinfo;
+}
+
+static void cut_off(const char *name, const char *why, const struct sockaddr_in6 *server, pid_t pooler)
+{
+    static bool has_complained;
+    int n = pooler > 0 ? pooler_sockets_abort(pooler, leads_to, server) : 0;
+    if (n > 0) {
+        log_warning("pooler.host_lost",
+                    "peer=%s connections=%d msg=\"closed PgBouncer's connections to %s, %s\"", name, n, name,
+                    why);
+    } else if (n < 0 && n != -ESRCH && n != -ENOENT && !has_complained) {
+        log_warning("pooler.failed",
+                    "reason_code=pooler_unguarded message=\"%s\" "
+                    "msg=\"cannot close PgBouncer's connections to %s; the hook will do that\"",
+                    strerror(-n), name);
+        has_complained = true;
+    }
+}
+
+static bool is_routed(const struct routing *routing, const char *server)
+{
+    static char text[ROUTES_SIZE];
+    return routes_lead_to(file_head(routing->config->pooler_routes, text, sizeof text), server);
+}
+
+/* While a server that hangs is in the routes, its clients have nowhere else to go, and it may yet answer them. */
+static bool is_lost(const struct routing *routing, const struct peer *peer, const struct reach *reach)
+{
+    return reach->n_silent >= SILENT_ATTEMPTS ||
+           ((reach->n_silent > 0 || reach->n_unanswered >= HUNG_ATTEMPTS) &&
+            !is_routed(routing, peer->server));
+}
+
+static void on_resolved(struct resolve *resolve, const struct addresses *addresses, const struct error *err)
+{
+    (void)resolve;
+    replaced.is_resolving = false;
+    for (unsigned i = 0; err == NULL && i < addresses->n; i++) {
+        struct sockaddr_in6 server = {0};
+        if (uv_ip4_addr(addresses->list[i], replaced.port, (struct sockaddr_in *)&server) == 0 ||
+            uv_ip6_addr(addresses->list[i], replaced.port, &server) == 0) {
+            cut_off(replaced.name, "which is no longer the primary", &server, replaced.find_pooler());
+        }
+    }
+}
+
+/* No probe finds a server whose disk hangs, or whose commits wait for standbys that have left it. */
+static void leave_replaced(uv_loop_t *loop, const struct routing *routing, const char *route)
+{
+    const uint64_t now = clock_now_ms();
+    const char *name = guard_find_replaced(&replaced.departure, routing, route, now);
+    const char *server = replaced.departure.former, *space = strrchr(server, ' ');
+    if (name == NULL || space == NULL || is_routed(routing, server)) {
+        resolve_cancel(&replaced.resolve);
+        replaced.is_resolving = false;
+    } else if (!replaced.is_resolving && now >= replaced.due_ms) {
+        (void)text_format(replaced.name, sizeof replaced.name, "%s", name);
+        replaced.port = (int)strtol(space, NULL, 10);
+        replaced.due_ms = now + SWEEP_EVERY_MS;
+        replaced.is_resolving =
+            resolve_start(&replaced.resolve, loop, TEXT("%.*s", (int)(space - server), server),
+                          on_resolved) == ERR_OK;
+    }
+}
+
+void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const char *route,
+                     pid_t (*find_pooler)(void))
+{
+    replaced.find_pooler = find_pooler;
+    leave_replaced(loop, routing, route);
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        const struct peer *peer = &routing->peers[i];
+        struct reach *reach = &hosts[i].reach;
+        bool is_overdue = i < routing->n_peers && clock_now_ms() - peer->heard_ms > OVERDUE_MS;
+        reach->loop = loop;
+        reach->awaits_answer = true;
+        reach_tick(reach, is_overdue ? peer->server : "");
+        if (reach->n_unanswered == 0) {
+            hosts[i].n_handled = 0;
+        } else if (reach->n_unanswered != hosts[i].n_handled && is_lost(routing, peer, reach)) {
+            hosts[i].n_handled = reach->n_unanswered;
+            cut_off(peer->name, "whose host is silent or hangs", &reach->silent_address, find_pooler());
+        }
+    }
+}

@@ -1,0 +1,303 @@
+/* The files are overwritten in place. Their directories belong to root and to the controller's user, and must not be
+ * open to the agent's: it could plant links there for the hook to follow. */
+#include "agent/pooler/pool_files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <spawn.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "agent/files.h"
+#include "agent/local_pooler.h"
+#include "agent/pooler/pool_lists.h"
+#include "agent/pooler/pool_rules.h"
+#include "agent/pooler/routes.h"
+#include "base/memory.h"
+#include "cluster/passwords.h"
+#include "cluster/pool_lists.h"
+#include "cluster/pooler_trial.h"
+
+enum { LEASE_S = 60 }; /* No pause lasts longer by default. A power failure can leave the lease behind. */
+
+/* In the order of writing, so that a reload never finds a user without the rules that restrict it. */
+enum list { RULES, LIMITS, DATABASES, USERS, LISTS_NR };
+
+struct file {
+    const char *path;
+    struct stat status;
+    char *text, *wanted; /* Both NULL for a file that the agent does not keep. */
+};
+
+/* --- The hook */
+
+static bool has_lease(const struct agent_config *config)
+{
+    struct stat status;
+    return stat(TEXT("%s.%s.lease", config->pooler_routes, config->cluster), &status) == 0 &&
+           llabs(time(NULL) - status.st_mtime) < LEASE_S;
+}
+
+/* Returns a descriptor to close, or -1. */
+static int lock_hook_out(const struct agent_config *config, int operation)
+{
+    int fd = open(dirname(TEXT("%s", config->pooler_routes)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && (flock(fd, operation | LOCK_NB) != 0 || has_lease(config))) {
+        (void)close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* A worker that is forked meanwhile shares the descriptor, so closing it would not be enough. */
+static void let_hook_in(int lock)
+{
+    (void)flock(lock, LOCK_UN);
+    (void)close(lock);
+}
+
+bool pool_files_are_hooks(const struct agent_config *config)
+{
+    int lock = lock_hook_out(config, LOCK_SH);
+    if (lock >= 0) {
+        let_hook_in(lock);
+    }
+    return lock < 0;
+}
+
+/* --- One file */
+
+static int fail(struct error *err, const char *verb, const char *path)
+{
+    return error_set(err, ERR_IO, "could not %s %s: %s", verb, path, strerror(errno));
+}
+
+static int read_file(struct file *file, struct error *err)
+{
+    if (*file->path == '\0') {
+        return ERR_OK;
+    }
+    if (stat(file->path, &file->status) != 0) {
+        return fail(err, "read", file->path);
+    }
+    file->text = allocate((size_t)file->status.st_size + 1);
+    return file_read_at(file->path, 0, file->text, (size_t)file->status.st_size) >= 0
+               ? ERR_OK
+               : fail(err, "read", file->path);
+}
+
+static bool is_as_read(const struct file *file)
+{
+    struct stat now;
+    return stat(file->path, &now) == 0 && now.st_ino == file->status.st_ino &&
+           now.st_size == file->status.st_size && now.st_ctim.tv_sec == file->status.st_ctim.tv_sec &&
+           now.st_ctim.tv_nsec == file->status.st_ctim.tv_nsec;
+}
+
+static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
+{
+    errno = ENOSPC; /* What a short write means. */
+    return pwrite(fd, bytes, length, (off_t)offset) == (ssize_t)length;
+}
+
+/* The file is valid after each step. It first grows by empty lines, so that a full disk leaves the old content. */
+static int overwrite(const struct file *file, const char *text, struct error *err)
+{
+    size_t length = strlen(text), old = (size_t)file->status.st_size, size = length > old ? length : old;
+    char *padded = memset(allocate(size + 1), '\n', size);
+    int fd = open(file->path, O_WRONLY | O_CLOEXEC);
+    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old);
+    memcpy(padded, text, length + 1);
+    padded[length] = '\n';
+    is_written = is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0;
+    int rv = is_written ? ERR_OK : fail(err, "write", file->path);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    free(padded);
+    return rv;
+}
+
+/* PgBouncer skips an auth_file whose size and time, in seconds, are what they were. A new password keeps the size. */
+static bool was_written_this_second(const struct file *file)
+{
+    return file->status.st_mtime == time(NULL);
+}
+
+static bool differs(const struct file *file)
+{
+    return file->text != NULL && file->wanted != NULL && strcmp(file->text, file->wanted) != 0;
+}
+
+/* --- All */
+
+/* The lock is held only for the writes: a failover must not wait for a merge or for the disk. */
+static int write_files(struct pool_update *update, const struct file files[LISTS_NR], struct error *err)
+{
+    update->is_written = true;
+    for (int i = 0; i < LISTS_NR; i++) {
+        update->is_written &= !differs(&files[i]);
+    }
+    if (update->is_written || (differs(&files[USERS]) && was_written_this_second(&files[USERS]))) {
+        return ERR_OK;
+    }
+    int rv = ERR_OK, lock = lock_hook_out(&update->config, LOCK_EX);
+    if (lock < 0) {
+        return ERR_OK;
+    }
+    const char *due = TEXT("%s/" RELOAD_DUE_FILE, update->config.run_dir);
+    bool was_due = path_exists(due), has_written = false, are_as_read = true;
+    for (int i = 0; i < LISTS_NR; i++) {
+        are_as_read &= files[i].text == NULL || is_as_read(&files[i]);
+    }
+    if (are_as_read) {
+        (void)file_replace(due, "", false);
+        for (int i = 0; i < LISTS_NR; i++) { /* One that cannot be written does not hold up the others. */
+            int code = differs(&files[i]) ? overwrite(&files[i], files[i].wanted, err) : ERR_OK;
+            has_written |= differs(&files[i]) && code == ERR_OK;
+            rv = code != ERR_OK ? code : rv;
+        }
+        update->is_written = rv == ERR_OK;
+    }
+    /* The first list takes a restart: PgBouncer 1.18 dies of a role that has moved there from auth_query. */
+    update->is_reload_due = has_written && strstr(files[USERS].text, USERS_BEGIN) != NULL;
+    if (!was_due && !update->is_reload_due) {
+        (void)unlink(due);
+    }
+    let_hook_in(lock);
+    for (int i = 0; has_written && i < LISTS_NR; i++) {
+        rv = differs(&files[i]) && !path_sync(files[i].path) ? fail(err, "sync", files[i].path) : rv;
+    }
+    return rv;
+}
+
+static char *compose_users(const char *text, json_t *roles, struct console_change *console)
+{
+    char *changed = NULL;
+    if (*console->verifier != '\0') {
+        changed = user_list_replace(text, CONSOLE_USER, console->verifier);
+        console->state = changed == NULL              ? CONSOLE_MISSING
+                         : strcmp(changed, text) == 0 ? CONSOLE_LISTED
+                                                      : CONSOLE_PENDING;
+    }
+    char *merged = user_list_merge(changed != NULL ? changed : text, roles, time(NULL));
+    free(changed);
+    return merged;
+}
+
+/* The lines of pool_rules.h; NULL while the rules are unknown. They take long with many roles, so they are kept. */
+static const char *derive_rules(struct pool_update *update, json_t *entries)
+{
+    static struct {
+        json_t *policy, *entries, *findings;
+        char *lines;
+    } last;
+    const struct primary_view *primary = update->primary;
+    if (primary->policy != last.policy || !json_equal(entries, last.entries)) {
+        const bool has_rules = json_object_get(primary->policy, "rules") != NULL;
+        json_decref(last.policy);
+        json_decref(last.entries);
+        json_decref(last.findings);
+        free(last.lines);
+        last.policy = json_incref(primary->policy);
+        last.entries = json_incref(entries);
+        last.lines = has_rules ? pool_rules_format(last.policy, primary->settings.access, entries) : NULL;
+        last.findings =
+            has_rules ? pool_rules_review(last.policy, primary->settings.access, entries, primary->address)
+                      : NULL;
+    }
+    json_decref(entries);
+    update->entries = last.entries;
+    update->findings = last.findings;
+    return last.lines;
+}
+
+static int compose(struct pool_update *update, struct file files[LISTS_NR], const char *ini,
+                   struct error *err)
+{
+    char text[PATH_MAX];
+    const char *routes = files[DATABASES].wanted =
+        database_list_merge(files[DATABASES].text, update->databases, ini);
+    if (routes == NULL || files[USERS].text == NULL) {
+        return error_set(err, ERR_INVALID, "%s has no entry with a host and a port", files[DATABASES].path);
+    }
+    files[USERS].wanted = compose_users(files[USERS].text, update->roles, &update->console);
+    const char *lines = derive_rules(update, database_list_read(routes, ini));
+    update->needs_primary = files[RULES].text != NULL || files[LIMITS].text != NULL;
+    update->keeps_rules = files[RULES].text != NULL;
+    update->keeps_limits = files[LIMITS].text != NULL && update->primary->policy != NULL;
+    update->has_own_size = *pooler_setting(ini, "default_pool_size", text) != '\0';
+    update->has_own_minimum = *pooler_setting(ini, "min_pool_size", text) != '\0';
+    update->has_own_idle_timeout = *pooler_setting(ini, "server_idle_timeout", text) != '\0';
+    if (update->keeps_rules && lines != NULL) {
+        files[RULES].wanted = rule_list_merge(files[RULES].text, lines);
+    }
+    if (update->keeps_limits) {
+        files[LIMITS].wanted = pool_limits_format(&update->primary->settings, allocate(PHRASE_SIZE));
+    }
+    return ERR_OK;
+}
+
+int pool_files_update(struct pool_update *update, struct error *err)
+{
+    const struct agent_config *config = &update->config;
+    char rules_path[PATH_MAX], limits_path[PATH_MAX];
+    struct file settings = {.path = config->pooler_settings};
+    int rv = read_file(&settings, err);
+    const char *ini = settings.text != NULL ? settings.text : "";
+    struct file files[LISTS_NR] = {[RULES] = {.path = pooler_rules_path(ini, rules_path)},
+                                   [LIMITS] = {.path = pooler_limits_path(config, ini, limits_path)},
+                                   [DATABASES] = {.path = config->pooler_routes},
+                                   [USERS] = {.path = config->pooler_users}};
+    for (int i = 0; i < LISTS_NR && rv == ERR_OK; i++) {
+        rv = read_file(&files[i], err);
+    }
+    rv = rv == ERR_OK ? compose(update, files, ini, err) : rv;
+    rv = rv == ERR_OK ? write_files(update, files, err) : rv;
+    for (int i = 0; i < LISTS_NR; i++) {
+        free(files[i].text);
+        free(files[i].wanted);
+    }
+    free(settings.text);
+    return rv;
+}
+
+/* --- The test before a reload */
+
+/* Without an environment, so that it writes to @output and not to the journal. */
+static bool run_pgbouncer(char *settings, const char *output)
+{
+    posix_spawn_file_actions_t actions;
+    char program[] = "pgbouncer";
+    pid_t pid;
+    int status = 0;
+    (void)posix_spawn_file_actions_init(&actions);
+    (void)posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, output, O_WRONLY | O_CREAT | O_TRUNC,
+                                           0600);
+    bool has_run = posix_spawnp(&pid, program, &actions, NULL, (char *[]){program, settings, NULL},
+                                (char *[]){NULL}) == 0;
+    while (has_run && waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    (void)posix_spawn_file_actions_destroy(&actions);
+    return has_run;
+}
+
+int pool_files_test(const struct agent_config *config, struct error *err)
+{
+    char *trial = TEXT("%s/pooler-trial.ini", config->run_dir), log[4096], reason[300];
+    const char *output = TEXT("%s/pooler-trial.log", config->run_dir);
+    if (*config->pooler_settings == '\0' ||
+        !file_replace(trial, TEXT(TRIAL_FORMAT, config->pooler_settings), false) ||
+        !run_pgbouncer(trial, output) || *file_tail(output, log, sizeof log) == '\0' ||
+        strstr(log, TRIAL_PASSED) != NULL) {
+        return ERR_OK;
+    }
+    return error_set(err, ERR_INVALID, "PgBouncer is not reloaded until you correct %s: %s",
+                     config->pooler_settings, pooler_log_find_error(log, reason, sizeof reason));
+}

@@ -1,0 +1,49 @@
+/* Writes PgBouncer's users, databases and rules (pool_lists.h) and its limits, in turns with the pgbouncer hook. */
+#ifndef AGENT_POOL_FILES_H
+#define AGENT_POOL_FILES_H
+
+#include <jansson.h>
+
+#include "agent/config.h"
+#include "agent/pooler/primary_view.h"
+#include "base/error.h"
+#include "base/scram.h"
+
+/* In run_dir, so that a restart of the agent loses no reload. */
+#define RELOAD_DUE_FILE "pooler-reload"
+
+/* Whether the hook runs, or has paused the clients. */
+bool pool_files_are_hooks(const struct agent_config *config);
+
+enum console_state { CONSOLE_PENDING, CONSOLE_LISTED, CONSOLE_MISSING };
+
+/* A new verifier for the user of the console. */
+struct console_change {
+    char verifier[SCRAM_TEXT_SIZE]; /* Empty: none. */
+    enum console_state state;       /* Of the auth_file, before the update. */
+};
+
+struct pool_update {
+    struct agent_config config;
+    json_t *roles, *databases; /* As pool_lists.h takes them. */
+    const struct primary_view *primary;
+    struct console_change console;
+
+    /* The results. Its JSON is borrowed until the next update. */
+    bool is_written;    /* The files have all that. */
+    bool is_reload_due; /* Then RELOAD_DUE_FILE exists too. */
+    bool needs_primary; /* PgBouncer takes its rules or its limits from the agent. */
+    bool keeps_rules, keeps_limits;
+    bool has_own_size, has_own_idle_timeout, has_own_minimum; /* pgbouncer.ini sets that. */
+    json_t *entries;  /* database_list_read(); NULL after an early error. */
+    json_t *findings; /* pool_rules_review(); may be NULL. */
+};
+
+/* Blocks, and may run in one thread at a time. Changes nothing while the files are the hook's. ERR_IO, ERR_INVALID. */
+int pool_files_update(struct pool_update *update, struct error *err);
+
+/* Blocks, and may run in a thread. ERR_INVALID if PgBouncer finds an error in pooler.settings or what that includes. A
+ * test that cannot be made passes. */
+int pool_files_test(const struct agent_config *config, struct error *err);
+
+#endif

@@ -1,0 +1,427 @@
+/* Keeps PgBouncer in step with PostgreSQL. Each round reads the catalogs and then the primary's policy (primary_view.h),
+ * updates the files (pool_files.h), and has PgBouncer load them or renew its server connections if that is due.
+ *
+ * The catalogs are the local server's, or the primary's while that one is down or behind. If neither answers, the files
+ * stay as they are: an older state would bring back roles and passwords that are gone. */
+#include "agent/pooler/pools.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/asker.h"
+#include "agent/files.h"
+#include "agent/health/health.h"
+#include "agent/local_pooler.h"
+#include "agent/pooler/eviction.h"
+#include "agent/pooler/pool_files.h"
+#include "agent/pooler/pool_lists.h"
+#include "agent/pooler/pool_sizer.h"
+#include "agent/pooler/stranded.h"
+#include "base/clock.h"
+#include "base/problem_json.h"
+#include "cluster/privileged_roles.h"
+
+enum {
+    TIMEOUT_MS = 2500,
+    LOGINS_PATIENCE_MS = 2500, /* For a large pool to fill. A login to a host that is gone takes longer. */
+    LOGINS_POLL_MS = 10,
+    RETEST_MS = 5000,  /* A test that fails writes to PgBouncer's log. */
+    CONSOLE_MS = 5000, /* Later, the verifier in the auth_file is the operator's again. */
+};
+
+/* Names are bytes: the shared catalogs have no encoding. The first row is about the server, and is "current" on a standby
+ * that has replayed all that its source has, or a commit of the last two seconds. `postgres` is the first database,
+ * because the guard watches that entry. A role without a valid password is listed too, to be barred: a `trust` rule
+ * would admit it. */
+static const char greeting[] =
+    "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
+    " SET jit = off; PREPARE catalogs AS SELECT * FROM ("
+    " SELECT 0 AS kind, ''::name AS name, CASE WHEN NOT pg_is_in_recovery() THEN 'primary'"
+    "  WHEN status = 'streaming' AND (pg_last_wal_replay_lsn() >= latest_end_lsn"
+    "   OR pg_last_xact_replay_timestamp() > now() - interval '2 s') THEN 'current' END"
+    "  FROM pg_stat_get_wal_receiver()"
+    " UNION ALL SELECT 1, rolname, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ")"
+    "  AND (rolvaliduntil > now()) IS NOT false THEN rolpassword END FROM pg_authid WHERE rolcanlogin"
+    " UNION ALL SELECT 2, datname, oid || ' ' || datdba FROM pg_database"
+    "  WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2"
+    ") AS item ORDER BY kind, name <> 'postgres', name";
+
+enum column { KIND, NAME, VALUE, COLUMN_NR };
+#define KIND_ROLE '1'
+
+static struct {
+    const struct agent *agent;
+    bool is_busy, is_reload_due, is_renewal_due;
+    bool is_asked;   /* A worker waits for this round (REFRESH_TAKEN_FILE). */
+    bool is_current; /* This round has put the present state into the files. */
+    json_t *findings;
+    bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
+    struct asker local, primary, console;
+    struct error refusal; /* Of this round's servers. */
+    char complaint[sizeof((struct error *)0)->message];
+    unsigned n_skipped;
+    uv_timer_t timer;
+    uint64_t patient_until_ms, retest_ms;
+    struct console_change order; /* That a controller waits for, */
+    uint64_t order_until_ms;     /* until then. */
+    uv_work_t work;
+    struct pool_update update; /* This and the next are the thread's, while it runs. */
+    struct error err;
+} pools;
+
+static void complain(const char *message)
+{
+    if (strcmp(message, pools.complaint) != 0) {
+        log_warning("pools.failed",
+                    "reason_code=pool_lists_stale message=\"%s\" "
+                    "msg=\"changes of roles, databases and rules do not reach PgBouncer\"",
+                    message);
+    }
+    (void)text_format(pools.complaint, sizeof pools.complaint, "%s", message);
+}
+
+const char *pools_change_console(const struct agent *agent, const char *verifier)
+{
+    if (*agent->config.pooler_users == '\0' || !scram_is_verifier(verifier)) {
+        return "unmanaged";
+    }
+    if (strcmp(verifier, pools.order.verifier) != 0 || clock_now_ms() >= pools.order_until_ms) {
+        pools.order = (struct console_change){0};
+        (void)text_format(pools.order.verifier, sizeof pools.order.verifier, "%s", verifier);
+    }
+    pools.order_until_ms = clock_now_ms() + CONSOLE_MS;
+    return pools.order.state == CONSOLE_LISTED    ? "loaded"
+           : pools.order.state == CONSOLE_MISSING ? "unmanaged"
+                                                  : "pending";
+}
+
+/* --- The reload */
+
+static void answer_worker(void)
+{
+    const char *path = TEXT("%s/" REFRESH_TAKEN_FILE, pools.agent->config.run_dir);
+    /* Only a round that gets as far as the console notices that PgBouncer has started. */
+    pools.is_stopped = pools.is_stopped && pooler_find_process(&pools.agent->config) == 0;
+    if (pools.is_current && (pools.is_stopped || !(pools.is_reload_due || pools.is_renewal_due))) {
+        (void)unlink(path);
+        pools.is_asked = false;
+    } else {
+        (void)file_replace(path, pools.complaint, false);
+    }
+}
+
+static void hear_worker(void)
+{
+    char wish[sizeof REFRESH_RENEWS];
+    const char *run_dir = pools.agent->config.run_dir, *taken = TEXT("%s/" REFRESH_TAKEN_FILE, run_dir);
+    if (rename(TEXT("%s/" REFRESH_ASKED_FILE, run_dir), taken) == 0) {
+        pools.is_renewal_due |= *file_head(taken, wish, sizeof wish) != '\0';
+        pools.retest_ms = 0;
+    }
+    pools.is_asked = path_exists(taken);
+}
+
+static void end_round(void)
+{
+    if (pools.is_asked) {
+        answer_worker();
+    }
+    if (!pools.is_reload_due || pools.is_stopped) {
+        eviction_tick(pools.agent);
+    }
+    asker_hang_up(&pools.console);
+    pools.is_busy = false;
+}
+
+static void ask_console(const char *command, asker_cb cb)
+{
+    asker_ask_console(&pools.console, &pools.agent->config, command, cb);
+}
+
+static void look_at_logins(uv_timer_t *timer);
+
+static void on_renewed(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    if (err == NULL) {
+        log_info("pools.renewed", "msg=\"PgBouncer replaces its server connections\"");
+    }
+    pools.is_renewal_due = err != NULL;
+    end_round();
+}
+
+static void on_reloaded(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    if (err == NULL) {
+        log_info("pools.reloaded", "msg=\"PgBouncer has reloaded its users and databases\"");
+    } else {
+        complain(err->message);
+    }
+    if (err == NULL || err->code == ERR_REJECTED) { /* Whoever corrects pgbouncer.ini reloads it. */
+        (void)unlink(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
+        pools.is_reload_due = false;
+    }
+    pools.is_current &= err == NULL;
+    if (err == NULL && pools.is_renewal_due) {
+        look_at_logins(NULL);
+    } else {
+        end_round();
+    }
+}
+
+static bool has_logins(const PGresult *result)
+{
+    int column = PQfnumber(result, "sv_login");
+    for (int row = 0; column >= 0 && row < PQntuples(result); row++) {
+        if (strcmp(PQgetvalue(result, row, column), "0") != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* RECONNECT closes the server connections, as does a RELOAD with TLS before 1.24. PgBouncer takes that for a failure of
+ * one that is logging in, and then disconnects the pool's clients. So it comes at a moment without such a login. */
+static void on_pools(const PGresult *result, const struct error *err)
+{
+    pools.is_stopped =
+        err != NULL && (err->code == ERR_NOT_LISTENING || !path_exists(pools.agent->config.pooler_socket));
+    pools.is_renewal_due &= !pools.is_stopped;
+    if (err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0') {
+        complain(err->message);
+    }
+    if (err != NULL || pool_files_are_hooks(&pools.agent->config)) {
+        end_round();
+    } else if (has_logins(result) && clock_now_ms() < pools.patient_until_ms) {
+        (void)uv_timer_start(&pools.timer, look_at_logins, LOGINS_POLL_MS, 0);
+    } else if (!pools.is_reload_due) {
+        ask_console("RECONNECT", on_renewed);
+    } else {
+        pools.is_renewal_due &= PQfnumber(result, "load_balance_hosts") >= 0; /* A column of 1.24. */
+        ask_console("RELOAD", on_reloaded);
+    }
+}
+
+static void look_at_logins(uv_timer_t *timer)
+{
+    (void)timer;
+    ask_console("SHOW POOLS", on_pools);
+}
+
+static void test_files(uv_work_t *work)
+{
+    (void)work;
+    (void)pool_files_test(&pools.update.config, &pools.err);
+}
+
+static void on_tested(uv_work_t *work, int status)
+{
+    (void)work;
+    (void)status;
+    if (pools.err.code != ERR_OK) {
+        complain(pools.err.message);
+        pools.retest_ms = clock_now_ms() + RETEST_MS;
+        end_round();
+    } else {
+        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
+        look_at_logins(NULL);
+    }
+}
+
+static void reload_if_due(void)
+{
+    pools.is_reload_due |= path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
+    if (pools.is_reload_due && clock_now_ms() >= pools.retest_ms) {
+        pools.update.config = pools.agent->config;
+        pools.err.code = ERR_OK;
+        (void)uv_queue_work(pools.agent->loop, &pools.work, test_files, on_tested);
+    } else if (pools.is_renewal_due && pools.is_current && !pools.is_reload_due) {
+        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
+        look_at_logins(NULL);
+    } else {
+        end_round();
+    }
+}
+
+/* --- The files. In a thread: the guard must go on while a disk hangs. */
+
+static void update_files(uv_work_t *work)
+{
+    (void)work;
+    (void)pool_files_update(&pools.update, &pools.err);
+}
+
+static json_t *list_findings(const struct pool_update *update)
+{
+    if (update->keeps_rules || update->entries == NULL || *update->config.pooler_settings == '\0') {
+        return json_deep_copy(update->findings);
+    }
+    return json_pack(
+        "[o]",
+        problem_encode(PROBLEM(.code = "rule_not_pooled",
+                               .message = PHRASE("PgBouncer on %s does not apply pg_hba.conf to its clients",
+                                                 update->config.node),
+                               .hint = "Run \"pgregent init\" or \"pgregent join\" there again.")));
+}
+
+json_t *pools_describe_findings(void)
+{
+    json_t *findings = pools.findings != NULL ? json_copy(pools.findings) : json_array();
+    if (*pools.complaint != '\0') {
+        (void)json_array_insert_new(
+            findings, 0,
+            problem_encode(PROBLEM(.code = "pool_lists_stale",
+                                   .message = PHRASE(
+                                       "changes of roles, databases and rules do not reach PgBouncer on %s",
+                                       pools.agent->config.node),
+                                   .detail = pools.complaint)));
+    }
+    return findings;
+}
+
+/* A server that is down, stops or starts is no news. */
+static bool is_refusal(const struct error *err)
+{
+    return err != NULL &&
+           (err->code == ERR_REFUSED || (err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57P")));
+}
+
+static void on_updated(uv_work_t *work, int status)
+{
+    (void)work;
+    (void)status;
+    const struct primary_view *primary = pools.update.primary;
+    pools.is_current = pools.update.is_written && (primary->is_fresh || !pools.update.needs_primary);
+    if (pools.update.is_written) {
+        eviction_note(pools.update.roles, pools.update.entries);
+    }
+    pool_sizer_follow(pools.agent, &pools.update);
+    json_decref(pools.findings);
+    pools.findings = list_findings(&pools.update);
+    stranded_note_roles(pools.update.roles);
+    json_decref(pools.update.roles);
+    json_decref(pools.update.databases);
+    pools.is_reload_due |= pools.update.is_reload_due;
+    if (pools.err.code != ERR_OK) {
+        complain(pools.err.message);
+    } else if (pools.update.needs_primary && is_refusal(&primary->failure)) {
+        complain(primary->failure.message);
+    } else if (!pools.is_reload_due) {
+        *pools.complaint = '\0';
+    }
+    if (pools.update.console.state != CONSOLE_PENDING &&
+        strcmp(pools.update.console.verifier, pools.order.verifier) == 0 &&
+        (pools.is_stopped || !path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir)))) {
+        pools.order.state = pools.update.console.state;
+    }
+    reload_if_due();
+}
+
+static void on_view(const struct primary_view *view, bool is_outdated)
+{
+    pools.is_renewal_due |= is_outdated;
+    pools.update.primary = view;
+    pools.err.code = ERR_OK;
+    (void)uv_queue_work(pools.agent->loop, &pools.work, update_files, on_updated);
+}
+
+static void begin_update(const PGresult *result)
+{
+    const char *skipped = "";
+    unsigned n_skipped = 0;
+    (void)memset(&pools.update, 0, sizeof pools.update);
+    pools.update.config = pools.agent->config;
+    pools.update.console = clock_now_ms() < pools.order_until_ms ? pools.order : (struct console_change){0};
+    pools.update.console.state = CONSOLE_PENDING;
+    pools.update.roles = json_object();
+    pools.update.databases = json_object();
+    for (int row = 1; row < PQntuples(result); row++) {
+        const char *name = PQgetvalue(result, row, NAME);
+        bool is_role = *PQgetvalue(result, row, KIND) == KIND_ROLE;
+        (void)json_object_set_new_nocheck(is_role ? pools.update.roles : pools.update.databases, name,
+                                          json_string_nocheck(PQgetvalue(result, row, VALUE)));
+        if (!(is_role ? role_is_listable(name) : database_is_listable(name))) {
+            skipped = name;
+            n_skipped++;
+        }
+    }
+    if (n_skipped > pools.n_skipped) {
+        log_warning("pools.skipped",
+                    "count=%u name=%s reason_code=pool_name_unsupported hint=\"See docs/pgbouncer.md.\" "
+                    "msg=\"PgBouncer cannot list the name of this role or database\"",
+                    n_skipped, skipped);
+    }
+    pools.n_skipped = n_skipped;
+    primary_view_look(pools.agent->loop, &pools.agent->config, on_view);
+}
+
+/* --- The catalogs */
+
+static bool server_is(const PGresult *result, const char *state)
+{
+    return PQntuples(result) > 0 && PQnfields(result) == COLUMN_NR &&
+           strcmp(PQgetvalue(result, 0, VALUE), state) == 0;
+}
+
+static void note_refusal(const struct error *err)
+{
+    if (is_refusal(err)) {
+        pools.refusal = *err;
+    }
+}
+
+static void on_primary(const PGresult *result, const struct error *err)
+{
+    if (server_is(result, "primary")) {
+        begin_update(result);
+        return;
+    }
+    note_refusal(err);
+    if (pools.refusal.code != ERR_OK) {
+        complain(pools.refusal.message);
+    }
+    reload_if_due();
+}
+
+static void on_local(const PGresult *result, const struct error *err)
+{
+    const char *primary = health_routing()->primary;
+    bool is_deposed = *primary != '\0' && strcmp(primary, pools.agent->config.node) != 0;
+    if (server_is(result, "current") || (server_is(result, "primary") && !is_deposed)) {
+        asker_hang_up(&pools.primary);
+        begin_update(result);
+    } else {
+        note_refusal(err);
+        primary_view_ask(&pools.primary, &pools.agent->config, "EXECUTE catalogs", on_primary);
+    }
+}
+
+void pools_tick(const struct agent *agent)
+{
+    if (pools.agent == NULL) {
+        pools.agent = agent;
+        pools.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
+        pools.local = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting};
+        pools.primary = pools.local;
+        (void)uv_timer_init(agent->loop, &pools.timer);
+    }
+    if (pools.is_busy) {
+        return;
+    }
+    if (*agent->config.pooler_users == '\0') {
+        asker_hang_up(&pools.local);
+        asker_hang_up(&pools.primary);
+        primary_view_hang_up();
+        return;
+    }
+    if (!pools.is_reload_due) {
+        stranded_tick(agent);
+    }
+    hear_worker();
+    pools.is_busy = true;
+    pools.is_current = false;
+    pools.refusal.code = ERR_OK;
+    asker_ask_local(&pools.local, &agent->config, NULL, "EXECUTE catalogs", on_local);
+}

@@ -1,0 +1,32 @@
+/* Whether a TCP port accepts connections. PostgreSQL logs nothing about one that is closed without a word. */
+#ifndef AGENT_REACH_H
+#define AGENT_REACH_H
+
+#include "agent/health/routing.h"
+#include "base/resolve.h"
+
+/* All zeroes, with @loop set, is ready. */
+struct reach {
+    uv_loop_t *loop;
+    bool
+        awaits_answer; /* The kernel accepts connections for a process that hangs, so wait until it closes ours. */
+    bool has_failed;                    /* The last attempt. */
+    unsigned n_silent;                  /* The last attempts in a row that were not even refused. */
+    unsigned n_unanswered;              /* The same, with those that only the kernel accepted. */
+    struct sockaddr_in6 silent_address; /* Of the last of those. It can be a sockaddr_in. */
+
+    /* Private. */
+    char server[PEER_ADDRESS_SIZE];
+    enum { REACH_IDLE, REACH_RESOLVING, REACH_CONNECTING, REACH_AWAITING, REACH_CLOSING } state;
+    uint64_t begun_ms;
+    unsigned n_failures; /* A name may have several addresses. They take turns. */
+    struct resolve resolve;
+    struct sockaddr_in6 address;
+    uv_tcp_t socket;
+    uv_connect_t connect;
+};
+
+/* Call it several times a second. It tries @server, "HOST PORT", once a second; "" stops that. */
+void reach_tick(struct reach *reach, const char *server);
+
+#endif

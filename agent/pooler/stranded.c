@@ -1,0 +1,189 @@
+/* PgBouncer before 1.24 cannot disconnect one client, so query_wait_timeout is lowered for a moment. A query that fails
+ * in this way has not run. */
+#include "agent/pooler/stranded.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/asker.h"
+#include "agent/files.h"
+#include "agent/pooler/pool_files.h"
+#include "base/pg_blocking.h"
+
+enum {
+    TIMEOUT_MS = 2500,
+    STRANDED_MS = 1000,
+    LOWERED_MS = 400, /* PgBouncer looks for timeouts three times a second. */
+};
+
+static struct {
+    const struct agent *agent;
+    json_t *verifiers;
+    /* The roles whose key may be useless, each with the time of its newest server connection; null before a look. */
+    json_t *watched;
+    struct asker console;
+    uv_timer_t timer;
+    bool is_busy;
+    char restore[96];
+} stranded;
+
+void stranded_note_roles(json_t *roles)
+{
+    const char *name;
+    json_t *verifier;
+    stranded.watched = stranded.watched != NULL ? stranded.watched : json_object();
+    json_object_foreach(roles, name, verifier)
+    {
+        const json_t *before = json_object_get(stranded.verifiers, name);
+        if (before != NULL && !json_equal(before, verifier)) {
+            (void)json_object_set_new_nocheck(stranded.watched, name, json_null());
+        }
+    }
+    json_decref(stranded.verifiers);
+    stranded.verifiers = json_incref(roles);
+}
+
+static long number(const PGresult *result, int row, const char *title)
+{
+    return strtol(pg_cell(result, row, title), NULL, 10);
+}
+
+static void ask(const char *command, asker_cb cb)
+{
+    asker_ask_console(&stranded.console, &stranded.agent->config, command, cb);
+}
+
+/* --- The timeout. If the agent dies meanwhile, the next one reloads PgBouncer, which restores it too. */
+
+#define LOWERED_FILE TEXT("%s/pooler-timeout-lowered", stranded.agent->config.run_dir)
+
+static void on_restored(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    if (err == NULL) {
+        (void)unlink(LOWERED_FILE);
+    }
+    stranded.is_busy = false;
+}
+
+static void restore(uv_timer_t *timer)
+{
+    (void)timer;
+    ask(stranded.restore, on_restored);
+}
+
+static void on_lowered(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    (void)uv_timer_start(&stranded.timer, restore, err == NULL ? LOWERED_MS : 0, 0);
+}
+
+static void on_config(const PGresult *result, const struct error *err)
+{
+    for (int row = 0; err == NULL && row < PQntuples(result); row++) {
+        if (strcmp(pg_cell(result, row, "key"), "query_wait_timeout") == 0 &&
+            !pool_files_are_hooks(&stranded.agent->config) && file_replace(LOWERED_FILE, "", false)) {
+            (void)text_format(stranded.restore, sizeof stranded.restore, "SET query_wait_timeout = '%g'",
+                              strtod(pg_cell(result, row, "value"), NULL));
+            ask("SET query_wait_timeout = 1", on_lowered);
+            return;
+        }
+    }
+    stranded.is_busy = false;
+}
+
+/* --- The search */
+
+/* Clients that wait for another reason must not reach the lowered timeout. */
+static void on_pools(const PGresult *result, const struct error *err)
+{
+    json_t *connected = json_object();
+    const char *role = NULL;
+    bool spares_others = true;
+    for (int row = 0; row < PQntuples(result); row++) {
+        const char *user = pg_cell(result, row, "user");
+        const json_t *watch = json_object_get(stranded.watched, user);
+        long waited_ms = 1000 * number(result, row, "maxwait") + number(result, row, "maxwait_us") / 1000;
+        long n_servers = number(result, row, "sv_active") + number(result, row, "sv_idle") +
+                         number(result, row, "sv_used") + number(result, row, "sv_tested");
+        if (watch != NULL && number(result, row, "cl_active") + number(result, row, "cl_waiting") > 0) {
+            (void)json_object_set_new_nocheck(connected, user, json_deep_copy(watch));
+        }
+        if (watch != NULL && n_servers == 0) {
+            role = waited_ms >= STRANDED_MS ? user : role;
+        } else {
+            spares_others &= waited_ms < STRANDED_MS - LOWERED_MS;
+        }
+    }
+    if (err == NULL) { /* The first client of any other role brings a new key. */
+        json_decref(stranded.watched);
+        stranded.watched = json_incref(connected);
+    }
+    json_decref(connected);
+    if (role != NULL && spares_others) {
+        log_warning(
+            "pools.stranded",
+            "role=%s msg=\"disconnecting waiting clients that logged in before their password was set\"",
+            role);
+        ask("SHOW CONFIG", on_config);
+    } else {
+        stranded.is_busy = false;
+    }
+}
+
+static const char *newest_login(const PGresult *servers, const char *role)
+{
+    const char *newest = "";
+    for (int row = 0; row < PQntuples(servers); row++) {
+        const char *time = pg_cell(servers, row, "connect_time");
+        if (strcmp(pg_cell(servers, row, "user"), role) == 0 &&
+            strcmp(pg_cell(servers, row, "state"), "new") != 0 && strcmp(time, newest) > 0) {
+            newest = time;
+        }
+    }
+    return newest;
+}
+
+/* A new server connection shows that the role's key works. */
+static void on_servers(const PGresult *result, const struct error *err)
+{
+    const char *role;
+    json_t *watch;
+    void *next;
+    if (err != NULL) {
+        stranded.is_busy = false;
+        return;
+    }
+    json_object_foreach_safe(stranded.watched, next, role, watch)
+    {
+        const char *newest = newest_login(result, role);
+        if (json_is_null(watch)) {
+            (void)json_object_set_new_nocheck(stranded.watched, role, json_string_nocheck(newest));
+        } else if (strcmp(newest, json_string_value(watch)) > 0) {
+            (void)json_object_del(stranded.watched, role);
+        }
+    }
+    ask("SHOW POOLS", on_pools);
+}
+
+void stranded_tick(const struct agent *agent)
+{
+    if (stranded.agent == NULL) {
+        stranded.agent = agent;
+        stranded.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
+        (void)uv_timer_init(agent->loop, &stranded.timer);
+    }
+    if (stranded.is_busy) {
+        return;
+    }
+    if (path_exists(LOWERED_FILE)) {
+        (void)rename(LOWERED_FILE, TEXT("%s/" RELOAD_DUE_FILE, agent->config.run_dir));
+    } else if (json_object_size(stranded.watched) == 0) {
+        asker_hang_up(&stranded.console);
+    } else if (!pool_files_are_hooks(&agent->config)) {
+        stranded.is_busy = true;
+        ask("SHOW SERVERS", on_servers);
+    }
+}

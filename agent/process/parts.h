@@ -1,0 +1,54 @@
+/* The parts of the agent's event loop that have no header of their own. Everything that changes the node happens in
+ * worker processes (agent/worker/job.h). */
+#ifndef AGENT_PARTS_H
+#define AGENT_PARTS_H
+
+#include <jansson.h>
+
+#include "agent/agent.h"
+
+/* Listens for controllers and for the cluster's other agents. */
+int control_open(struct agent *agent, struct error *err);
+
+/* The certificates have changed: every peer has to show its own again. */
+void control_disconnect_all(void);
+
+/* Runs the first tick at once. */
+void schedule_start(struct agent *agent);
+
+/* Keeps the virtual address in its place from now on, whenever vip.yaml names one. */
+void vip_start(struct agent *agent);
+
+/* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
+void own_roles_tick(const struct agent *agent);
+
+/* Sets the roles to @verifiers, by name, if this is the primary and their passwords are of an earlier generation. */
+void own_roles_rotate(int64_t generation, const json_t *verifiers);
+
+/* Adds "roles" and "trouble" to the answer to `passwords` (cluster/passwords.h), on the primary. */
+void own_roles_describe(json_t *result);
+
+/* Is this the primary, with another password for the replication role than the host's passfile? */
+bool own_roles_are_locked_out(void);
+
+/* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
+void old_lookup_tick(const struct agent *agent);
+void old_lookup_hear_peer(const char *name, const json_t *report);
+
+/* Every second, and with the arguments of each `status` request that is current. */
+void restarter_tick(struct agent *agent);
+void restarter_hear_controller(struct agent *agent, const json_t *view);
+
+/* Rolls settings back without a controller. Every second. */
+void trial_watch_tick(struct agent *agent);
+
+void space_start(struct agent *agent);
+bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */
+
+/* For the answer to `status`; NULL if there is nothing to tell. */
+json_t *restarter_describe(void);
+json_t *restarter_describe_startup(void);
+json_t *space_describe(void);
+json_t *vip_describe(void);
+
+#endif
