@@ -51,16 +51,8 @@ static void run_consider_skipping(struct action *action, int step)
             action_return(action);
             return;
         }
-        action->notes->skip_call.data = action;
-        action_expect(action, DONE);
-        agent_call_start(&action->notes->skip_call, action->executor->options.loop,
-                         &(struct agent_order){.verb = "can_skip_checkpoint",
-                                               .cluster = action->record.settings.cluster,
-                                               .node = action->spec,
-                                               .epoch = action->command.epoch,
-                                               .system_identifier = action->record.system_identifier,
-                                               .timeout_ms = AGENT_CALL_MS},
-                         on_agent_answer);
+        action_ask_agent(action, &action->notes->skip_call, "can_skip_checkpoint", AGENT_CALL_MS,
+                         on_agent_answer, DONE);
         return;
     case DONE: action_return(action); return;
     default: return;

@@ -119,21 +119,6 @@ static void on_confirmation(struct agent_call *call)
     action_arrived(action, NULL);
 }
 
-/* The other half of the deadline is for a rollback, which waits for this call. */
-static void confirm_demote(struct action *action, int next)
-{
-    action->notes->demote_call.data = action;
-    action_expect(action, next);
-    agent_call_start(&action->notes->demote_call, action->executor->options.loop,
-                     &(struct agent_order){.verb = "confirm_demote",
-                                           .cluster = action->record.settings.cluster,
-                                           .node = action->spec,
-                                           .epoch = action->command.epoch,
-                                           .system_identifier = action->record.system_identifier,
-                                           .timeout_ms = action->record.settings.switchover_deadline_ms / 2},
-                     on_confirmation);
-}
-
 void run_halt(struct action *action, int step)
 {
     enum { START, UNCLAIMED, CONFIRMED, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
@@ -146,7 +131,9 @@ void run_halt(struct action *action, int step)
     }
     case UNCLAIMED:
         if (may_be_stopping(&action->error) && hooks_are_agents(action, HOOK_DEMOTE)) {
-            confirm_demote(action, CONFIRMED);
+            /* The other half of the deadline is for a rollback, which waits for this call. */
+            action_ask_agent(action, &action->notes->demote_call, "confirm_demote",
+                             action->record.settings.switchover_deadline_ms / 2, on_confirmation, CONFIRMED);
         } else {
             action_go(action, CONFIRMED);
         }
