@@ -32,7 +32,8 @@ struct reconciler_host {
      * the caller returns to the loop. Its form is stored data: later releases must be able to read it. */
     const json_t *(*memo)(void *data, const char *cluster, const char *name);
     /* Only at the leader. Takes over the reference to @value; null removes the memo. @done is called once, perhaps
-     * before this returns, and before close(). After an error the value may still be committed. */
+     * before this returns, and before close(). After an error the value may still be committed. @done may be NULL
+     * if a later tick compares the memo again. */
     void (*save_memo)(void *data, const char *cluster, const char *name, json_t *value,
                       reconciler_reply_cb done, void *ctx);
     /* These nodes, and no others, are about to be stopped by their hosts. The core forgets it when leadership changes.

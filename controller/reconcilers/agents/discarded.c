@@ -84,14 +84,6 @@ static void merge_reports(json_t *reports, const char *node, const json_t *told)
     }
 }
 
-/* The next tick compares the memo again. */
-static void on_saved(void *ctx, int code, struct problem answer)
-{
-    (void)ctx;
-    (void)code;
-    (void)answer;
-}
-
 void discarded_tick(struct watch *watch, const struct core *core)
 {
     const struct reconciler_host *host = watch->host;
@@ -110,7 +102,7 @@ void discarded_tick(struct watch *watch, const struct core *core)
         return;
     }
     watch->discarded_due_ms = uv_now(host->loop) + SAVE_EVERY_MS;
-    host->save_memo(host->data, core->cluster, DISCARDED_MEMO, reports, on_saved, NULL);
+    host->save_memo(host->data, core->cluster, DISCARDED_MEMO, reports, NULL, NULL);
 }
 
 void discarded_report(const struct watch *watch, const struct core *core, struct reconciler_report *report)

@@ -29,14 +29,6 @@ void takeover_tell(const struct watch *watch, const struct core *core, json_t *v
     (void)json_object_set_new(view, "no_takeover", json_boolean(is_over));
 }
 
-/* A later tick repeats a write that has failed. */
-static void on_saved(void *ctx, int code, struct problem answer)
-{
-    (void)ctx;
-    (void)code;
-    (void)answer;
-}
-
 void takeover_tick(struct watch *watch, const struct core *core)
 {
     const struct reconciler_host *host = watch->host;
@@ -52,5 +44,5 @@ void takeover_tick(struct watch *watch, const struct core *core)
         return;
     }
     watch->takeover_due_ms = uv_now(host->loop) + SAVE_EVERY_MS;
-    host->save_memo(host->data, core->cluster, TAKEOVER_MEMO, due, on_saved, NULL);
+    host->save_memo(host->data, core->cluster, TAKEOVER_MEMO, due, NULL, NULL);
 }

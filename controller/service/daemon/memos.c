@@ -21,7 +21,9 @@ const json_t *memos_get(const struct clusters *clusters, const char *cluster, co
 static void on_saved(struct raftlog_submit *submit, int err)
 {
     struct saving *saving = submit->data;
-    saving->done(saving->ctx, err, PROBLEM(.message = error_text(err)));
+    if (saving->done != NULL) {
+        saving->done(saving->ctx, err, PROBLEM(.message = error_text(err)));
+    }
     free(saving);
 }
 

@@ -13,8 +13,8 @@
 /* NULL if there is none. Valid until the next entry is applied. */
 const json_t *memos_get(const struct clusters *clusters, const char *cluster, const char *name);
 
-/* Commit @value, whose reference is taken over; null removes the memo. @done is called once, perhaps before this
- * returns. On ERR_OK, memos_get() has the value. */
+/* Commit @value, whose reference is taken over; null removes the memo. @done, unless NULL, is called once, perhaps
+ * before this returns. On ERR_OK, memos_get() has the value. */
 void memos_save(struct clusters *clusters, const char *cluster, const char *name, json_t *value,
                 void (*done)(void *ctx, int code, struct problem answer), void *ctx);
 
