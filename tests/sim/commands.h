@@ -1,4 +1,4 @@
-/* The steps of each command, for executor.c alone. */
+/* The steps of each command, for executor.c and steps/ alone. */
 #ifndef SIM_COMMANDS_H
 #define SIM_COMMANDS_H
 

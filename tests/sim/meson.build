@@ -1,10 +1,12 @@
 # The core's object code in a simulated world (world.h): `sim --seeds 1-100000` looks for what breaks an invariant.
 world_sources = files('agents.c', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c', 'files.c',
   'marks.c', 'moves.c', 'operator.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
+  'steps/adoption.c', 'steps/hooks.c', 'steps/old_primary.c', 'steps/pieces.c', 'steps/promotion.c',
+  'steps/repair.c', 'steps/standby.c',
   'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c', '../../health/verdict.c')
 world_deps = [core_dep, base_dep, config_dep, raftlog_dep]
 world_optimization = get_option('b_sanitize') == 'none' ? 'optimization=3' : 'optimization=g'
-world_options = {'dependencies': world_deps, 'override_options': [world_optimization, 'unity=on', 'unity_size=30'], 'pic': false}
+world_options = {'dependencies': world_deps, 'override_options': [world_optimization, 'unity=on', 'unity_size=40'], 'pic': false}
 world_args = ['-fno-stack-protector']
 
 # gcc lays the world out by the branches that some schedules take, which makes the simulator a seventh faster. The core is left

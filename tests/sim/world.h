@@ -655,7 +655,7 @@ void executor_keep_records(struct world *world, unsigned by);
 void executor_let_go(struct world *world, unsigned by, bool for_good);
 void executor_lose_sight(struct world *world, unsigned by, unsigned at);
 
-/* --- commands.c: has it the number of a timeline that began with another promotion (R10)? */
+/* --- steps/: has it the number of a timeline that began with another promotion (R10)? */
 bool command_is_on_another_timeline(const struct record *record, const struct files *files, uint64_t stamp);
 /* Or that of one whose promotion nobody recorded? */
 bool command_is_on_unknown_timeline(const struct record *record, const struct files *files, uint64_t stamp);
