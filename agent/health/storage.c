@@ -12,6 +12,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -30,6 +31,7 @@ enum {
     ENTRIES_TRIED = 16,
     TOGETHER_MS = 1000,
     CLOCK_SKEW_MS = 10000, /* Of a file server. */
+    RELIST_MS = 60000,     /* inotify misses a mount, and what another host does on a file server. */
 };
 
 static struct {
@@ -45,6 +47,13 @@ static struct {
 static _Atomic uint32_t visited_oid;
 static _Atomic uint64_t visited_ms;
 static _Atomic dev_t visited_device, data_device, wal_device;
+
+/* The thread's. Looking at the files of every database is costly, so the kernel reports when one of them goes. */
+static struct {
+    int fd;
+    pid_t postmaster;        /* For whose files it was opened; 0: none runs. */
+    uint64_t whole_until_ms; /* Until then all files are there, unless an event arrives. */
+} watch = {.fd = -1};
 
 static dev_t find_device(const char *path)
 {
@@ -194,16 +203,65 @@ static void test_tablespace(const char *data, const char *version, uint32_t oid,
     names_release(&databases);
 }
 
+static void close_watch(void)
+{
+    if (watch.fd >= 0) {
+        (void)close(watch.fd);
+    }
+    watch.fd = -1;
+    watch.whole_until_ms = 0;
+}
+
+/* A repair may have replaced the directory between two postmasters. */
+static void follow_postmaster(pid_t pid)
+{
+    if (pid != watch.postmaster) {
+        close_watch();
+        watch.postmaster = pid;
+        watch.fd = pid != 0 ? inotify_init1(IN_NONBLOCK | IN_CLOEXEC) : -1;
+    }
+}
+
+/* Returns whether it exists. If it cannot be watched, as at the kernel's limit, every look lists all again. */
+static bool watch_path(const char *path)
+{
+    const uint32_t events = IN_ATTRIB | IN_CREATE | IN_DELETE | IN_DELETE_SELF | IN_MOVE | IN_MOVE_SELF;
+    if (watch.fd >= 0 && inotify_add_watch(watch.fd, path, events) >= 0) {
+        return true;
+    }
+    if (errno == ENOSPC) {
+        close_watch();
+    }
+    watch.whole_until_ms = 0;
+    return access(path, F_OK) == 0;
+}
+
+static bool take_events(void)
+{
+    char events[BLOCK_SIZE];
+    bool has_any = false;
+    while (watch.fd >= 0 && read(watch.fd, events, sizeof events) > 0) {
+        has_any = true;
+    }
+    return has_any;
+}
+
 /* Only the catalog tells whether such a directory is a database's own, so the controllers decide what it means. */
 static void find_incomplete_database(const char *data, struct storage_finding *finding)
 {
     struct names databases = {0};
-    (void)directory_list(TEXT("%s/base", data), &databases);
+    if (finding->kind != NULL || (!take_events() && clock_now_ms() < watch.whole_until_ms)) {
+        return;
+    }
+    watch.whole_until_ms = clock_now_ms() + RELIST_MS;
+    if (!watch_path(TEXT("%s/base", data)) || !directory_list(TEXT("%s/base", data), &databases)) {
+        watch.whole_until_ms = 0;
+    }
     for (size_t i = 0; i < databases.n && finding->kind == NULL; i++) {
         const char *name = databases.list[i];
         visit(DEFAULT_TABLESPACE_OID, data);
-        if (is_number(name) && (access(TEXT("%s/base/%s/PG_VERSION", data, name), F_OK) != 0 ||
-                                access(TEXT("%s/base/%s/pg_filenode.map", data, name), F_OK) != 0)) {
+        if (is_number(name) && (!watch_path(TEXT("%s/base/%s/PG_VERSION", data, name)) ||
+                                !watch_path(TEXT("%s/base/%s/pg_filenode.map", data, name)))) {
             finding->kind = REPORT_DATABASE;
             finding->oid = (uint32_t)strtoul(name, NULL, 10);
         }
@@ -240,8 +298,9 @@ static void ask(uv_work_t *work)
     (void)work;
     visit(DEFAULT_TABLESPACE_OID, storage.data);
     data_device = visited_device;
-    storage.asked =
-        postmaster_read(storage.data, &postmaster) ? examine(storage.data) : (struct storage_finding){0};
+    const bool is_running = postmaster_read(storage.data, &postmaster);
+    follow_postmaster(is_running ? postmaster.pid : 0);
+    storage.asked = is_running ? examine(storage.data) : (struct storage_finding){0};
     visited_oid = 0;
     wal_device = find_device(TEXT("%s/pg_wal", storage.data));
 }
