@@ -32,7 +32,8 @@ static void on_answer(struct pg_query *query, const struct error *err)
 static void send_statement(struct asker *asker, const char *sql, pg_query_cb cb)
 {
     asker->query.data = asker;
-    if (pg_session_query(asker->session, &asker->query, sql, asker->timeout_ms, cb) != ERR_OK) {
+    if (asker->session == NULL ||
+        pg_session_query(asker->session, &asker->query, sql, asker->timeout_ms, cb) != ERR_OK) {
         fail(asker, &(struct error){.code = ERR_CLOSED, .message = "the session has ended"});
     }
 }
@@ -80,6 +81,12 @@ void asker_ask(struct asker *asker, const struct pg_target *target, const char *
         asker->session = NULL;
         cb(NULL, &(struct error){.code = ERR_INVALID, .message = "the connection string is invalid"});
     }
+}
+
+void asker_ask_more(struct asker *asker, const char *sql, asker_cb cb)
+{
+    asker->cb = cb;
+    send_statement(asker, sql, on_answer);
 }
 
 void asker_ask_local(struct asker *asker, const struct agent_config *config, const char *database,

@@ -27,7 +27,10 @@ struct asker {
  * session. */
 void asker_ask(struct asker *asker, const struct pg_target *target, const char *sql, asker_cb cb);
 
-/* The same on this node's server. @database NULL: with the login of the health checks. */
+/* The same, but only in the session that has just answered. */
+void asker_ask_more(struct asker *asker, const char *sql, asker_cb cb);
+
+/* As asker_ask(), on this node's server. @database NULL: with the login of the health checks. */
 void asker_ask_local(struct asker *asker, const struct agent_config *config, const char *database,
                      const char *sql, asker_cb cb);
 

@@ -32,6 +32,9 @@ void eviction_note(json_t *roles, json_t *entries)
 {
     const char *name;
     json_t *before;
+    if (roles == eviction.roles && entries == eviction.entries) {
+        return;
+    }
     eviction.marked = eviction.marked != NULL ? eviction.marked : json_object();
     json_object_foreach(eviction.roles, name, before)
     {

@@ -92,12 +92,16 @@ static int read_file(struct file *file, struct error *err)
                : fail(err, "read", file->path);
 }
 
+static bool is_same(const struct stat *a, const struct stat *b)
+{
+    return a->st_ino == b->st_ino && a->st_size == b->st_size && a->st_ctim.tv_sec == b->st_ctim.tv_sec &&
+           a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
+}
+
 static bool is_as_read(const struct file *file)
 {
     struct stat now;
-    return stat(file->path, &now) == 0 && now.st_ino == file->status.st_ino &&
-           now.st_size == file->status.st_size && now.st_ctim.tv_sec == file->status.st_ctim.tv_sec &&
-           now.st_ctim.tv_nsec == file->status.st_ctim.tv_nsec;
+    return stat(file->path, &now) == 0 && is_same(&now, &file->status);
 }
 
 static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
@@ -191,13 +195,15 @@ static char *compose_users(const char *text, json_t *roles, struct console_chang
     return merged;
 }
 
-/* The lines of pool_rules.h; NULL while the rules are unknown. They take long with many roles, so they are kept. */
+/* The rules take long with many roles, so they are kept. */
+static struct {
+    json_t *policy, *entries, *findings;
+    char *lines;
+} last;
+
+/* The lines of pool_rules.h; NULL while the rules are unknown. */
 static const char *derive_rules(struct pool_update *update, json_t *entries)
 {
-    static struct {
-        json_t *policy, *entries, *findings;
-        char *lines;
-    } last;
     const struct primary_view *primary = update->primary;
     if (primary->policy != last.policy || !json_equal(entries, last.entries)) {
         const bool has_rules = json_object_get(primary->policy, "rules") != NULL;
@@ -244,15 +250,59 @@ static int compose(struct pool_update *update, struct file files[LISTS_NR], cons
     return ERR_OK;
 }
 
+/* A file that is missing has all zeroes. */
+static void look_at_inputs(const struct pool_update *update, struct stat ret_inputs[POOL_INPUTS_NR])
+{
+    const char *const paths[POOL_INPUTS_NR] = {update->config.pooler_settings, update->config.pooler_routes,
+                                               update->config.pooler_users, update->rules_path,
+                                               update->limits_path};
+    for (int i = 0; i < POOL_INPUTS_NR; i++) {
+        if (stat(paths[i], &ret_inputs[i]) != 0) {
+            ret_inputs[i] = (struct stat){0};
+        }
+    }
+}
+
+static bool is_settled(const struct pool_update *update)
+{
+    struct stat inputs[POOL_INPUTS_NR];
+    bool is = time(NULL) < update->settled_until_s && update->primary->policy == last.policy &&
+              *update->console.verifier == '\0';
+    look_at_inputs(update, inputs);
+    for (int i = 0; i < POOL_INPUTS_NR; i++) {
+        is &= is_same(&inputs[i], &update->inputs[i]);
+    }
+    return is;
+}
+
+/* File times are coarse, so the next write to a file that is younger than the update might not show. */
+static void settle(struct pool_update *update, const char *ini, const char *users, time_t began_s)
+{
+    (void)pooler_setting(ini, "auth_hba_file", update->rules_path); /* Even if it lacks the marks so far. */
+    look_at_inputs(update, update->inputs);
+    for (int i = 0; i < POOL_INPUTS_NR; i++) {
+        if (update->inputs[i].st_ctime >= began_s) {
+            return;
+        }
+    }
+    update->settled_until_s = user_list_next_expiry(users);
+}
+
 int pool_files_update(struct pool_update *update, struct error *err)
 {
+    if (is_settled(update)) {
+        return ERR_OK;
+    }
+    const time_t began_s = time(NULL);
+    update->settled_until_s = 0;
+    update->is_written = update->is_reload_due = update->needs_primary = false;
+    update->entries = update->findings = NULL;
     const struct agent_config *config = &update->config;
-    char rules_path[PATH_MAX], limits_path[PATH_MAX];
     struct file settings = {.path = config->pooler_settings};
     int rv = read_file(&settings, err);
     const char *ini = settings.text != NULL ? settings.text : "";
-    struct file files[LISTS_NR] = {[RULES] = {.path = pooler_rules_path(ini, rules_path)},
-                                   [LIMITS] = {.path = pooler_limits_path(config, ini, limits_path)},
+    struct file files[LISTS_NR] = {[RULES] = {.path = pooler_rules_path(ini, update->rules_path)},
+                                   [LIMITS] = {.path = pooler_limits_path(config, ini, update->limits_path)},
                                    [DATABASES] = {.path = config->pooler_routes},
                                    [USERS] = {.path = config->pooler_users}};
     for (int i = 0; i < LISTS_NR && rv == ERR_OK; i++) {
@@ -260,6 +310,9 @@ int pool_files_update(struct pool_update *update, struct error *err)
     }
     rv = rv == ERR_OK ? compose(update, files, ini, err) : rv;
     rv = rv == ERR_OK ? write_files(update, files, err) : rv;
+    if (rv == ERR_OK && update->is_written && !update->is_reload_due) {
+        settle(update, ini, files[USERS].wanted, began_s);
+    }
     for (int i = 0; i < LISTS_NR; i++) {
         free(files[i].text);
         free(files[i].wanted);

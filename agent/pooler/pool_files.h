@@ -3,6 +3,7 @@
 #define AGENT_POOL_FILES_H
 
 #include <jansson.h>
+#include <sys/stat.h>
 
 #include "agent/config.h"
 #include "agent/pooler/primary_view.h"
@@ -23,6 +24,9 @@ struct console_change {
     enum console_state state;       /* Of the auth_file, before the update. */
 };
 
+enum { POOL_INPUTS_NR = 5 };
+
+/* Use it again for as long as the roles and databases are the same, and zero it otherwise. */
 struct pool_update {
     struct agent_config config;
     json_t *roles, *databases; /* As pool_lists.h takes them. */
@@ -37,6 +41,11 @@ struct pool_update {
     bool has_own_size, has_own_idle_timeout, has_own_minimum; /* pgbouncer.ini sets that. */
     json_t *entries;  /* database_list_read(); NULL after an early error. */
     json_t *findings; /* pool_rules_review(); may be NULL. */
+
+    /* Private: until when an update has nothing to do, unless the policy or one of the files changes. */
+    int64_t settled_until_s;
+    char rules_path[PATH_MAX], limits_path[PATH_MAX];
+    struct stat inputs[POOL_INPUTS_NR];
 };
 
 /* Blocks, and may run in one thread at a time. Changes nothing while the files are the hook's. ERR_IO, ERR_INVALID. */

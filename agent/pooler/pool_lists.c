@@ -225,6 +225,17 @@ char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
     return put_together(&before, &after);
 }
 
+int64_t user_list_next_expiry(const char *text)
+{
+    int64_t next_s = INT64_MAX;
+    while ((text = strstr(text, BARRED_KEYS "\"" UNTIL)) != NULL) {
+        text += strlen(BARRED_KEYS "\"" UNTIL);
+        const int64_t until_s = strtoll(text, NULL, 10);
+        next_s = until_s < next_s ? until_s : next_s;
+    }
+    return next_s;
+}
+
 char *user_list_replace(const char *text, const char *name, const char *verifier)
 {
     const char *start = TEXT("\"%s\" \"", name);

@@ -16,6 +16,9 @@ bool database_is_listable(const char *name);
 /* @roles has the verifier of each role that can log in, or "" if it must not do so through PgBouncer. */
 char *user_list_merge(const char *text, json_t *roles, int64_t now_s);
 
+/* When the first role that has left the catalog is due to leave @text too; INT64_MAX if there is none. */
+int64_t user_list_next_expiry(const char *text);
+
 /* Gives each line of @name outside the marks this @verifier. NULL: there is none. */
 char *user_list_replace(const char *text, const char *name, const char *verifier);
 

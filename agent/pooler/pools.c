@@ -1,5 +1,6 @@
-/* Keeps PgBouncer in step with PostgreSQL. Each round reads the catalogs and then the primary's policy (primary_view.h),
- * updates the files (pool_files.h), and has PgBouncer load them or renew its server connections if that is due.
+/* Keeps PgBouncer in step with PostgreSQL. Each round looks at the catalogs and then at the primary's policy
+ * (primary_view.h), updates the files (pool_files.h), and has PgBouncer load them or renew its server connections if that
+ * is due. Each of these reads only what has changed.
  *
  * The catalogs are the local server's, or the primary's while that one is down or behind. If neither answers, the files
  * stay as they are: an older state would bring back roles and passwords that are gone. */
@@ -13,12 +14,14 @@
 #include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
+#include "agent/pooler/catalog_digest.h"
 #include "agent/pooler/eviction.h"
 #include "agent/pooler/pool_files.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizer.h"
 #include "agent/pooler/stranded.h"
 #include "base/clock.h"
+#include "base/pg_blocking.h"
 #include "base/problem_json.h"
 #include "cluster/privileged_roles.h"
 
@@ -30,24 +33,25 @@ enum {
     CONSOLE_MS = 5000, /* Later, the verifier in the auth_file is the operator's again. */
 };
 
-/* Names are bytes: the shared catalogs have no encoding. The first row is about the server, and is "current" on a standby
- * that has replayed all that its source has, or a commit of the last two seconds. `postgres` is the first database,
- * because the guard watches that entry. A role without a valid password is listed too, to be barred: a `trust` rule
- * would admit it. */
+/* A standby is "current" if it has replayed all that its source has, or a commit of the last two seconds.
+ *
+ * Names are bytes: the shared catalogs have no encoding. `postgres` is the first database, because the guard watches that
+ * entry. A role without a valid password is listed too, to be barred: a `trust` rule would admit it. */
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
-    " SET jit = off; PREPARE catalogs AS SELECT * FROM ("
-    " SELECT 0 AS kind, ''::name AS name, CASE WHEN NOT pg_is_in_recovery() THEN 'primary'"
+    " SET jit = off; " PREPARE_DIGEST_SQL ";"
+    " PREPARE poll AS SELECT " ACTIVITY_SQL ", CASE WHEN NOT pg_is_in_recovery() THEN 'primary'"
     "  WHEN status = 'streaming' AND (pg_last_wal_replay_lsn() >= latest_end_lsn"
-    "   OR pg_last_xact_replay_timestamp() > now() - interval '2 s') THEN 'current' END"
-    "  FROM pg_stat_get_wal_receiver()"
-    " UNION ALL SELECT 1, rolname, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ")"
+    "   OR pg_last_xact_replay_timestamp() > now() - interval '2 s') THEN 'current' END AS state"
+    "  FROM pg_stat_get_wal_receiver();"
+    " PREPARE catalogs AS SELECT * FROM ("
+    " SELECT 1 AS kind, rolname AS name, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ")"
     "  AND (rolvaliduntil > now()) IS NOT false THEN rolpassword END FROM pg_authid WHERE rolcanlogin"
     " UNION ALL SELECT 2, datname, oid || ' ' || datdba FROM pg_database"
     "  WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2"
     ") AS item ORDER BY kind, name <> 'postgres', name";
 
-enum column { KIND, NAME, VALUE, COLUMN_NR };
+enum column { KIND, NAME, VALUE };
 #define KIND_ROLE '1'
 
 static struct {
@@ -58,7 +62,10 @@ static struct {
     json_t *findings;
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
     struct asker local, primary, console;
-    struct error refusal; /* Of this round's servers. */
+    struct asker *source; /* This round's: one of the first two. */
+    struct catalog_digest digest;
+    char listed[DIGEST_SIZE]; /* The digest when the update got its roles and databases. */
+    struct error refusal;     /* Of this round's servers. */
     char complaint[sizeof((struct error *)0)->message];
     unsigned n_skipped;
     uv_timer_t timer;
@@ -301,8 +308,6 @@ static void on_updated(uv_work_t *work, int status)
     json_decref(pools.findings);
     pools.findings = list_findings(&pools.update);
     stranded_note_roles(pools.update.roles);
-    json_decref(pools.update.roles);
-    json_decref(pools.update.databases);
     pools.is_reload_due |= pools.update.is_reload_due;
     if (pools.err.code != ERR_OK) {
         complain(pools.err.message);
@@ -327,17 +332,26 @@ static void on_view(const struct primary_view *view, bool is_outdated)
     (void)uv_queue_work(pools.agent->loop, &pools.work, update_files, on_updated);
 }
 
-static void begin_update(const PGresult *result)
+static void begin_update(void)
 {
-    const char *skipped = "";
-    unsigned n_skipped = 0;
-    (void)memset(&pools.update, 0, sizeof pools.update);
     pools.update.config = pools.agent->config;
     pools.update.console = clock_now_ms() < pools.order_until_ms ? pools.order : (struct console_change){0};
     pools.update.console.state = CONSOLE_PENDING;
+    primary_view_look(pools.agent->loop, &pools.agent->config, on_view);
+}
+
+/* --- The catalogs */
+
+static void read_lists(const PGresult *result)
+{
+    const char *skipped = "";
+    unsigned n_skipped = 0;
+    json_decref(pools.update.roles);
+    json_decref(pools.update.databases);
+    (void)memset(&pools.update, 0, sizeof pools.update);
     pools.update.roles = json_object();
     pools.update.databases = json_object();
-    for (int row = 1; row < PQntuples(result); row++) {
+    for (int row = 0; row < PQntuples(result); row++) {
         const char *name = PQgetvalue(result, row, NAME);
         bool is_role = *PQgetvalue(result, row, KIND) == KIND_ROLE;
         (void)json_object_set_new_nocheck(is_role ? pools.update.roles : pools.update.databases, name,
@@ -354,47 +368,81 @@ static void begin_update(const PGresult *result)
                     n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
-    primary_view_look(pools.agent->loop, &pools.agent->config, on_view);
 }
 
-/* --- The catalogs */
+static void on_poll(const PGresult *result, const struct error *err);
 
-static bool server_is(const PGresult *result, const char *state)
-{
-    return PQntuples(result) > 0 && PQnfields(result) == COLUMN_NR &&
-           strcmp(PQgetvalue(result, 0, VALUE), state) == 0;
-}
-
-static void note_refusal(const struct error *err)
+/* @err is NULL if it has answered, but is not up to date. */
+static void give_up_source(const struct error *err)
 {
     if (is_refusal(err)) {
         pools.refusal = *err;
     }
-}
-
-static void on_primary(const PGresult *result, const struct error *err)
-{
-    if (server_is(result, "primary")) {
-        begin_update(result);
+    if (pools.source == &pools.local) {
+        pools.source = &pools.primary;
+        primary_view_ask(pools.source, &pools.agent->config, "EXECUTE poll", on_poll);
         return;
     }
-    note_refusal(err);
     if (pools.refusal.code != ERR_OK) {
         complain(pools.refusal.message);
     }
     reload_if_due();
 }
 
-static void on_local(const PGresult *result, const struct error *err)
+static void accept_source(void)
+{
+    if (pools.source == &pools.local) {
+        asker_hang_up(&pools.primary);
+    }
+    begin_update();
+}
+
+static void on_catalogs(const PGresult *result, const struct error *err)
+{
+    if (err != NULL) {
+        give_up_source(err);
+        return;
+    }
+    read_lists(result);
+    (void)memcpy(pools.listed, pools.digest.value, sizeof pools.listed);
+    accept_source();
+}
+
+static void read_catalogs_if_changed(void)
+{
+    if (strcmp(pools.listed, pools.digest.value) == 0) {
+        accept_source();
+    } else {
+        asker_ask_more(pools.source, "EXECUTE catalogs", on_catalogs);
+    }
+}
+
+static void on_digest(const PGresult *result, const struct error *err)
+{
+    if (err != NULL) {
+        give_up_source(err);
+        return;
+    }
+    catalog_digest_read(&pools.digest, result);
+    read_catalogs_if_changed();
+}
+
+static bool is_up_to_date(const char *state)
 {
     const char *primary = health_routing()->primary;
-    bool is_deposed = *primary != '\0' && strcmp(primary, pools.agent->config.node) != 0;
-    if (server_is(result, "current") || (server_is(result, "primary") && !is_deposed)) {
-        asker_hang_up(&pools.primary);
-        begin_update(result);
+    const bool is_local = pools.source == &pools.local;
+    const bool is_deposed = is_local && *primary != '\0' && strcmp(primary, pools.agent->config.node) != 0;
+    return (strcmp(state, "primary") == 0 && !is_deposed) || (strcmp(state, "current") == 0 && is_local);
+}
+
+static void on_poll(const PGresult *result, const struct error *err)
+{
+    if (err != NULL || !is_up_to_date(pg_cell(result, 0, "state"))) {
+        give_up_source(err);
+    } else if (catalog_digest_holds(&pools.digest, result)) {
+        read_catalogs_if_changed();
     } else {
-        note_refusal(err);
-        primary_view_ask(&pools.primary, &pools.agent->config, "EXECUTE catalogs", on_primary);
+        asker_ask_more(pools.source, DIGEST_SQL, on_digest);
     }
 }
 
@@ -423,5 +471,6 @@ void pools_tick(const struct agent *agent)
     pools.is_busy = true;
     pools.is_current = false;
     pools.refusal.code = ERR_OK;
-    asker_ask_local(&pools.local, &agent->config, NULL, "EXECUTE catalogs", on_local);
+    pools.source = &pools.local;
+    asker_ask_local(pools.source, &agent->config, NULL, "EXECUTE poll", on_poll);
 }

@@ -5,6 +5,7 @@
 
 #include "agent/files.h"
 #include "agent/health/health.h"
+#include "agent/pooler/catalog_digest.h"
 #include "agent/pooler/routes.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -16,30 +17,27 @@ enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_
 /* In run_dir. PostgreSQL cannot show the rules that it has loaded, so they have to outlast the agent. */
 #define RULES_FILE "loaded-rules"
 
-#define SETTING(name)       ", current_setting('" name "', true) AS \"" name "\""
-#define DIGEST(row, source) "(SELECT sum(hashtext((" row ")::text)) FROM " source ")"
+#define SETTING(name) ", current_setting('" name "', true) AS \"" name "\""
 
 /* PgBouncer remembers the "reported" parameters from a pool's first login, and sets them for every client. */
 // clang-format off
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
-    " SET jit = off; PREPARE pulse AS WITH sessions AS (SELECT datid, usesysid, state, query"
+    " SET jit = off; " PREPARE_DIGEST_SQL ";"
+    " PREPARE pulse AS WITH sessions AS (SELECT datid, usesysid, state, query"
     "  FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')"
     " SELECT NOT pg_is_in_recovery() AS is_primary, has_table_privilege('pg_authid', 'SELECT')"
     "  AND has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AS is_permitted,"
     " to_char(pg_conf_load_time() AT TIME ZONE 'UTC', 'YYYYMMDDHH24MISSUS') AS loaded, pg_backend_pid() AS pid,"
-    " extract(epoch FROM pg_postmaster_start_time()) AS started, host(inet_client_addr()) AS address, concat_ws(' ',"
-    DIGEST("oid, rolname, rolcanlogin, rolinherit, rolconnlimit, rolsuper", "pg_roles") ","
-    DIGEST("datname, datallowconn, datistemplate, datdba, datconnlimit, datacl", "pg_database") ","
-    DIGEST("m", "pg_auth_members AS m") "," DIGEST("s", "pg_db_role_setting AS s") ") AS digest,"
+    " extract(epoch FROM pg_postmaster_start_time()) AS started, host(inet_client_addr()) AS address, " ACTIVITY_SQL ","
     " md5(concat(current_setting('TimeZone'), current_setting('DateStyle'), current_setting('IntervalStyle'),"
     "  current_setting('standard_conforming_strings'))) AS reported,"
     POOL_CONNECTIONS_SQL " AS connections, (SELECT count(*) FROM sessions) AS n_sessions,"
     " EXISTS (SELECT FROM sessions WHERE state = 'active' AND query ~* '(drop|create|alter)[[:space:]]+database')"
     "  AS needs_database, (SELECT min(most) FROM ("
-    "  SELECT rolconnlimit FROM sessions JOIN pg_roles ON oid = usesysid GROUP BY oid, 1 HAVING count(*) >= rolconnlimit"
-    "  UNION ALL SELECT datconnlimit FROM sessions JOIN pg_database ON oid = datid GROUP BY oid, 1"
-    "   HAVING count(*) >= datconnlimit) AS limits (most) WHERE most > 0) AS reached_limit"
+    "  SELECT (SELECT rolconnlimit FROM pg_roles WHERE oid = usesysid), count(*) FROM sessions GROUP BY usesysid"
+    "  UNION ALL SELECT (SELECT datconnlimit FROM pg_database WHERE oid = datid), count(*) FROM sessions"
+    "   GROUP BY datid) AS limits (most, used) WHERE most > 0 AND used >= most) AS reached_limit"
     SETTING(POOL_ACCESS) SETTING(POOL_CLIENTS) SETTING(POOL_SIZE_MOST) SETTING(POOL_RESERVED);
 // clang-format on
 
@@ -55,6 +53,7 @@ static struct {
     struct primary_view view;
     struct pool_settings settings; /* They count together with the rules of the same reload. */
     struct marks known, seen;
+    struct catalog_digest digest;
 } look;
 
 void primary_view_ask(struct asker *asker, const struct agent_config *config, const char *sql, asker_cb cb)
@@ -171,6 +170,26 @@ static void grant_if_primary(void)
     }
 }
 
+static void read_policy_if_changed(void)
+{
+    (void)text_format(look.seen.digest, MARK_SIZE, "%s", look.digest.value);
+    if (memcmp(&look.seen, &look.known, sizeof look.seen) == 0) {
+        finish(NULL, false);
+    } else {
+        asker_ask_more(&look.asker, policy_sql, on_policy);
+    }
+}
+
+static void on_digest(const PGresult *result, const struct error *err)
+{
+    if (err != NULL) {
+        finish(err, false);
+        return;
+    }
+    catalog_digest_read(&look.digest, result);
+    read_policy_if_changed();
+}
+
 static void on_pulse(const PGresult *result, const struct error *err)
 {
     static const struct error standby = {.code = ERR_NOT_FOUND, .message = "PgBouncer leads to a standby"};
@@ -198,13 +217,15 @@ static void on_pulse(const PGresult *result, const struct error *err)
     (void)text_format(look.seen.started, MARK_SIZE, "%s", pg_cell(result, 0, "started"));
     (void)text_format(look.seen.pid, MARK_SIZE, "%s", pg_cell(result, 0, "pid"));
     (void)text_format(look.seen.loaded, MARK_SIZE, "%s", pg_cell(result, 0, "loaded"));
-    (void)text_format(look.seen.digest, MARK_SIZE, "%s", pg_cell(result, 0, "digest"));
     (void)text_format(look.seen.reported, MARK_SIZE, "%s", pg_cell(result, 0, "reported"));
-    if (memcmp(&look.seen, &look.known, sizeof look.seen) == 0) {
-        finish(NULL, false);
-    } else {
+    if (strcmp(look.seen.started, look.known.started) != 0 || strcmp(look.seen.pid, look.known.pid) != 0 ||
+        strcmp(look.seen.loaded, look.known.loaded) != 0) { /* Nothing else changes a session's settings. */
         read_settings(result);
-        primary_view_ask(&look.asker, look.config, policy_sql, on_policy);
+    }
+    if (catalog_digest_holds(&look.digest, result)) {
+        read_policy_if_changed();
+    } else {
+        asker_ask_more(&look.asker, DIGEST_SQL, on_digest);
     }
 }
 

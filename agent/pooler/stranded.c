@@ -33,6 +33,9 @@ void stranded_note_roles(json_t *roles)
 {
     const char *name;
     json_t *verifier;
+    if (roles == stranded.verifiers) {
+        return;
+    }
     stranded.watched = stranded.watched != NULL ? stranded.watched : json_object();
     json_object_foreach(roles, name, verifier)
     {

@@ -1,10 +1,12 @@
 """Rules, settings and pool sizes, as the clients of an installation meet them."""
 import concurrent.futures
 import contextlib
+import json
 import re
 
 import psycopg2
 import pytest
+import yaml
 
 import pools
 from lab.hosts import Lab
@@ -102,6 +104,38 @@ def test_changes_on_the_primary_reach_the_poolers(site):
     db1.run(f"sed -i 1d {db1.etc}/pg_hba.conf; systemctl restart pgregent-agent")  # The server keeps the rule.
     db1.sql("GRANT former TO clerk")
     wait_answer(site, "refused", "user=clerk", None)
+
+
+def apply_spec(machine, spec):
+    machine.run("pgregent apply -f - --yes", json.dumps(spec))
+
+
+def test_the_lists_are_read_only_after_a_change(site):
+    db1, db2 = site.machines[:2]
+    create_role(site, "visitor")
+    spec = yaml.safe_load(db1.run("pgregent spec 2>/dev/null"))
+    apply_spec(db1, {**spec, "detection": {**spec.get("detection", {}), "write_probe": "on_demand"}})
+
+    def is_listed(machine):
+        return verifier in machine.path("/etc/pgbouncer/userlist.txt").read_text()
+
+    def count(statement):
+        return db2.path(db2._log).read_text().count(f"statement: EXECUTE {statement}")
+
+    verifier = db1.value("SELECT rolpassword FROM pg_authid WHERE rolname = 'visitor'")
+    db2.sql("ALTER SYSTEM SET log_statement = 'all'; SELECT pg_reload_conf()")
+    db1.sql("CREATE TABLE unrelated (i int)", "app")
+    wait_for(lambda: db1.sql("INSERT INTO unrelated VALUES (1) RETURNING i", "app") and count("digest") >= 3,
+             "the agent has seen three writes", every=0.3)
+    assert count("catalogs") == 0
+    db2.sql("ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()")
+
+    # No write marks the moment at which it expires.
+    db1.sql("DO $$ BEGIN EXECUTE format('ALTER ROLE visitor VALID UNTIL %L', now() + '3 s'); END $$")
+    wait_for(lambda: not any(map(is_listed, site.machines)), "the expired password is barred", timeout=8, every=0.3)
+    db1.sql("ALTER ROLE visitor VALID UNTIL 'infinity'")
+    wait_for(lambda: all(map(is_listed, site.machines)), "it is listed again", every=0.3)
+    apply_spec(db1, spec)
 
 
 def test_a_role_that_has_reached_its_limit_frees_connections_and_keeps_its_clients(site):

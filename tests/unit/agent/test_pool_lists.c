@@ -221,6 +221,62 @@ static void test_the_files_wait_for_the_hook(void **state)
     assert_true(tree_remove(config.run_dir));
 }
 
+/* Until then an update does not rely on the times of the files. */
+static void await_next_second(void)
+{
+    for (const time_t now = time(NULL); time(NULL) == now;) {
+        uv_sleep(10);
+    }
+}
+
+static void test_an_update_merges_only_after_a_change(void **state)
+{
+    static struct primary_view primary;
+    static struct pool_update it = {.config = {.cluster = "main", .run_dir = "/tmp/pgregent-pools-XXXXXX"},
+                                    .primary = &primary};
+    struct agent_config *config = &it.config;
+    char text[1024];
+    (void)state;
+    assert_non_null(mkdtemp(config->run_dir));
+    const char *routes = text_format(config->pooler_routes, PATH_SIZE_MAX, "%s/routes", config->run_dir);
+    const char *users = text_format(config->pooler_users, PATH_SIZE_MAX, "%s/users", config->run_dir);
+    const char *listed = USERS("\"app\" \"md5x\"\n");
+    it.roles = CATALOG("md5x", "app");
+    it.databases = CATALOG("", "app");
+    write_at_time(routes, POOLS(APP), 1);
+    write_at_time(users, listed, 1);
+    await_next_second();
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+
+    /* Only a merge would see this. */
+    assert_int_equal(json_object_set_new(it.databases, "new", json_string("")), 0);
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+    assert_true(it.is_written && !it.is_reload_due);
+    primary.policy = json_object();
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+    assert_true(it.is_reload_due);
+    await_next_second();
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+    assert_false(it.is_reload_due);
+
+    write_at_time(users, USERS("\"app\" \"md5y\"\n"), 1); /* The same size and mtime. */
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+    assert_string_equal(file_head(users, text, sizeof text), listed);
+
+    const time_t until = time(NULL) + 2;
+    write_at_time(users, TEXT(USERS("\"app\" \"md5x\"\n\"pgregent_x\" %s ; until %ld\n"), BARRED, until), 1);
+    while (time(NULL) < until) {
+        assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+        await_next_second();
+    }
+    assert_int_equal(pool_files_update(&it, NULL), ERR_OK);
+    assert_string_equal(file_head(users, text, sizeof text), listed);
+    json_decref(it.roles);
+    json_decref(it.databases);
+    json_decref(primary.policy);
+    assert_true(tree_remove(config->run_dir));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +291,7 @@ int main(void)
         cmocka_unit_test(test_no_database_breaks_the_list),
         cmocka_unit_test(test_no_role_takes_the_pool_of_another),
         cmocka_unit_test(test_the_files_wait_for_the_hook),
+        cmocka_unit_test(test_an_update_merges_only_after_a_change),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
