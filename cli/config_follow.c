@@ -1,26 +1,17 @@
 /* Follows a version of the settings from node to node. The leader does the work, so interrupting this stops nothing. */
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "cli/config.h"
-#include "cluster/reasons.h"
+#include "cli/operation.h"
 
-enum {
-    POLL_MS = 200,
-    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
-    PATIENCE_MS = 3000,     /* A wait is told once it has lasted so long. */
-    STALL_MAX_MS = 900000,  /* Longer than a server may take to restart. */
-};
+enum { STALL_MAX_MS = 900000 }; /* Longer than a server may take to restart. */
 
 struct watch {
-    struct cli *cli;
-    const char *cluster;
+    struct following following;
     int64_t version;
     json_t *told; /* The nodes that have the version, as keys. */
-    char state[32], waits_for[PHRASE_SIZE], restarting[64];
-    uint64_t answered_ms, progress_ms;
-    uint64_t waiting_ms; /* Since when for that; 0: the user has been told. */
+    char state[32], restarting[64];
+    json_t *outcome;
 };
 
 static bool is_in(const json_t *entry, const char *state)
@@ -43,15 +34,6 @@ static bool is_news(const char *text, char *last, size_t size)
     return is_new;
 }
 
-static void note_progress(struct watch *watch, const char *line)
-{
-    watch->progress_ms = clock_now_ms();
-    if (watch->cli->output == OUTPUT_TEXT) {
-        say("%s\n", line);
-        (void)fflush(stdout);
-    }
-}
-
 static void report_progress(struct watch *watch, const json_t *cluster)
 {
     const json_t *entry = json_object_get(cluster, "settings"), *node;
@@ -62,30 +44,23 @@ static void report_progress(struct watch *watch, const json_t *cluster)
         if (number_of(node, "settings_version") == watch->version &&
             json_object_get(watch->told, name) == NULL) {
             (void)json_object_set_new(watch->told, name, json_true());
-            note_progress(watch, PHRASE("%s has version %lld", name, (long long)watch->version));
+            following_progress(&watch->following,
+                               PHRASE("%s has version %lld", name, (long long)watch->version));
         }
     }
     const char *restarting = is_under_way(entry) ? text_of(json_object_get(cluster, "restart"), "node") : "";
     if (is_news(restarting, watch->restarting, sizeof watch->restarting)) {
-        note_progress(watch, PHRASE("restarting %s", restarting));
+        following_progress(&watch->following, PHRASE("restarting %s", restarting));
     }
     if (is_news(text_of(entry, "state"), watch->state, sizeof watch->state) && is_in(entry, "rolling_back")) {
-        note_progress(watch, "rolling back");
+        following_progress(&watch->following, "rolling back");
     }
-    if (is_news(text_of(entry, "waits_for"), watch->waits_for, sizeof watch->waits_for)) {
-        watch->waiting_ms = clock_now_ms();
-    }
-    if (watch->cli->output == OUTPUT_TEXT && is_under_way(entry) && *text_of(entry, "waits_for") != '\0' &&
-        watch->waiting_ms != 0 && clock_now_ms() - watch->waiting_ms > PATIENCE_MS) {
-        watch->waiting_ms = 0;
-        say("  waiting: %s\n", watch->waits_for);
-        (void)fflush(stdout);
-    }
+    following_wait(&watch->following, is_under_way(entry) ? text_of(entry, "waits_for") : "");
 }
 
 static int conclude(const struct watch *watch, const json_t *entry)
 {
-    const char *cluster = watch->cluster, *node = text_of(entry, "node");
+    const char *cluster = watch->following.cluster, *node = text_of(entry, "node");
     const char *what = PHRASE("version %lld of the settings", (long long)watch->version);
     const char *restart_hint = PHRASE("Run \"pgregent restart %s --pending\".", cluster);
     if (is_in(entry, "rolled_back")) {
@@ -119,7 +94,7 @@ static int conclude(const struct watch *watch, const json_t *entry)
                                    .message = PHRASE("the servers have %s, but were not all restarted", what),
                                    .detail = text_of(entry, "reason"), .hint = restart_hint));
     }
-    if (watch->cli->output != OUTPUT_TEXT) {
+    if (watch->following.cli->output != OUTPUT_TEXT) {
         return EXIT_DONE;
     }
     if (is_in(entry, "applied")) {
@@ -140,7 +115,8 @@ static json_t *find_in_history(const struct watch *watch)
     struct reply reply;
     json_t *entry, *found = NULL;
     size_t i;
-    client_call(watch->cli, PHRASE("/v1/clusters/%s/settings", watch->cluster), NULL, &reply);
+    client_call(watch->following.cli, PHRASE("/v1/clusters/%s/settings", watch->following.cluster), NULL,
+                &reply);
     json_array_foreach(json_object_get(reply.json, "history"), i, entry)
     {
         found = number_of(entry, "version") == watch->version ? entry : found;
@@ -150,36 +126,30 @@ static json_t *find_in_history(const struct watch *watch)
     return found;
 }
 
-/* -1: it goes on. */
-static int judge(struct watch *watch, const json_t *cluster, json_t **ret_outcome)
+static int look(struct following *following, json_t *cluster)
 {
+    struct watch *watch = (struct watch *)following;
     json_t *newest = json_object_get(cluster, "settings"), *entry = NULL;
-    const char *hint = PHRASE("Run \"pgregent status %s\".", watch->cluster);
     if (*text_of(cluster, "leader") != '\0' && number_of(newest, "version") >= watch->version) {
         entry = number_of(newest, "version") == watch->version ? json_incref(newest) : find_in_history(watch);
     }
     if (entry == NULL) {
-        return clock_now_ms() - watch->answered_ms <= SILENCE_MAX_MS
-                   ? -1
-                   : complain_of(EXIT_UNKNOWN,
-                                 PROBLEM(.code = REASON_NO_LEADER,
-                                         .message = "no leader answers; the next one continues the change",
-                                         .hint = hint));
+        return UNHEARD;
     }
-    watch->answered_ms = clock_now_ms();
     if (entry == newest) {
         report_progress(watch, cluster);
     }
     if (!is_under_way(entry)) {
-        *ret_outcome = entry;
+        watch->outcome = entry;
         return conclude(watch, entry);
     }
-    int exit_code = -1;
-    if (clock_now_ms() - watch->progress_ms > STALL_MAX_MS) {
+    int exit_code = GOES_ON;
+    if (following_has_stalled(following, STALL_MAX_MS)) {
         exit_code = complain_of(EXIT_UNKNOWN,
                                 PROBLEM(.code = "settings_stalled",
                                         .message = "the change makes no progress; the leader keeps trying",
-                                        .detail = text_of(entry, "waits_for"), .hint = hint));
+                                        .detail = text_of(entry, "waits_for"),
+                                        .hint = PHRASE("Run \"pgregent status %s\".", following->cluster)));
     }
     json_decref(entry);
     return exit_code;
@@ -187,21 +157,14 @@ static int judge(struct watch *watch, const json_t *cluster, json_t **ret_outcom
 
 int config_follow(struct cli *cli, const char *cluster, int64_t version, json_t **ret_outcome)
 {
-    struct watch watch = {.cli = cli, .cluster = cluster, .version = version, .told = json_object()};
-    int exit_code = -1;
-    watch.answered_ms = watch.progress_ms = clock_now_ms();
-    *ret_outcome = NULL;
-    while (exit_code < 0) {
-        struct reply reply;
-        client_call(cli, PHRASE("/v1/clusters/%s", cluster), NULL, &reply);
-        exit_code = reply.exit_code == EXIT_DONE || reply.exit_code == EXIT_UNKNOWN
-                        ? judge(&watch, reply.json, ret_outcome)
-                        : tell_error(cli, &reply);
-        reply_release(&reply);
-        if (exit_code < 0) {
-            (void)usleep(POLL_MS * 1000);
-        }
-    }
+    struct watch watch = {.following = {.cli = cli,
+                                        .cluster = cluster,
+                                        .look = look,
+                                        .unheard = "the next one continues the change"},
+                          .version = version,
+                          .told = json_object()};
+    int exit_code = follow_operation(&watch.following);
+    *ret_outcome = watch.outcome;
     json_decref(watch.told);
     return exit_code;
 }

@@ -3,8 +3,8 @@ curl = dependency('libcurl')
 # What reads the answers of a controller: tests/fuzz has these, too.
 cli_commands = files('answers.c', 'change.c', 'client.c', 'config.c', 'config_change.c', 'config_edit.c',
   'config_follow.c', 'config_show.c', 'config_values.c', 'confirm.c', 'discarded.c', 'drift.c', 'follow.c',
-  'history.c', 'move.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c', 'sites.c',
-  'status.c', 'table.c', 'wait.c')
+  'history.c', 'move.c', 'operation.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c',
+  'sites.c', 'status.c', 'table.c', 'wait.c')
 
 cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone.c', 'setup/commands.c', 'setup/group.c',
   'setup/host.c', 'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c',

@@ -3,25 +3,21 @@
  * for hooks that keep failing: the new primary works without them, and the leader goes on trying. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "cli/cli.h"
 #include "cli/drift.h"
+#include "cli/operation.h"
 
 enum {
     POLL_MS = 50,
-    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
     /* Without a step for so long, people are told what is waited for; or that hooks have failed. */
     PATIENCE_MS = 3000,
 };
 
 struct watch {
-    struct cli *cli;
-    int64_t id;     /* Of the recovery. */
-    int64_t epoch;  /* Of the steps reported; a rollback or another candidate starts a new one. */
-    size_t n_steps; /* Reported. */
-    uint64_t answered_ms, progress_ms;
+    struct following following;
+    int64_t id;       /* Of the recovery. */
+    int64_t epoch;    /* Of the steps reported; a rollback or another candidate starts a new one. */
+    size_t n_steps;   /* Reported. */
     char reason[512]; /* Told last. */
     json_t *recovery; /* As last seen; owned. */
 };
@@ -66,8 +62,8 @@ static void report_steps(struct watch *watch)
         watch->n_steps = 0;
     }
     for (; watch->n_steps < json_array_size(steps); watch->n_steps++) {
-        watch->progress_ms = watch->answered_ms;
-        if (watch->cli->output == OUTPUT_TEXT) {
+        following_progress(&watch->following, NULL);
+        if (watch->following.cli->output == OUTPUT_TEXT) {
             say_step(watch->recovery, json_array_get(steps, watch->n_steps));
         }
     }
@@ -78,11 +74,12 @@ static void report_reason(struct watch *watch)
 {
     char target[256];
     struct reply reply;
-    watch->progress_ms = clock_now_ms();
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/explain", watch->cli->arguments[0]);
-    client_call(watch->cli, target, NULL, &reply);
+    following_progress(&watch->following, NULL);
+    (void)snprintf(target, sizeof target, "/v1/clusters/%s/explain", watch->following.cli->arguments[0]);
+    client_call(watch->following.cli, target, NULL, &reply);
     const char *reason = text_of(reply.json, "reason");
-    if (*reason != '\0' && strcmp(reason, watch->reason) != 0 && watch->cli->output == OUTPUT_TEXT) {
+    if (*reason != '\0' && strcmp(reason, watch->reason) != 0 &&
+        watch->following.cli->output == OUTPUT_TEXT) {
         (void)snprintf(watch->reason, sizeof watch->reason, "%s", reason);
         say("          waiting: ");
         say_parts(stdout, problem_beside(reply.json, "reason"));
@@ -91,41 +88,30 @@ static void report_reason(struct watch *watch)
     reply_release(&reply);
 }
 
-/* Look once. true: it is over, and @ret_exit_code says how. */
-static bool look(struct watch *watch, int *ret_exit_code)
+static int look(struct following *following, json_t *recovery)
 {
-    char target[256];
-    struct reply reply;
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/history/%lld", watch->cli->arguments[0],
-                   (long long)watch->id);
-    client_call(watch->cli, target, NULL, &reply);
-    uint64_t now_ms = clock_now_ms();
-    if (reply.exit_code != EXIT_DONE) {
-        bool is_over = now_ms - watch->answered_ms > SILENCE_MAX_MS;
-        *ret_exit_code = is_over ? tell_error(watch->cli, &reply) : EXIT_UNKNOWN;
-        reply_release(&reply);
-        return is_over;
+    struct watch *watch = (struct watch *)following;
+    if (recovery == NULL) {
+        return UNHEARD;
     }
     json_decref(watch->recovery);
-    watch->recovery = reply.json;
-    watch->answered_ms = now_ms;
+    watch->recovery = json_incref(recovery);
     report_steps(watch);
-    bool is_closed = strcmp(text_of(watch->recovery, "step"), "closed") == 0;
-    bool is_patient = now_ms - watch->progress_ms <= PATIENCE_MS;
-    if (is_closed || (json_is_true(json_object_get(watch->recovery, "over")) && !is_patient)) {
-        *ret_exit_code = EXIT_DONE;
-        return true;
+    bool has_stalled = following_has_stalled(following, PATIENCE_MS);
+    if (strcmp(text_of(recovery, "step"), "closed") == 0 || (is_set(recovery, "over") && has_stalled)) {
+        return EXIT_DONE;
     }
-    if (!is_patient) {
+    if (has_stalled) {
         report_reason(watch);
     }
-    return false;
+    return GOES_ON;
 }
 
 /* The move succeeded, and clients may still be elsewhere. */
 static void warn_of_hooks(const struct watch *watch)
 {
-    const char *cluster = watch->cli->arguments[0], *unfinished = text_of(watch->recovery, "unfinished");
+    const char *cluster = watch->following.cli->arguments[0],
+               *unfinished = text_of(watch->recovery, "unfinished");
     const json_t *hook;
     size_t i;
     json_array_foreach(json_object_get(watch->recovery, "hooks"), i, hook)
@@ -189,7 +175,7 @@ static void report_aftermath(struct cli *cli)
 
 static int conclude(const struct watch *watch)
 {
-    struct cli *cli = watch->cli;
+    struct cli *cli = watch->following.cli;
     const json_t *recovery = watch->recovery;
     const char *cluster = cli->arguments[0], *kind = text_of(recovery, "kind"),
                *step = text_of(recovery, "step");
@@ -250,9 +236,7 @@ static int move(struct cli *cli, const char *target)
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    uint64_t now_ms = clock_now_ms();
-    struct watch watch = {
-        .cli = cli, .id = number_of(answer, "recovery"), .answered_ms = now_ms, .progress_ms = now_ms};
+    struct watch watch = {.id = number_of(answer, "recovery")};
     if (watch.id == 0) { /* A trial. */
         if (!print_answer(cli, answer)) {
             say_lines(stdout, text_of(answer, "message"));
@@ -263,9 +247,13 @@ static int move(struct cli *cli, const char *target)
     }
     show_remark(answer);
     json_decref(answer);
-    while (!look(&watch, &exit_code)) {
-        (void)usleep(POLL_MS * 1000);
-    }
+    watch.following = (struct following){.cli = cli,
+                                         .cluster = cli->arguments[0],
+                                         .path = PHRASE("/history/%lld", (long long)watch.id),
+                                         .look = look,
+                                         .outlasts_errors = true, /* A follower may not have the entry yet. */
+                                         .poll_ms = POLL_MS};
+    exit_code = follow_operation(&watch.following);
     exit_code = exit_code == EXIT_DONE ? conclude(&watch) : exit_code;
     json_decref(watch.recovery);
     if (exit_code == EXIT_DONE && cli->options[OPTION_WAIT] != NULL) {

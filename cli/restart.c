@@ -1,17 +1,9 @@
 /* `restart`: shows the leader's plan, asks for it, and follows it. The leader does the work, so interrupting this
  * command stops nothing. */
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "cli/cli.h"
+#include "cli/operation.h"
 #include "cluster/reasons.h"
-
-enum {
-    POLL_MS = 200,
-    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
-    PATIENCE_MS = 3000,     /* After so long without progress, the user is told what is waited for. */
-};
 
 /* --- The plan */
 
@@ -55,11 +47,10 @@ static void show_plan(FILE *out, const char *cluster, const json_t *plan)
 /* --- Following it */
 
 struct watch {
-    const struct cli *cli;
+    struct following following;
+    int64_t id;
     int64_t n_done; /* As reported. */
     bool is_begun;  /* The step after those has been reported. */
-    uint64_t progress_ms;
-    char reason[256]; /* Told last. */
 };
 
 static const char *find_reason(const json_t *cluster)
@@ -75,18 +66,17 @@ static const char *find_reason(const json_t *cluster)
     return "";
 }
 
-static void report_progress(struct watch *watch, const json_t *cluster, uint64_t now_ms)
+static void report_progress(struct watch *watch, const json_t *cluster)
 {
     const json_t *restart = json_object_get(cluster, "restart"), *steps = json_object_get(restart, "steps");
-    const char *reason = find_reason(cluster);
     for (const char *name;
          (name = json_string_value(json_array_get(steps, (size_t)watch->n_done))) != NULL;) {
         bool is_done = watch->n_done < number_of(restart, "done");
         if (!watch->is_begun && (is_done || *text_of(restart, "node") != '\0')) {
-            say("restarting %s (step %lld of %zu)\n", name, (long long)watch->n_done + 1,
-                json_array_size(steps));
-            *watch = (struct watch){
-                .cli = watch->cli, .n_done = watch->n_done, .is_begun = true, .progress_ms = now_ms};
+            following_progress(&watch->following,
+                               PHRASE("restarting %s (step %lld of %zu)", name, (long long)watch->n_done + 1,
+                                      json_array_size(steps)));
+            watch->is_begun = true;
         }
         if (!is_done) {
             break;
@@ -94,12 +84,7 @@ static void report_progress(struct watch *watch, const json_t *cluster, uint64_t
         watch->n_done++;
         watch->is_begun = false;
     }
-    if (*reason != '\0' && strcmp(reason, watch->reason) != 0 && now_ms - watch->progress_ms > PATIENCE_MS) {
-        (void)snprintf(watch->reason, sizeof watch->reason, "%s", reason);
-        watch->progress_ms = now_ms;
-        say("  waiting: %s\n", reason);
-    }
-    (void)fflush(stdout);
+    following_wait(&watch->following, find_reason(cluster));
 }
 
 static int conclude(const struct cli *cli, const json_t *restart)
@@ -126,48 +111,34 @@ static int conclude(const struct cli *cli, const json_t *restart)
                                cluster)));
 }
 
+static int look(struct following *following, json_t *cluster)
+{
+    struct watch *watch = (struct watch *)following;
+    const json_t *restart = json_object_get(cluster, "restart");
+    if (*text_of(cluster, "leader") == '\0' || number_of(restart, "id") < watch->id) {
+        return UNHEARD;
+    }
+    if (number_of(restart, "id") > watch->id) {
+        return complain_of(EXIT_UNKNOWN,
+                           PROBLEM(.code = "restart_superseded",
+                                   .message = "this restart is over, and another has begun",
+                                   .hint = PHRASE("Run \"pgregent events %s\".", following->cluster)));
+    }
+    report_progress(watch, cluster);
+    return strcmp(text_of(restart, "state"), "running") == 0 ? GOES_ON : conclude(following->cli, restart);
+}
+
 /* Until the restart @id is over. @n_done: its steps that need no report. */
 static int follow(struct cli *cli, int64_t id, int64_t n_done)
 {
-    struct watch watch = {.cli = cli, .n_done = n_done};
-    uint64_t answered_ms = clock_now_ms();
-    char target[256];
-    int exit_code = -1;
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
-    while (exit_code < 0) {
-        struct reply reply;
-        client_call(cli, target, NULL, &reply);
-        const json_t *restart = json_object_get(reply.json, "restart");
-        const uint64_t now_ms = clock_now_ms();
-        if (reply.exit_code != EXIT_DONE && reply.exit_code != EXIT_UNKNOWN) {
-            exit_code = tell_error(cli, &reply);
-        } else if (*text_of(reply.json, "leader") == '\0' || number_of(restart, "id") < id) {
-            if (now_ms - answered_ms > SILENCE_MAX_MS) {
-                exit_code = complain_of(
-                    EXIT_UNKNOWN,
-                    PROBLEM(.code = REASON_NO_LEADER,
-                            .message = "no leader answers; the next one continues the restart",
-                            .hint = PHRASE("A server may be down meanwhile. Run \"pgregent status %s\".",
-                                           cli->arguments[0])));
-            }
-        } else if (number_of(restart, "id") > id) {
-            exit_code = complain_of(
-                EXIT_UNKNOWN, PROBLEM(.code = "restart_superseded",
-                                      .message = "this restart is over, and another has begun",
-                                      .hint = PHRASE("Run \"pgregent events %s\".", cli->arguments[0])));
-        } else {
-            answered_ms = now_ms;
-            if (cli->output == OUTPUT_TEXT) {
-                report_progress(&watch, reply.json, now_ms);
-            }
-            exit_code = strcmp(text_of(restart, "state"), "running") == 0 ? -1 : conclude(cli, restart);
-        }
-        reply_release(&reply);
-        if (exit_code < 0) {
-            (void)usleep(POLL_MS * 1000);
-        }
-    }
-    return exit_code;
+    struct watch watch = {
+        .following = {.cli = cli,
+                      .cluster = cli->arguments[0],
+                      .look = look,
+                      .unheard = "the next one continues the restart, and a server may be down meanwhile"},
+        .id = id,
+        .n_done = n_done};
+    return follow_operation(&watch.following);
 }
 
 /* --- The command */

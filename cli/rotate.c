@@ -1,13 +1,10 @@
 /* `rotate passwords`. The leader does the work, so interrupting the command stops nothing. */
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
-#include "cli/cli.h"
+#include "cli/operation.h"
 
 enum {
-    POLL_MS = 200,
-    TELL_MS = 5000,      /* A step that takes longer says what it waits for. */
     LOST_MS = 10000,     /* A new leader has heard all other controllers by then. */
     PATIENCE_MS = 60000, /* For one step, which may meet a failover. */
 };
@@ -21,12 +18,11 @@ static const struct {
 };
 
 struct progress {
+    struct following following;
     int64_t generation;
     size_t n_told;       /* Of the steps. */
-    uint64_t moved_ms;   /* When the last of those began. */
     uint64_t unknown_ms; /* Since when the leader lacks this generation; 0: it has it. */
     char waits_for[PHRASE_SIZE];
-    bool has_told_wait; /* Of this step. */
 };
 
 static int request(struct cli *cli, struct progress *progress)
@@ -41,28 +37,13 @@ static int request(struct cli *cli, struct progress *progress)
     return exit_code;
 }
 
-static void tell_step(const struct cli *cli, const char *step, struct progress *progress)
+static void tell_step(const char *step, struct progress *progress)
 {
     for (size_t i = progress->n_told; i < sizeof steps / sizeof steps[0]; i++) {
         if (strcmp(steps[i].name, step) == 0) {
             progress->n_told = i + 1;
-            progress->moved_ms = clock_now_ms();
-            progress->has_told_wait = false;
-            if (cli->output == OUTPUT_TEXT) {
-                say("%s\n", steps[i].text);
-                (void)fflush(stdout);
-            }
+            following_progress(&progress->following, steps[i].text);
         }
-    }
-}
-
-static void tell_wait(const struct cli *cli, struct progress *progress)
-{
-    if (cli->output == OUTPUT_TEXT && !progress->has_told_wait && *progress->waits_for != '\0' &&
-        clock_now_ms() - progress->moved_ms > TELL_MS) {
-        progress->has_told_wait = true;
-        say("  waiting: %s\n", progress->waits_for);
-        (void)fflush(stdout);
     }
 }
 
@@ -85,20 +66,20 @@ static void show_outcome(const char *cluster, const json_t *passwords)
     }
 }
 
-/* An exit code, or -1 to go on. */
-static int look(struct cli *cli, const json_t *passwords, struct progress *progress)
+/* An exit code, or GOES_ON. */
+static int judge(struct cli *cli, const json_t *passwords, struct progress *progress)
 {
     if (number_of(passwords, "generation") < progress->generation) {
         progress->unknown_ms = progress->unknown_ms != 0 ? progress->unknown_ms : clock_now_ms();
         /* The leader has died before any other controller had the passwords. */
         int exit_code = clock_now_ms() - progress->unknown_ms > LOST_MS ? request(cli, progress) : EXIT_DONE;
-        return exit_code == EXIT_DONE ? -1 : exit_code;
+        return exit_code == EXIT_DONE ? GOES_ON : exit_code;
     }
     progress->unknown_ms = 0;
     (void)text_format(progress->waits_for, sizeof progress->waits_for, "%s", text_of(passwords, "waits_for"));
-    tell_step(cli, text_of(passwords, "step"), progress);
+    tell_step(text_of(passwords, "step"), progress);
     if (strcmp(text_of(passwords, "step"), "done") != 0) {
-        return -1;
+        return GOES_ON;
     }
     if (!print_answer(cli, passwords)) {
         show_outcome(cli->arguments[0], passwords);
@@ -106,27 +87,23 @@ static int look(struct cli *cli, const json_t *passwords, struct progress *progr
     return EXIT_DONE;
 }
 
-static int follow(struct cli *cli, struct progress *progress)
+/* Silence is a wait like any other. */
+static int look(struct following *following, json_t *cluster)
 {
-    const char *target = TEXT("/v1/clusters/%s", cli->arguments[0]);
-    while (clock_now_ms() - progress->moved_ms < PATIENCE_MS) {
-        struct reply reply;
-        int exit_code = -1;
-        client_call(cli, target, NULL, &reply);
-        const json_t *passwords = json_object_get(reply.json, "passwords");
-        if (reply.exit_code != EXIT_DONE && reply.exit_code != EXIT_UNKNOWN) {
-            exit_code = tell_error(cli, &reply);
-        } else if (passwords != NULL) {
-            exit_code = look(cli, passwords, progress);
-        } else {
-            (void)text_format(progress->waits_for, sizeof progress->waits_for, "no leader answers");
-        }
-        reply_release(&reply);
-        if (exit_code >= 0) {
-            return exit_code;
-        }
-        tell_wait(cli, progress);
-        (void)usleep(POLL_MS * 1000);
+    struct progress *progress = (struct progress *)following;
+    const json_t *passwords = json_object_get(cluster, "passwords");
+    int exit_code = GOES_ON;
+    if (passwords != NULL) {
+        exit_code = judge(following->cli, passwords, progress);
+    } else {
+        (void)text_format(progress->waits_for, sizeof progress->waits_for, "no leader answers");
+    }
+    if (exit_code != GOES_ON) {
+        return exit_code;
+    }
+    if (!following_has_stalled(following, PATIENCE_MS)) {
+        following_wait(following, progress->waits_for);
+        return GOES_ON;
     }
     return complain_of(EXIT_FAILED,
                        PROBLEM(.code = "rotation_blocked",
@@ -138,11 +115,10 @@ static int follow(struct cli *cli, struct progress *progress)
 
 int run_rotate_passwords(struct cli *cli)
 {
-    struct progress progress = {0};
+    struct progress progress = {.following = {.cli = cli, .cluster = cli->arguments[0], .look = look}};
     int exit_code =
         confirm(cli, "This gives pgregent's roles in %s and its PgBouncer consoles new passwords.",
                 cli->arguments[0]);
     exit_code = exit_code == EXIT_DONE ? request(cli, &progress) : exit_code;
-    progress.moved_ms = clock_now_ms();
-    return exit_code == EXIT_DONE ? follow(cli, &progress) : exit_code;
+    return exit_code == EXIT_DONE ? follow_operation(&progress.following) : exit_code;
 }

@@ -1,14 +1,13 @@
 /* `stop` and `start`. The leader does the work, so interrupting either command stops nothing. */
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
-#include "cli/cli.h"
-#include "cluster/reasons.h"
+#include "cli/operation.h"
 
-enum {
-    POLL_MS = 200,
-    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
+struct watch {
+    struct following following;
+    const char *state; /* While the command runs. */
+    int (*conclude)(const struct cli *cli, const json_t *cluster);
+    char step[256]; /* Told last. */
 };
 
 static bool is_in_state(const json_t *shutdown, const char *state)
@@ -16,42 +15,22 @@ static bool is_in_state(const json_t *shutdown, const char *state)
     return strcmp(text_of(shutdown, "state"), state) == 0 && *text_of(shutdown, "failure") == '\0';
 }
 
-/* Until the leader's state is no longer @state. *@ret_cluster is then its status, which the caller frees. */
-static int follow(struct cli *cli, const char *state, json_t **ret_cluster)
+static int look(struct following *following, json_t *cluster)
 {
-    char target[256], told[256] = "";
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
-    for (uint64_t answered_ms = clock_now_ms(); clock_now_ms() - answered_ms < SILENCE_MAX_MS;) {
-        struct reply reply;
-        client_call(cli, target, NULL, &reply);
-        const json_t *shutdown = json_object_get(reply.json, "shutdown");
-        int exit_code = -1;
-        if (reply.exit_code != EXIT_DONE && reply.exit_code != EXIT_UNKNOWN) {
-            exit_code = tell_error(cli, &reply);
-        } else if (*text_of(reply.json, "leader") != '\0' &&
-                   shutdown != NULL) { /* 0.2.0 has no such member. */
-            answered_ms = clock_now_ms();
-            exit_code = is_in_state(shutdown, state) ? -1 : EXIT_DONE;
-        }
-        if (exit_code == EXIT_DONE) {
-            *ret_cluster = json_incref(reply.json);
-        } else if (cli->output == OUTPUT_TEXT && *text_of(shutdown, "step") != '\0' &&
-                   strncmp(told, text_of(shutdown, "step"), sizeof told - 1) != 0) {
-            (void)snprintf(told, sizeof told, "%s", text_of(shutdown, "step"));
-            say("%s\n", told);
-            (void)fflush(stdout);
-        }
-        reply_release(&reply);
-        if (exit_code >= 0) {
-            return exit_code;
-        }
-        (void)usleep(POLL_MS * 1000);
+    struct watch *watch = (struct watch *)following;
+    const json_t *shutdown = json_object_get(cluster, "shutdown");
+    const char *step = text_of(shutdown, "step");
+    if (*text_of(cluster, "leader") == '\0' || shutdown == NULL) { /* 0.2.0 has no such member. */
+        return UNHEARD;
     }
-    return complain_of(
-        EXIT_UNKNOWN,
-        PROBLEM(.code = REASON_NO_LEADER,
-                .message = PHRASE("no leader answers; the next one goes on %s the cluster", state),
-                .hint = PHRASE("Run \"pgregent status %s\".", cli->arguments[0])));
+    if (!is_in_state(shutdown, watch->state)) {
+        (void)print_answer(following->cli, cluster);
+        return watch->conclude(following->cli, cluster);
+    }
+    if (*step != '\0' && strncmp(watch->step, step, sizeof watch->step - 1) != 0) {
+        following_progress(following, text_format(watch->step, sizeof watch->step, "%s", step));
+    }
+    return GOES_ON;
 }
 
 /* @command did not reach its goal. */
@@ -114,19 +93,19 @@ static int conclude_start(const struct cli *cli, const json_t *cluster)
 static int order(struct cli *cli, const char *command, const char *state,
                  int (*conclude)(const struct cli *cli, const json_t *cluster))
 {
-    json_t *answer, *cluster = NULL;
+    json_t *answer;
     int exit_code = ask(cli, &answer, "", "/v1/clusters/%s/%s", cli->arguments[0], command);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     json_decref(answer);
-    exit_code = follow(cli, state, &cluster);
-    if (exit_code == EXIT_DONE) {
-        (void)print_answer(cli, cluster);
-        exit_code = conclude(cli, cluster);
-    }
-    json_decref(cluster);
-    return exit_code;
+    struct watch watch = {.following = {.cli = cli,
+                                        .cluster = cli->arguments[0],
+                                        .look = look,
+                                        .unheard = PHRASE("the next one goes on %s the cluster", state)},
+                          .state = state,
+                          .conclude = conclude};
+    return follow_operation(&watch.following);
 }
 
 int run_stop(struct cli *cli)

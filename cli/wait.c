@@ -2,15 +2,12 @@
  * Interrupting the wait, or giving up, does not cancel the operation. */
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
-#include "cli/cli.h"
+#include "cli/operation.h"
 #include "cluster/reasons.h"
 
 enum {
-    POLL_MS = 250,
-    SILENCE_MAX_MS = 30000, /* A new leader takes a second. */
     STALL_MAX_MS = 60000,
     ERROR_MAX_MS = 10000, /* Time for a few retries. */
     PROGRESS_EVERY_MS = 5000,
@@ -25,8 +22,9 @@ enum progress {
 };
 
 struct wait {
-    struct cli *cli;
-    const char *cluster;
+    struct following following;
+    enum progress (*judge)(const struct wait *wait, const json_t *answer);
+    uint64_t sound_ms;   /* When there last was no error. */
     const char *subject; /* A node or a hook; NULL: the whole cluster. */
     const char *event;   /* Of a hook; NULL: any. */
     enum goal goal;
@@ -199,62 +197,55 @@ static enum progress judge_hook(const struct wait *wait, const json_t *hooks)
     return progress;
 }
 
-static int follow(struct wait *wait, const char *suffix,
-                  enum progress (*judge)(const struct wait *, const json_t *))
+static int look(struct following *following, json_t *answer)
 {
-    char target[256];
-    uint64_t answered_ms = clock_now_ms(), running_ms = answered_ms, sound_ms = answered_ms;
-    enum progress progress = PROGRESS_PENDING;
-    int exit_code = -1;
-    wait->told = json_object();
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s%s", wait->cluster, suffix);
-    while (exit_code < 0) {
-        struct reply reply;
-        client_call(wait->cli, target, NULL, &reply);
-        uint64_t now_ms = clock_now_ms();
-        if (reply.exit_code == EXIT_DONE) {
-            progress = judge(wait, reply.json);
-            answered_ms = now_ms;
-            running_ms = progress == PROGRESS_RUNNING ? now_ms : running_ms;
-            sound_ms = progress != PROGRESS_ERROR ? now_ms : sound_ms;
-        }
-        if (reply.exit_code != EXIT_DONE) {
-            bool is_over = reply.exit_code != EXIT_UNKNOWN || now_ms - answered_ms > SILENCE_MAX_MS;
-            exit_code = is_over ? tell_error(wait->cli, &reply) : -1;
-        } else if (progress == PROGRESS_DONE) {
-            exit_code = EXIT_DONE;
-        } else if (progress == PROGRESS_FAILED) {
-            exit_code = complain_of(
-                EXIT_FAILED, PROBLEM(.message = "the operation did not complete",
-                                     .hint = PHRASE("Run \"pgregent %s %s\".",
-                                                    *suffix == '\0' ? "explain" : "hooks", wait->cluster)));
-        } else if (now_ms - running_ms > STALL_MAX_MS || now_ms - sound_ms > ERROR_MAX_MS) {
-            exit_code = complain_of(
-                EXIT_FAILED,
-                PROBLEM(.message =
-                            "stopped waiting: the operation makes no progress, but pgregent keeps trying",
-                        .detail = text_of(reply.json, "reason"),
-                        .hint = PHRASE("Run \"pgregent explain %s\".", wait->cluster)));
-        }
-        reply_release(&reply);
-        if (exit_code < 0) {
-            (void)usleep(POLL_MS * 1000);
-        }
+    struct wait *wait = (struct wait *)following;
+    if (answer == NULL) {
+        return UNHEARD;
     }
+    const enum progress progress = wait->judge(wait, answer);
+    wait->sound_ms = progress != PROGRESS_ERROR ? clock_now_ms() : wait->sound_ms;
+    if (progress == PROGRESS_DONE) {
+        return EXIT_DONE;
+    }
+    if (progress == PROGRESS_FAILED) {
+        return complain_of(EXIT_FAILED, PROBLEM(.message = "the operation did not complete",
+                                                .hint = PHRASE("Run \"pgregent %s %s\".",
+                                                               following->path == NULL ? "explain" : "hooks",
+                                                               following->cluster)));
+    }
+    if (progress == PROGRESS_RUNNING) {
+        following_progress(following, NULL);
+    }
+    if (following_has_stalled(following, STALL_MAX_MS) || clock_now_ms() - wait->sound_ms > ERROR_MAX_MS) {
+        return complain_of(
+            EXIT_FAILED,
+            PROBLEM(.message = "stopped waiting: the operation makes no progress, but pgregent keeps trying",
+                    .detail = text_of(answer, "reason"),
+                    .hint = PHRASE("Run \"pgregent explain %s\".", following->cluster)));
+    }
+    return GOES_ON;
+}
+
+static int follow(struct cli *cli, const char *cluster, const char *path, struct wait *wait)
+{
+    wait->following = (struct following){.cli = cli, .cluster = cluster, .path = path, .look = look};
+    wait->sound_ms = clock_now_ms();
+    wait->told = json_object();
+    int exit_code = follow_operation(&wait->following);
     json_decref(wait->told);
     return exit_code;
 }
 
 int wait_for_cluster(struct cli *cli, const char *cluster, const char *node, enum goal goal)
 {
-    return follow(&(struct wait){.cli = cli, .cluster = cluster, .subject = node, .goal = goal}, "",
-                  judge_cluster);
+    return follow(cli, cluster, NULL, &(struct wait){.judge = judge_cluster, .subject = node, .goal = goal});
 }
 
 int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const char *event)
 {
-    return follow(&(struct wait){.cli = cli, .cluster = cluster, .subject = name, .event = event}, "/hooks",
-                  judge_hook);
+    return follow(cli, cluster, "/hooks",
+                  &(struct wait){.judge = judge_hook, .subject = name, .event = event});
 }
 
 void suggest_wait(const struct cli *cli, const char *cluster)
