@@ -16,6 +16,7 @@
 struct executor;
 struct finding;
 struct placement;
+struct runner;
 
 /* @code: enum error_code. @answer says why not; with ERR_OK its message is the answer. Borrowed for the call. */
 typedef void (*reconciler_reply_cb)(void *ctx, int code, struct problem answer);
@@ -71,6 +72,7 @@ struct reconciler_scope {
     const struct reconciler_host *host;
     const char *cluster;
     void *shared;
+    struct runner **runners; /* For runner_open(). */
 };
 
 /* The daemon keeps each reconciler's state for each cluster, and passes it as @self. Every function is optional. */

@@ -8,6 +8,9 @@
 
 /* The memo in which the agents' reconciler keeps what repairs have discarded, for `history`. */
 #define DISCARDED_MEMO "discarded"
+/* The table of conflicts reads these, too. */
+#define SETTINGS_MEMO "settings"
+#define SHUTDOWN_MEMO "shutdown"
 
 struct reconciler_report {
     json_t *members;  /* Object: added to the cluster's JSON. */

@@ -27,8 +27,7 @@
 #include "base/revoked.h"
 #include "cluster/passwords.h"
 #include "controller/reconcilers/passwords/rotation.h"
-
-enum { FORMAT_NEEDED = 3 };
+#include "controller/reconcilers/runner/conflicts.h"
 
 /* Of the files, in a thread: a slow disk must not cost a heartbeat. */
 struct update {
@@ -202,6 +201,7 @@ int passwords_rotate(void *self, const struct core *core, int64_t *ret_generatio
 {
     struct rotation *rotation = self;
     struct rotation_facts facts;
+    struct kept_problem conflict;
     char why[PHRASE_SIZE];
     if (!core->leads || (rotation->is_active && rotation->leading_since_ms == 0)) {
         return error_report(err, ERR_NOT_LEADER,
@@ -211,11 +211,8 @@ int passwords_rotate(void *self, const struct core *core, int64_t *ret_generatio
         return refuse("The cluster was not set up by \"pgregent init\", or has no agents.",
                       "Change them by hand; see docs/manual.md.", err);
     }
-    if (core->format < FORMAT_NEEDED) {
-        return error_report(err, ERR_REFUSED,
-                            PROBLEM(.code = "upgrade_incomplete",
-                                    .message = "a rotation needs format 3, which not all controllers support",
-                                    .hint = "Finish upgrading the controllers."));
+    if (conflicts_find(rotation->host, core, INTENT_ROTATE_PASSWORDS, &conflict)) {
+        return error_report(err, ERR_REFUSED, problem_borrow(&conflict));
     }
     rotation_gather(rotation, core, &facts);
     if (rotation_find_obstacle(&facts, why)) {

@@ -59,8 +59,6 @@ static void call_agent(struct action *action, struct job *job)
                                       .system_identifier = action->record.system_identifier,
                                       .arguments = json_incref(job->arguments),
                                       .timeout_ms = remaining_ms > 0 ? remaining_ms : 1};
-    json_decref(job->result);
-    job->result = NULL;
     job->call = allocate(sizeof *job->call);
     job->call->data = job;
     agent_call_start(job->call, options->loop, &order, on_answer);

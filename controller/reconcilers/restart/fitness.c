@@ -3,7 +3,6 @@
 #include "cluster/reasons.h"
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
-#include "controller/diagnosis/phase.h"
 
 static bool object(struct kept_problem *ret_why, struct problem problem)
 {
@@ -97,21 +96,6 @@ static nodeset find_stand_ins(const struct record *record)
 bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
-    if (!record->adopted || record->released) {
-        return object(ret_why, PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
-                                       .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
-    }
-    if (record->paused) {
-        return object(ret_why, PROBLEM(.code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused",
-                                       .hint = PHRASE("Run \"pgregent resume %s\".", core->cluster)));
-    }
-    if (record_is_recovering(record)) {
-        return object(ret_why,
-                      PROBLEM(.code = REASON_RECOVERY_RUNNING,
-                              .message = PHRASE("%s %llu has not finished", recovery_title(&record->recovery),
-                                                (unsigned long long)record->recovery.id),
-                              .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
-    }
     const nodeset nodes = fitness_in_service(core) & ~ignored;
     const struct rule *rule = record_newest_rule(record);
     const nodeset pool = record_sync_pool(record, record->primary);

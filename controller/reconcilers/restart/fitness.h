@@ -11,7 +11,7 @@ nodeset fitness_delayed(const struct core *core);
 
 /* Each returns false if something is wrong, and says what in @ret_why. */
 bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem *ret_why);
-/* Of the nodes in service, apart from @ignored. Also: nothing else is being changed. */
+/* Of the nodes in service, apart from @ignored. Also: the synchronous set is not being changed. */
 bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_problem *ret_why);
 
 /* Would commits have too few synchronous standbys without @node? */

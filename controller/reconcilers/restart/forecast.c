@@ -11,7 +11,7 @@
 #include "controller/act/steps/hooks.h"
 #include "controller/core/status.h"
 #include "controller/reconcilers/restart/impact.h"
-#include "controller/reconcilers/restart/job.h"
+#include "controller/reconcilers/runner/job.h"
 
 enum {
     BACKUPS_DEADLINE_MS = 3000, /* Less than the checks, which run beside it, wait for a node. */

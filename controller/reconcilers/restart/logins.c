@@ -38,13 +38,13 @@ static void fail_login(struct action *action, const char *user)
 
 static void log_in(struct action *action, bool is_probe, int next, int refused)
 {
-    struct job *job = action->data;
+    struct restart_notes *notes = job_notes(action);
     struct pg_target target = action_target(action, action->spec, action->executor->probe_name);
     target.replication = false;
     if (is_probe) {
         target.user = PROBE_ROLE;
         target.dbname = PROBE_DATABASE;
-        target.passfile = job->passfile;
+        target.passfile = notes->passfile;
     }
     action_rescue(action, refused);
     action_open_target(action, &target, LOGIN_TIMEOUT_MS, next);
@@ -53,24 +53,24 @@ static void log_in(struct action *action, bool is_probe, int next, int refused)
 void run_prove_logins(struct action *action, int step)
 {
     enum { START, PROBE_IN, PROBE_OUT, ORDINARY, ORDINARY_OUT, OWN, OWN_OUT, DONE };
-    struct job *job = action->data;
+    struct restart_notes *notes = job_notes(action);
     const struct settings *settings = &action->record.settings;
     switch (step) {
     case START:
-        job->has_probe = false;
-        if (probe_role_find_passfile(&action->executor->options, settings->cluster, job->passfile,
-                                     sizeof job->passfile)) {
+        notes->has_probe = false;
+        if (probe_role_find_passfile(&action->executor->options, settings->cluster, notes->passfile,
+                                     sizeof notes->passfile)) {
             log_in(action, true, PROBE_IN, PROBE_OUT);
         } else {
             action_go(action, ORDINARY);
         }
         return;
     case PROBE_IN:
-        job->has_probe = true;
+        notes->has_probe = true;
         action_go(action, ORDINARY);
         return;
     case PROBE_OUT: /* A wrong password comes from a rotation, not from the files. */
-        if (job->needs_probe && !is_full(action) && !has_state(action, "28P01")) {
+        if (notes->needs_probe && !is_full(action) && !has_state(action, "28P01")) {
             fail_login(action, PROBE_ROLE);
         } else {
             action_go(action, ORDINARY);

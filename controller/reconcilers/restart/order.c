@@ -1,9 +1,7 @@
 #include "controller/reconcilers/restart/order.h"
 
-#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/units.h"
@@ -12,50 +10,28 @@
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/reconcilers/restart/steps.h"
 #include "controller/reconcilers/restart/view.h"
+#include "controller/reconcilers/runner/conflicts.h"
 
 enum { PREFLIGHT_DEADLINE_MS = 45000, CANCEL_DEADLINE_MS = 5000 };
 
-static void reply(struct order *order, int code, struct problem problem)
-{
-    reconciler_reply_cb done = order->done;
-    char *answer = order->answer;
-    assert(done != NULL);
-    order->done = NULL;
-    order->answer = NULL;
-    done(order->ctx, code, problem);
-    free(answer);
-}
-
 static void refuse(struct order *order, struct problem problem)
 {
-    reply(order, ERR_REFUSED, problem);
+    runner_reply(&order->runner, ERR_REFUSED, problem);
 }
 
 static void refuse_because(struct order *order, const struct kept_problem *cause)
 {
     struct problem problem = problem_borrow(cause);
     problem.message = PHRASE("cannot restart: %s", cause->message);
-    reply(order, ERR_REFUSED, problem);
+    refuse(order, problem);
 }
 
-/* Takes over @answer. */
-static void set_answer(struct order *order, json_t *answer)
+static void store(struct order *order, const struct restart *next, const char *what)
 {
-    free(order->answer);
-    order->answer = json_dumps(answer, JSON_COMPACT);
-    json_decref(answer);
-    if (order->answer == NULL) {
-        abort();
-    }
-}
-
-static void store(struct order *order, const struct reconciler_host *host, const struct core *core,
-                  const struct restart *next, const char *what)
-{
-    struct request *request = job_new_request(core, REQUEST_RESTART_STEP, order->operator_name);
+    struct request *request = job_new_request(&order->runner.job, REQUEST_RESTART_STEP, order->operator_name);
     request->restart = *next;
     (void)snprintf(request->text, sizeof request->text, "%s %s", order->operator_name, what);
-    job_request(&order->job, host, request);
+    job_store(&order->runner.job, request);
 }
 
 /* --- The plan, as the operator sees it */
@@ -118,7 +94,7 @@ static json_t *list_warnings(const struct order *order, const struct reconciler_
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const char *name = record->nodes[i].spec.name;
-        if (*name != '\0' && !record->nodes[i].leaving && !order->job.facts[i].is_read) {
+        if (*name != '\0' && !record->nodes[i].leaving && !order->notes.facts[i].is_read) {
             warn(warnings,
                  "%s is left out, because it is fenced, or drained and down; its settings were not checked",
                  name);
@@ -135,7 +111,7 @@ static json_t *list_warnings(const struct order *order, const struct reconciler_
                  name);
         }
         if ((restarted & NODE_BIT(i)) != 0) {
-            warn_of_activities(warnings, name, &order->job.facts[i]);
+            warn_of_activities(warnings, name, &order->notes.facts[i]);
         }
     }
     return warnings;
@@ -146,7 +122,7 @@ static json_t *list_steps(const struct order *order, const struct core *core, co
     json_t *steps = json_array();
     for (unsigned i = 0; i < plan->n_steps; i++) {
         const uint32_t node = record_find(&core->record, plan->steps[i].node);
-        const struct restart_facts *facts = &order->job.facts[node];
+        const struct restart_facts *facts = &order->notes.facts[node];
         bool is_second = false;
         for (unsigned earlier = 0; earlier < i; earlier++) {
             is_second |= strcmp(plan->steps[earlier].node, plan->steps[i].node) == 0;
@@ -193,24 +169,12 @@ static bool is_acceptable(struct order *order, const struct core *core)
     const struct restart *restart = &core->record.restart;
     const uint32_t node = record_find(&core->record, order->node);
     struct kept_problem why;
-    if (core->format < 2) {
-        refuse(order,
-               PROBLEM(.code = "upgrade_incomplete",
-                       .message = "a rolling restart is not supported by every controller",
-                       .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions."));
-    } else if (restart->phase != RESTART_NONE) {
-        refuse(order,
-               PROBLEM(.code = REASON_RESTART_RUNNING,
-                       .message = PHRASE("a rolling restart by %s is in progress", restart->operator_name),
-                       .hint = PHRASE(
-                           "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s "
-                           "--cancel\".",
-                           core->cluster, core->cluster)));
-    } else if (order->node[0] != '\0' && node == NO_NODE) {
+    if (order->node[0] != '\0' && node == NO_NODE) {
         refuse(order, PROBLEM(.code = "unknown_node", .subject = order->node,
                               .message = PHRASE("%s is not a node of this cluster", order->node),
                               .hint = PHRASE("\"pgregent status %s\" lists the nodes.", core->cluster)));
-    } else if (!fitness_of_cluster(core, 0, &why)) {
+    } else if (conflicts_find(order->runner.job.host, core, INTENT_RESTART, &why) ||
+               !fitness_of_cluster(core, 0, &why)) {
         refuse_because(order, &why);
     } else if (node != NO_NODE && (fitness_in_service(core) & NODE_BIT(node)) == 0) {
         refuse(order, PROBLEM(.code = "node_out_of_service", .subject = order->node,
@@ -222,14 +186,14 @@ static bool is_acceptable(struct order *order, const struct core *core)
                                                 restart->held_node),
                               .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
     }
-    return order->done != NULL;
+    return order->runner.done != NULL;
 }
 
 static nodeset select_nodes(const struct order *order, const struct core *core)
 {
     nodeset selected = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct restart_facts *facts = &order->job.facts[i];
+        const struct restart_facts *facts = &order->notes.facts[i];
         /* A broken file may hide what is pending, so such a node is selected, and refused. */
         bool is_pending = facts->pending[0] != '\0' || facts->fault[0] != '\0';
         if (facts->is_read && (is_pending || !order->pending_only) &&
@@ -243,7 +207,7 @@ static nodeset select_nodes(const struct order *order, const struct core *core)
 /* Both a restart and the primary's would resume it. NO_NODE: none, or PostgreSQL has paused it for want of a restart. */
 static uint32_t find_paused_replay(const struct order *order, const struct core *core, nodeset selected)
 {
-    const struct restart_facts *facts = order->job.facts;
+    const struct restart_facts *facts = order->notes.facts;
     const uint32_t primary = core->record.primary;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node_status status;
@@ -259,18 +223,18 @@ static uint32_t find_paused_replay(const struct order *order, const struct core 
     return NO_NODE;
 }
 
-static void begin(struct order *order, const struct reconciler_host *host, const struct core *core)
+static void begin(struct order *order, const struct core *core)
 {
     const struct record *record = &core->record;
     const struct plan_input input = {.record = record,
-                                     .facts = order->job.facts,
+                                     .facts = order->notes.facts,
                                      .selected = select_nodes(order, core),
                                      .delayed = fitness_delayed(core)};
     const uint32_t paused = find_paused_replay(order, core, input.selected);
     struct plan plan;
     struct kept_problem why;
     char identity[TEXT_SIZE];
-    if (order->job.nodes != fitness_in_service(core)) {
+    if (order->notes.nodes != fitness_in_service(core)) {
         refuse(order, PROBLEM(.code = "state_changed", .message = "the nodes changed while they were checked",
                               .hint = "Run the command again."));
         return;
@@ -288,7 +252,7 @@ static void begin(struct order *order, const struct reconciler_host *host, const
     }
     for (unsigned i = 0; i < plan.n_steps; i++) {
         const char *node = plan.steps[i].node;
-        if (strcmp(node, order->job.agentless) == 0) {
+        if (strcmp(node, order->notes.agentless) == 0) {
             refuse(order, PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = node,
                                   .message = PHRASE("cannot restart: the agent of %s is unreachable", node),
                                   .hint = PHRASE("%s.", report_how_to_see_agent())));
@@ -306,26 +270,26 @@ static void begin(struct order *order, const struct reconciler_host *host, const
                            .phase = RESTART_WAITING,
                            .n_steps = plan.n_steps};
     const bool starts = plan.n_steps > 0 && !order->is_dry_run;
-    set_answer(order, json_pack("{s:s, s:o, s:s, s:o, s:o}", "message",
-                                starts              ? "the rolling restart has begun"
-                                : plan.n_steps == 0 ? "there is no node to restart"
-                                                    : "nothing was changed",
-                                "id", starts ? json_integer((json_int_t)next.id) : json_null(), "plan",
-                                identity, "steps", list_steps(order, core, &plan), "warnings",
-                                list_warnings(order, host, core, &plan)));
+    order->runner.answer = json_pack("{s:s, s:o, s:s, s:o, s:o}", "message",
+                                     starts              ? "the rolling restart has begun"
+                                     : plan.n_steps == 0 ? "there is no node to restart"
+                                                         : "nothing was changed",
+                                     "id", starts ? json_integer((json_int_t)next.id) : json_null(), "plan",
+                                     identity, "steps", list_steps(order, core, &plan), "warnings",
+                                     list_warnings(order, order->runner.job.host, core, &plan));
     if (!starts) {
-        reply(order, ERR_OK, PROBLEM(.message = order->answer));
+        runner_answer(&order->runner);
         return;
     }
     (void)memcpy(next.steps, plan.steps, sizeof next.steps);
     (void)memcpy(next.primary, record->nodes[record->primary].spec.name, sizeof next.primary);
     (void)memcpy(next.operator_name, order->operator_name, sizeof next.operator_name);
-    store(order, host, core, &next, "began a rolling restart");
+    store(order, &next, "began a rolling restart");
 }
 
 /* --- Cancelling */
 
-static void cancel(struct order *order, const struct reconciler_host *host, const struct core *core)
+static void cancel(struct order *order, const struct core *core)
 {
     struct restart next = core->record.restart;
     const bool runs = next.phase != RESTART_NONE;
@@ -334,66 +298,48 @@ static void cancel(struct order *order, const struct reconciler_host *host, cons
         return;
     }
     next.is_cancelled = true;
-    set_answer(
-        order,
+    json_decref(order->runner.answer);
+    order->runner.answer =
         json_pack("{s:s}", "message",
                   runs ? "the rolling restart is cancelled; a node that is being restarted still comes back"
-                       : "the failed rolling restart is no longer reported"));
-    store(order, host, core, &next,
-          runs ? "cancelled the rolling restart" : "dismissed the failed rolling restart");
+                       : "the failed rolling restart is no longer reported");
+    store(order, &next, runs ? "cancelled the rolling restart" : "dismissed the failed rolling restart");
 }
 
-void order_take(struct order *order, const struct reconciler_host *host, const struct core *core,
-                const struct request *request, reconciler_reply_cb done, void *ctx)
+void order_take(struct order *order, const struct core *core, const struct request *request,
+                reconciler_reply_cb done, void *ctx)
 {
-    if (order->done != NULL || order->job.state == JOB_RUNNING) {
-        done(ctx, ERR_REFUSED,
-             PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "another restart is being planned",
-                     .hint = "Try again in a moment."));
+    if (!runner_take(&order->runner, core, "another restart is being planned", done, ctx)) {
         return;
     }
-    *order = (struct order){.done = done,
-                            .ctx = ctx,
-                            .is_dry_run = request->flag,
-                            .pending_only = request->pending_only,
-                            .cancels = request->cancels,
-                            .since_ms = core->now_ms};
+    order->is_dry_run = request->flag;
+    order->pending_only = request->pending_only;
+    order->cancels = request->cancels;
     (void)memcpy(order->node, request->node, sizeof order->node);
     (void)memcpy(order->operator_name, request->operator_name, sizeof order->operator_name);
     (void)memcpy(order->confirmed, request->text, sizeof order->confirmed);
     if (order->cancels) {
-        cancel(order, host, core);
+        cancel(order, core);
     } else if (is_acceptable(order, core)) {
-        order->job.nodes = fitness_in_service(core);
-        job_run(&order->job, host, core, run_preflight_restart, NO_NODE, PREFLIGHT_DEADLINE_MS, false);
+        order->notes.nodes = fitness_in_service(core);
+        job_run(&order->runner.job, run_preflight_restart, NO_NODE, PREFLIGHT_DEADLINE_MS, false);
     }
 }
 
-void order_tick(struct order *order, const struct reconciler_host *host, const struct core *core)
+static void step(void *self, const struct core *core)
 {
-    const struct job *job = &order->job;
-    if (order->done == NULL || job->state != JOB_DONE) {
-        return;
-    }
+    struct order *order = self;
+    const struct job *job = &order->runner.job;
     if (order->cancels && job->code == ERR_REFUSED && core->leads &&
-        core->now_ms - order->since_ms < CANCEL_DEADLINE_MS) {
-        cancel(order, host, core); /* The restart has moved on meanwhile. */
-    } else if (order->answer != NULL) {
-        reply(order, job->code,
-              job->code == ERR_OK ? PROBLEM(.message = order->answer) : problem_borrow(&job->problem));
-    } else if (!core->leads) {
-        refuse(order, PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
-                              .hint = "Run the command again."));
+        core->now_ms - order->runner.since_ms < CANCEL_DEADLINE_MS) {
+        cancel(order, core); /* The restart has moved on meanwhile. */
+    } else if (job->is_store) {
+        runner_answer(&order->runner);
     } else if (job->code != ERR_OK) {
         refuse_because(order, &job->problem);
     } else if (is_acceptable(order, core)) {
-        begin(order, host, core);
+        begin(order, core);
     }
 }
 
-void order_abandon(struct order *order, struct problem why)
-{
-    if (order->done != NULL) {
-        reply(order, order->answer == NULL ? ERR_REFUSED : ERR_UNKNOWN, why);
-    }
-}
+const struct operation order_operation = {.step = step};

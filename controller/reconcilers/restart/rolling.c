@@ -13,6 +13,7 @@
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/restart/steps.h"
+#include "controller/reconcilers/runner/conflicts.h"
 
 enum {
     PATIENCE_MS = 60000,           /* For the cluster to become fit, and for readers to finish. */
@@ -28,6 +29,7 @@ enum {
 /* One tick. */
 struct turn {
     struct rolling *rolling;
+    struct runner *runner;
     const struct reconciler_host *host;
     const struct core *core;
     const struct restart *restart;
@@ -41,11 +43,10 @@ struct turn {
 
 static void store(const struct turn *turn, const struct restart *next, const char *notice)
 {
-    struct request *request = job_new_request(turn->core, REQUEST_RESTART_STEP, next->operator_name);
+    struct request *request = job_new_request(turn->job, REQUEST_RESTART_STEP, next->operator_name);
     request->restart = *next;
     (void)snprintf(request->text, sizeof request->text, "%s", notice);
-    turn->rolling->is_storing = true;
-    job_request(turn->job, turn->host, request);
+    job_store(turn->job, request);
 }
 
 static void enter(const struct turn *turn, enum restart_phase phase)
@@ -76,21 +77,21 @@ __attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, 
 /* Says what is waited for, or fails after @patience_ms. */
 static void wait_for(const struct turn *turn, uint64_t patience_ms, const char *why)
 {
-    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%.255s", why);
-    if (turn->core->now_ms - turn->rolling->since_ms > patience_ms) {
+    if (runner_await(turn->runner, patience_ms, why)) {
         fail(turn, "%s", why);
     }
 }
 
 static void run(const struct turn *turn, routine step, uint64_t deadline_ms, bool claims, const char *what)
 {
-    (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "%s", what);
-    job_run(turn->job, turn->host, turn->core, step, turn->node, deadline_ms, claims);
+    runner_say(turn->runner, "%s", what);
+    job_run(turn->job, step, turn->node, deadline_ms, claims);
 }
 
-static void retry_after(const struct turn *turn, uint64_t pause_ms)
+static bool is_fit(const struct turn *turn, nodeset ignored, struct kept_problem *ret_why)
 {
-    turn->rolling->retry_ms = turn->core->now_ms + pause_ms;
+    return !conflicts_find(turn->host, turn->core, INTENT_RESTART_NODE, ret_why) &&
+           fitness_of_cluster(turn->core, ignored, ret_why);
 }
 
 /* Why no further server may be stopped; NULL: the restart goes on. */
@@ -151,15 +152,15 @@ static void tick_restoring(const struct turn *turn)
     if (turn->has_result && turn->job->code == ERR_OK) {
         fail(turn, "%s. Its last good files are back", failure);
     } else if (!config_has_agents(turn->host->config, turn->core->cluster) ||
-               (turn->has_result && ++turn->rolling->failures >= START_ATTEMPTS) ||
+               (turn->has_result && ++turn->runner->failures >= START_ATTEMPTS) ||
                (turn->has_result && turn->job->code == ERR_REFUSED)) {
         fail(turn, "%s. Correct its files and reload it", failure);
     } else if (turn->has_result) {
-        retry_after(turn, START_RETRY_MS);
+        runner_retry_after(turn->runner, START_RETRY_MS);
     } else {
         configure_prepare(turn->job,
                           json_pack("{s:s, s:o}", "action", "restore", "reason", json_printable(failure)));
-        job_run(turn->job, turn->host, turn->core, run_agent_configure, node, PATIENCE_MS, false);
+        job_run(turn->job, run_agent_configure, node, PATIENCE_MS, false);
     }
 }
 
@@ -205,7 +206,7 @@ static void on_rechecked(void *data, const struct finding *findings, unsigned n_
 
 static void begin_step(const struct turn *turn)
 {
-    const struct restart_facts *facts = &turn->job->facts[turn->node];
+    const struct restart_facts *facts = &turn->rolling->notes.facts[turn->node];
     struct restart next = *turn->restart;
     char notice[TEXT_SIZE];
     next.phase = is_primary_step(turn) ? RESTART_STOPPING : RESTART_LEAVING;
@@ -232,18 +233,17 @@ static void try_files(const struct turn *turn)
 {
     const uint32_t node = find_tried_node(turn);
     const bool is_standby = node != turn->core->record.primary;
-    turn->rolling->stage = TRIED;
-    turn->job->needs_probe = false;
-    job_run(turn->job, turn->host, turn->core, is_standby ? run_try_files : run_prove_logins, node,
-            SQL_TIMEOUT_MS, is_standby);
+    turn->runner->stage = TRIED;
+    turn->rolling->notes.needs_probe = false;
+    job_run(turn->job, is_standby ? run_try_files : run_prove_logins, node, SQL_TIMEOUT_MS, is_standby);
 }
 
 static void prepare(const struct turn *turn)
 {
-    turn->rolling->stage = PREPARED;
-    turn->job->needs_probe = turn->job->has_probe;
+    turn->runner->stage = PREPARED;
+    turn->rolling->notes.needs_probe = turn->rolling->notes.has_probe;
     if (is_primary_step(turn)) {
-        turn->job->state = JOB_RUNNING;
+        job_begin(turn->job);
         executor_recheck(turn->host->executor, turn->core, NULL, on_rechecked, turn->job);
     } else {
         run(turn, run_prepare_standby, LONG_PATIENCE_MS, false, "it catches up and writes a restartpoint");
@@ -260,17 +260,17 @@ static void guard(const struct turn *turn)
         begin_step(turn);
         return;
     }
-    turn->rolling->stage = GUARDED;
+    turn->runner->stage = GUARDED;
     configure_prepare(turn->job, json_pack("{s:s}", "action", "guard"));
-    job_run(turn->job, turn->host, turn->core, run_agent_configure, turn->node, CONFIGURE_DEADLINE_MS, false);
+    job_run(turn->job, run_agent_configure, turn->node, CONFIGURE_DEADLINE_MS, false);
 }
 
 static void tick_waiting(const struct turn *turn)
 {
-    struct rolling *rolling = turn->rolling;
-    const struct plan_input input = {.record = &turn->core->record, .facts = turn->job->facts};
+    struct runner *runner = turn->runner;
+    const struct plan_input input = {.record = &turn->core->record, .facts = turn->rolling->notes.facts};
     struct kept_problem why;
-    const bool was_refused = turn->has_result && rolling->stage == TRIED && logins_were_refused(turn->job);
+    const bool was_refused = turn->has_result && runner->stage == TRIED && logins_were_refused(turn->job);
     if (was_refused && find_tried_node(turn) != turn->core->record.primary) {
         condemn_files(turn);
         return;
@@ -278,31 +278,30 @@ static void tick_waiting(const struct turn *turn)
     if (end_if_interrupted(turn)) {
         return;
     }
-    if (!fitness_of_cluster(turn->core, 0, &why)) {
-        rolling->since_ms = rolling->stage >= PREPARED ? turn->core->now_ms : rolling->since_ms;
-        rolling->stage = FIT;
+    if (!is_fit(turn, 0, &why)) {
+        runner->since_ms = runner->stage >= PREPARED ? turn->core->now_ms : runner->since_ms;
+        runner->stage = FIT;
         wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
     } else if (!turn->has_result) {
-        rolling->stage = SURVEYED;
-        turn->job->nodes = fitness_in_service(turn->core);
+        runner->stage = SURVEYED;
+        turn->rolling->notes.nodes = fitness_in_service(turn->core);
         run(turn, run_survey_restart, SQL_TIMEOUT_MS, false, "reading the configuration files");
-    } else if (was_refused || (rolling->stage == TRIED && turn->job->code == ERR_OK)) {
+    } else if (was_refused || (runner->stage == TRIED && turn->job->code == ERR_OK)) {
         /* A primary that refuses logins has not read the files yet, and they may be the cure. */
         prepare(turn);
-    } else if (turn->job->code != ERR_OK && rolling->stage == GUARDED &&
-               ++rolling->failures < START_ATTEMPTS) {
-        rolling->since_ms = turn->core->now_ms;
-        retry_after(turn, START_RETRY_MS);
-    } else if (turn->job->code != ERR_OK && rolling->stage < PREPARED) {
-        retry_after(turn, RETRY_MS);
+    } else if (turn->job->code != ERR_OK && runner->stage == GUARDED && ++runner->failures < START_ATTEMPTS) {
+        runner->since_ms = turn->core->now_ms;
+        runner_retry_after(turn->runner, START_RETRY_MS);
+    } else if (turn->job->code != ERR_OK && runner->stage < PREPARED) {
+        runner_retry_after(turn->runner, RETRY_MS);
         wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
     } else if (turn->job->code != ERR_OK) {
         fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     } else if (!plan_allows(&input, turn->step, &why)) {
         fail(turn, "%s", DESCRIBE(&why));
-    } else if (rolling->stage == SURVEYED) {
+    } else if (runner->stage == SURVEYED) {
         try_files(turn);
-    } else if (rolling->stage == PREPARED) {
+    } else if (runner->stage == PREPARED) {
         guard(turn);
     } else {
         begin_step(turn);
@@ -346,14 +345,14 @@ static void tick_leaving(const struct turn *turn)
     /* Its absence counts towards durability.degrade_after from now on. */
     const uint64_t spare_ms = core->record.settings.degrade_after_ms / 3;
     const uint64_t patience_ms = is_needed && spare_ms < PATIENCE_MS ? spare_ms : PATIENCE_MS;
-    if (!fitness_of_cluster(core, NODE_BIT(turn->node), &why)) {
+    if (!is_fit(turn, NODE_BIT(turn->node), &why)) {
         wait_for(turn, patience_ms, DESCRIBE(&why));
     } else if (status.synchronous && !is_needed) {
         wait_for(turn, patience_ms, "it is still in synchronous_standby_names");
     } else if (status.readable || !are_readers_moved(core, turn->node)) {
         wait_for(turn, patience_ms, "the replicas hooks have not taken it out of the read pools");
     } else if (!turn->has_result) {
-        turn->job->patience_ms = patience_ms;
+        turn->rolling->notes.patience_ms = patience_ms;
         run(turn, run_await_readers, patience_ms + SQL_TIMEOUT_MS, false,
             "its readers finish their transactions");
     } else if (turn->job->code != ERR_OK) {
@@ -390,10 +389,10 @@ static void tick_starting(const struct turn *turn)
     } else if (turn->job->code == ERR_OK) {
         enter(turn, RESTART_RETURNING);
     } else if (fitness_is_starting_up(turn->core, turn->node)) {
-        retry_after(turn, START_RETRY_MS);
+        runner_retry_after(turn->runner, START_RETRY_MS);
         wait_for(turn, LONG_PATIENCE_MS, "it replays WAL before it accepts connections");
-    } else if (++turn->rolling->failures < START_ATTEMPTS) {
-        retry_after(turn, START_RETRY_MS);
+    } else if (++turn->runner->failures < START_ATTEMPTS) {
+        runner_retry_after(turn->runner, START_RETRY_MS);
     } else if (status.verdict == VERDICT_UP) { /* What could not start it could not stop it either. */
         note_error(turn);
         enter(turn, RESTART_RETURNING);
@@ -414,19 +413,19 @@ static void tick_stopping_primary(const struct turn *turn)
     } else if (turn->has_result && !job_may_repeat(turn->job)) {
         fail(turn, "%s was not restarted: %s", turn->step->node, DESCRIBE(&turn->job->problem));
     } else if (turn->has_result) {
-        retry_after(turn, RETRY_MS);
+        runner_retry_after(turn->runner, RETRY_MS);
     } else {
         struct kept_problem why;
-        if (!fitness_of_cluster(turn->core, 0, &why)) {
+        if (!is_fit(turn, 0, &why)) {
             wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
             return;
         }
         struct request *request =
-            job_new_request(turn->core, REQUEST_RESTART_PRIMARY, turn->restart->operator_name);
+            job_new_request(turn->job, REQUEST_RESTART_PRIMARY, turn->restart->operator_name);
         request->committed_epoch = record->committed_epoch;
         request->duration_ms = PRIMARY_DEADLINE_MS;
-        (void)snprintf(turn->rolling->waits_for, sizeof turn->rolling->waits_for, "it writes a checkpoint");
-        job_request(turn->job, turn->host, request);
+        runner_say(turn->runner, "it writes a checkpoint");
+        job_request(turn->job, request);
     }
 }
 
@@ -447,11 +446,11 @@ static void judge_postmaster(const struct turn *turn)
 {
     const char *cause = is_primary_step(turn) ? turn->core->record.recovery.again : turn->rolling->error;
     if (turn->job->code == ERR_OK) {
-        turn->rolling->stage = CATCHING_UP;
+        turn->runner->stage = CATCHING_UP;
     } else if (logins_were_refused(turn->job)) {
         condemn_files(turn);
     } else if (turn->job->code != ERR_REFUSED) {
-        retry_after(turn, RETRY_MS);
+        runner_retry_after(turn->runner, RETRY_MS);
         wait_for(turn, PATIENCE_MS, DESCRIBE(&turn->job->problem));
     } else if (!end_if_interrupted(turn)) {
         fail(turn, "%s was not restarted: %s", turn->step->node,
@@ -467,10 +466,10 @@ static void await_fitness(const struct turn *turn)
     core_node_status(core, turn->node, &status);
     if (!fitness_of_node(core, turn->node, &why)) {
         wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, DESCRIBE(&why));
-    } else if (turn->rolling->stage == CATCHING_UP) {
-        turn->rolling->stage = CAUGHT_UP;
-        turn->rolling->since_ms = core->now_ms;
-    } else if (!fitness_of_cluster(core, 0, &why)) {
+    } else if (turn->runner->stage == CATCHING_UP) {
+        turn->runner->stage = CAUGHT_UP;
+        turn->runner->since_ms = core->now_ms;
+    } else if (!is_fit(turn, 0, &why)) {
         wait_for(turn, PATIENCE_MS, DESCRIBE(&why));
     } else {
         complete_step(turn);
@@ -482,15 +481,15 @@ static void tick_returning(const struct turn *turn)
     const struct core *core = turn->core;
     const struct record *record = &core->record;
     if (is_primary_step(turn) && record_is_unsettled(record)) {
-        turn->rolling->since_ms = core->now_ms; /* The core has its own deadlines. */
+        turn->runner->since_ms = core->now_ms; /* The core has its own deadlines. */
         turn->rolling->returned_ms = uv_now(turn->host->loop);
         wait_for(turn, PATIENCE_MS, "it stops and starts");
     } else if (is_primary_step(turn) && record->primary != turn->node) {
         fail(turn, "%s did not come back, so %s is the primary now. The PostgreSQL log of %s has the cause",
              turn->step->node, record->nodes[record->primary].spec.name, turn->step->node);
-    } else if (turn->rolling->stage == UNVERIFIED && turn->has_result) {
+    } else if (turn->runner->stage == UNVERIFIED && turn->has_result) {
         judge_postmaster(turn);
-    } else if (turn->rolling->stage == UNVERIFIED) {
+    } else if (turn->runner->stage == UNVERIFIED) {
         run(turn, run_verify_restart, SQL_TIMEOUT_MS, false, "");
     } else if (!has_kept_files(turn)) {
         return;
@@ -516,10 +515,10 @@ static void release_limits(const struct turn *turn)
     core_node_status(core, node, &status);
     if (!turn->has_result && status.verdict == VERDICT_UP && !core->record.paused &&
         !record_is_unsettled(&core->record)) {
-        job_run(turn->job, turn->host, core, run_release_limits, node, SQL_TIMEOUT_MS, true);
+        job_run(turn->job, run_release_limits, node, SQL_TIMEOUT_MS, true);
         return;
     }
-    retry_after(turn, turn->has_result ? START_RETRY_MS : 0);
+    runner_retry_after(turn->runner, turn->has_result ? START_RETRY_MS : 0);
     if (turn->restart->phase != RESTART_NONE && !end_if_interrupted(turn)) {
         wait_for(turn, PATIENCE_MS,
                  turn->has_result ? DESCRIBE(&turn->job->problem) : "it does not answer after its start");
@@ -554,47 +553,50 @@ static void tick_phase(const struct turn *turn)
     }
 }
 
-void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core)
+static uint64_t find_mark(const void *self, const struct core *core)
+{
+    const struct restart *restart = &core->record.restart;
+    (void)self;
+    return restart->phase != RESTART_NONE || restart->held[0] != '\0' ? restart->version : 0;
+}
+
+static void reset(void *self, bool is_continued)
+{
+    struct rolling *rolling = self;
+    rolling->returned_ms = uv_now(rolling->runner.job.host->loop);
+    if (!is_continued) { /* Another leader may have gone on to the next node. */
+        rolling->guarded_version = 0;
+        rolling->notes.needs_probe = false;
+    }
+}
+
+/* A new primary may need the standby that is leaving. */
+static void watch(void *self, const struct core *core)
 {
     const struct restart *restart = &core->record.restart;
     bool is_preparing = (restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING) &&
                         restart->failure[0] == '\0';
     if (is_preparing && (restart->is_cancelled || find_interruption(&core->record) != NULL)) {
-        job_cancel(&rolling->job); /* A new primary may need the standby that is leaving. */
+        job_cancel(&((struct rolling *)self)->runner.job, "the rolling restart was interrupted");
     }
-    if (!core->leads || rolling->job.state == JOB_RUNNING) {
-        return;
-    }
-    if (rolling->term != core->term || rolling->version != restart->version) {
-        if (rolling->term != core->term) { /* Another leader may have gone on to the next node. */
-            rolling->guarded_version = 0;
-            rolling->job.needs_probe = false;
-        }
-        rolling->term = core->term;
-        rolling->version = restart->version;
-        rolling->since_ms = core->now_ms;
-        rolling->returned_ms = uv_now(host->loop);
-        rolling->retry_ms = rolling->stage = rolling->failures = 0;
-        rolling->waits_for[0] = '\0';
-        rolling->job.state = JOB_IDLE;
-    } else if (rolling->is_storing) { /* It was not stored. The phase finds out again what to do. */
-        rolling->retry_ms = core->now_ms + RETRY_MS;
-        rolling->job.state = JOB_IDLE;
-    }
-    rolling->is_storing = false;
-    if (core->now_ms < rolling->retry_ms) {
-        return;
-    }
+}
+
+static void take_turn(void *self, const struct core *core)
+{
+    struct rolling *rolling = self;
+    const struct restart *restart = &core->record.restart;
     const struct restart_step *step =
         &restart->steps[restart->n_done < restart->n_steps ? restart->n_done : 0];
-    const struct turn turn = {.rolling = rolling,
-                              .host = host,
+    tick_phase(&(struct turn){.rolling = rolling,
+                              .runner = &rolling->runner,
+                              .host = rolling->runner.job.host,
                               .core = core,
                               .restart = restart,
                               .step = step,
                               .node = record_find(&core->record, step->node),
-                              .job = &rolling->job,
-                              .has_result = rolling->job.state == JOB_DONE};
-    rolling->job.state = JOB_IDLE;
-    tick_phase(&turn);
+                              .job = &rolling->runner.job,
+                              .has_result = rolling->runner.has_result});
 }
+
+const struct operation rolling_operation = {
+    .mark = find_mark, .reset = reset, .watch = watch, .step = take_turn};

@@ -14,21 +14,15 @@
 
 #include "controller/reconcilers/restart/job.h"
 
-/* What the leader remembers of the present phase. Zeroed at first. */
+/* What the leader remembers of the present phase. */
 struct rolling {
-    struct job job;
-    uint64_t term, version; /* For which the rest holds. */
-    uint64_t since_ms;      /* The phase began, or was taken over. */
-    uint64_t retry_ms;      /* Nothing is done before. */
-    unsigned stage;         /* Within the phase. */
-    unsigned failures;
-    uint64_t returned_ms;      /* uv_now() by which the node's start was over. */
-    int64_t guarded_version;   /* Of the declared settings with which it stopped; 0: none, or unknown. */
-    bool is_storing;           /* The job is a change of record.restart. */
-    char waits_for[TEXT_SIZE]; /* For `status`. */
-    char error[TEXT_SIZE];     /* Of stopping or starting the present node. */
+    struct runner runner;
+    struct restart_notes notes;
+    uint64_t returned_ms;    /* uv_now() by which the node's start was over. */
+    int64_t guarded_version; /* Of the declared settings with which it stopped; 0: none, or unknown. */
+    char error[TEXT_SIZE];   /* Of stopping or starting the present node. */
 };
 
-void rolling_tick(struct rolling *rolling, const struct reconciler_host *host, const struct core *core);
+extern const struct operation rolling_operation;
 
 #endif

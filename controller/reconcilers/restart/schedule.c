@@ -18,37 +18,40 @@ static void give_up(struct scheduler *scheduler, const struct core *core, const 
                 core->cluster, scheduler->failure);
 }
 
-void scheduler_tick(struct scheduler *scheduler, const struct reconciler_host *host, const struct core *core)
+static uint64_t find_mark(const void *self, const struct core *core)
 {
     const struct scheduled_switchover *schedule = &core->record.schedule;
-    struct job *job = &scheduler->job;
-    if (job->state == JOB_RUNNING) {
+    (void)self;
+    return schedule_is_pending(schedule) && core->wall_ms >= schedule->at_ms ? (uint64_t)schedule->at_ms : 0;
+}
+
+static void reset(void *self, bool is_continued)
+{
+    (void)is_continued;
+    ((struct scheduler *)self)->failure[0] = '\0';
+}
+
+static void step(void *self, const struct core *core)
+{
+    const struct scheduled_switchover *schedule = &core->record.schedule;
+    struct scheduler *scheduler = self;
+    struct job *job = &scheduler->runner.job;
+    if (core->now_ms - core->role_since_ms < SETTLE_MS) {
         return;
     }
-    bool is_due = core->leads && schedule_is_pending(schedule) && core->wall_ms >= schedule->at_ms;
-    if (!is_due || scheduler->term != core->term || scheduler->at_ms != schedule->at_ms) {
-        scheduler->term = core->term;
-        scheduler->at_ms = schedule->at_ms;
-        scheduler->failure[0] = '\0';
-        job->state = JOB_IDLE;
-    }
-    if (job->state == JOB_DONE) {
-        job->state = JOB_IDLE;
-        scheduler->retry_ms = core->now_ms + RETRY_MS;
-        if (scheduler->failure[0] == '\0' && !job_may_repeat(job)) {
-            give_up(scheduler, core, DESCRIBE(&job->problem));
-            scheduler->retry_ms = 0;
-        }
-    }
-    if (!is_due || core->now_ms < scheduler->retry_ms || core->now_ms - core->role_since_ms < SETTLE_MS) {
+    if (scheduler->runner.has_result && job_may_repeat(job)) {
+        runner_retry_after(&scheduler->runner, RETRY_MS);
         return;
+    }
+    if (scheduler->runner.has_result) {
+        give_up(scheduler, core, DESCRIBE(&job->problem));
     }
     if (scheduler->failure[0] == '\0' && core->wall_ms - schedule->at_ms > SCHEDULE_LATE_MS) {
         give_up(scheduler, core, "no leader could start it within a minute of its time");
     }
     bool runs = scheduler->failure[0] == '\0';
     struct request *request =
-        job_new_request(core, runs ? REQUEST_SWITCHOVER : REQUEST_SCHEDULE, schedule->operator_name);
+        job_new_request(job, runs ? REQUEST_SWITCHOVER : REQUEST_SCHEDULE, schedule->operator_name);
     request->schedule = *schedule;
     if (runs) {
         (void)memcpy(request->node, schedule->node, sizeof request->node);
@@ -57,5 +60,7 @@ void scheduler_tick(struct scheduler *scheduler, const struct reconciler_host *h
     } else {
         (void)memcpy(request->schedule.failure, scheduler->failure, sizeof request->schedule.failure);
     }
-    job_request(job, host, request);
+    (runs ? job_request : job_store)(job, request);
 }
+
+const struct operation schedule_operation = {.mark = find_mark, .reset = reset, .step = step};

@@ -1,13 +1,12 @@
 #include "controller/reconcilers/restart/shutdown.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
-#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/steps.h"
+#include "controller/reconcilers/runner/conflicts.h"
 
 enum {
     PATIENCE_MS = 30000,           /* For a failover to end, and for the standbys to connect. */
@@ -21,7 +20,7 @@ enum {
 /* One tick. */
 struct round {
     struct shutdown *shutdown;
-    const struct reconciler_host *host;
+    struct runner *runner;
     const struct core *core;
     struct shutdown_state state;
 };
@@ -49,16 +48,6 @@ static enum verdict verdict_of(const struct core *core, uint32_t node)
 
 /* --- The operator's command */
 
-static bool is_repairing(const struct core *core)
-{
-    bool found = false;
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct task *repair = &core->tasks[COMMAND_REJOIN][i];
-        found |= repair->state == TASK_RUNNING && repair->failures == 0;
-    }
-    return found;
-}
-
 static bool has_hook_for(const struct reconciler_host *host, const struct core *core, enum hook_event event)
 {
     bool found = false;
@@ -66,37 +55,6 @@ static bool has_hook_for(const struct reconciler_host *host, const struct core *
         found |= hook_serves(&host->config->hooks[i], core->cluster, event);
     }
     return found;
-}
-
-/* Without a code: nothing stands against it. */
-static struct problem find_objection(const struct shutdown *shutdown, const struct reconciler_host *host,
-                                     const struct core *core, bool is_stop)
-{
-    const struct record *record = &core->record;
-    if (shutdown->is_storing) {
-        return PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "another stop or start is being stored",
-                       .hint = "Try again in a moment.");
-    }
-    if (!record->adopted || record->released) {
-        return PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
-                       .hint = "Run \"pgregent status\".");
-    }
-    if (!has_hook_for(host, core, HOOK_DEMOTE) || !has_hook_for(host, core, HOOK_START)) {
-        return cannot_stop_servers;
-    }
-    if (record_is_unsettled(record)) {
-        return PROBLEM(.code = REASON_RECOVERY_RUNNING, .message = "a failover or switchover is in progress",
-                       .hint = "Run \"pgregent status --wait\".");
-    }
-    if (record->restart.phase != RESTART_NONE) {
-        return PROBLEM(.code = REASON_RESTART_RUNNING, .message = "a rolling restart is in progress",
-                       .hint = "Wait for it, or cancel it.");
-    }
-    if (is_stop && is_repairing(core)) {
-        return PROBLEM(.code = REASON_REPAIR_RUNNING, .message = "a node is being rewound or re-cloned",
-                       .hint = "Run \"pgregent status --wait\".");
-    }
-    return PROBLEM(.code = NULL);
 }
 
 /* A pause with an end would let failovers begin while the servers are down, so the stop always sets its own. */
@@ -109,20 +67,21 @@ static void note_earlier_pause(const struct core *core, struct shutdown_state *s
     state->earlier_end_ms = record->pause_for_ms == 0 ? 0 : began_ms + (int64_t)record->pause_for_ms;
 }
 
-static void on_ordered(void *data, int code, struct problem answer)
+static void answer_order(void *self, const struct core *core)
 {
-    struct shutdown *shutdown = data;
-    (void)answer;
-    shutdown->is_storing = false;
-    shutdown->done(shutdown->ctx, code == ERR_OK ? ERR_OK : ERR_UNKNOWN,
-                   code == ERR_OK
-                       ? PROBLEM(.message = "the leader has begun")
-                       : PROBLEM(.code = "leader_changed", .message = "the leading controller changed",
-                                 .hint = "Run the command again."));
+    struct runner *order = &((struct shutdown *)self)->order;
+    (void)core;
+    runner_reply(order, order->job.code == ERR_OK ? ERR_OK : ERR_UNKNOWN,
+                 order->job.code == ERR_OK
+                     ? PROBLEM(.message = "the leader has begun")
+                     : PROBLEM(.code = "leader_changed", .message = "the leading controller changed",
+                               .hint = "Run the command again."));
 }
 
-static void take_order(struct shutdown *shutdown, const struct reconciler_host *host, const struct core *core,
-                       const struct request *request, struct shutdown_state *state)
+const struct operation shutdown_order = {.step = answer_order};
+
+static void take_order(struct shutdown *shutdown, const struct core *core, const struct request *request,
+                       struct shutdown_state *state)
 {
     const bool is_stop = request->kind == REQUEST_STOP;
     if (is_stop) {
@@ -137,40 +96,37 @@ static void take_order(struct shutdown *shutdown, const struct reconciler_host *
         state->left |= (node->fenced || node->drained) && verdict_of(core, i) != VERDICT_UP ? NODE_BIT(i) : 0;
     }
     state->phase = is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING;
-    state->serial = (state->serial > shutdown->serial ? state->serial : shutdown->serial) + 1;
+    state->serial = (state->serial > shutdown->runner.mark ? state->serial : shutdown->runner.mark) + 1;
     state->time_ms = core->wall_ms;
     state->failure[0] = '\0';
     (void)memcpy(state->operator_name, request->operator_name, OPERATOR_SIZE);
-    shutdown->is_storing = true;
-    shutdown_state_save(host, core, state, on_ordered, shutdown);
+    shutdown_state_save(&shutdown->order.job, state);
 }
 
-bool shutdown_take(struct shutdown *shutdown, const struct reconciler_host *host, const struct core *core,
-                   const struct request *request, reconciler_reply_cb done, void *ctx)
+bool shutdown_take(struct shutdown *shutdown, const struct core *core, const struct request *request,
+                   reconciler_reply_cb done, void *ctx)
 {
-    struct shutdown_state state;
-    shutdown_state_load(host, core, &state);
+    const struct reconciler_host *host = shutdown->order.job.host;
     const bool is_stop = request->kind == REQUEST_STOP;
-    const enum shutdown_phase running = state.failure[0] == '\0' ? state.phase : SHUTDOWN_NONE;
+    struct shutdown_state state;
+    struct kept_problem why;
     if (!is_stop && request->kind != REQUEST_START) {
         bool interferes = (request->kind == REQUEST_PAUSE || request->kind == REQUEST_RESUME) &&
-                          running == SHUTDOWN_STOPPING && !shutdown->is_asking;
+                          !shutdown->is_asking && conflicts_find(host, core, INTENT_PAUSE, &why);
         if (interferes) {
-            done(ctx, ERR_REFUSED,
-                 PROBLEM(.code = "shutdown_running", .message = "the cluster is being stopped",
-                         .hint = "To go back, run \"pgregent start\"."));
+            done(ctx, ERR_REFUSED, problem_borrow(&why));
         }
         return interferes;
     }
-    const struct problem objection = find_objection(shutdown, host, core, is_stop);
-    if (running == (is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING)) {
+    shutdown_state_load(host, core, &state);
+    if (state.phase == (is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING) && state.failure[0] == '\0') {
         done(ctx, ERR_OK, PROBLEM(.message = "it is already in progress"));
-    } else if (objection.code != NULL) {
-        done(ctx, ERR_REFUSED, objection);
-    } else {
-        shutdown->done = done;
-        shutdown->ctx = ctx;
-        take_order(shutdown, host, core, request, &state);
+    } else if (conflicts_find(host, core, is_stop ? INTENT_STOP : INTENT_START, &why)) {
+        done(ctx, ERR_REFUSED, problem_borrow(&why));
+    } else if (!has_hook_for(host, core, HOOK_DEMOTE) || !has_hook_for(host, core, HOOK_START)) {
+        done(ctx, ERR_REFUSED, cannot_stop_servers);
+    } else if (runner_take(&shutdown->order, core, "another stop or start is being stored", done, ctx)) {
+        take_order(shutdown, core, request, &state);
     }
     return true;
 }
@@ -180,9 +136,8 @@ bool shutdown_take(struct shutdown *shutdown, const struct reconciler_host *host
 static void enter_phase(struct round *round, enum shutdown_phase phase)
 {
     round->state.phase = phase;
-    round->shutdown->waits_for[0] = '\0';
-    round->shutdown->job.state = JOB_RUNNING;
-    shutdown_state_save(round->host, round->core, &round->state, job_end, &round->shutdown->job);
+    round->runner->waits_for[0] = '\0';
+    shutdown_state_save(&round->runner->job, &round->state);
 }
 
 static void give_up(struct round *round, const char *why)
@@ -191,20 +146,13 @@ static void give_up(struct round *round, const char *why)
     log_warning("shutdown.failed",
                 "cluster=%s reason_code=shutdown_failed msg=\"the cluster could not be %s: %s\"",
                 round->core->cluster, round->state.phase == SHUTDOWN_STOPPING ? "stopped" : "started", why);
-    round->shutdown->since_ms = round->core->now_ms;
     enter_phase(round, round->state.phase);
 }
 
 /* Says what is waited for, and gives up when that lasts. */
-__attribute__((format(printf, 2, 3))) static void await(struct round *round, const char *format, ...)
+static void await(struct round *round, const char *why)
 {
-    char why[TEXT_SIZE];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(why, sizeof why, format, args);
-    va_end(args);
-    (void)memcpy(round->shutdown->waits_for, why, sizeof why);
-    if (round->core->now_ms - round->shutdown->since_ms > PATIENCE_MS) {
+    if (runner_await(round->runner, PATIENCE_MS, why)) {
         give_up(round, why);
     }
 }
@@ -212,11 +160,11 @@ __attribute__((format(printf, 2, 3))) static void await(struct round *round, con
 static void ask_core(struct round *round, enum request_kind kind, const char *operator_name,
                      const char *reason, uint64_t duration_ms)
 {
-    struct request *request = job_new_request(round->core, kind, operator_name);
+    struct request *request = job_new_request(&round->runner->job, kind, operator_name);
     (void)snprintf(request->text, sizeof request->text, "%s", reason);
     request->duration_ms = duration_ms;
     round->shutdown->is_asking = true;
-    job_request(&round->shutdown->job, round->host, request);
+    job_request(&round->runner->job, request);
     round->shutdown->is_asking = false;
 }
 
@@ -232,37 +180,39 @@ static bool handle_next(struct round *round, nodeset nodes, routine step)
     }
     const bool is_primary = (rest & NODE_BIT(core->record.primary)) != 0;
     shutdown->node = is_primary ? core->record.primary : (uint32_t)__builtin_ctz(rest);
-    (void)snprintf(shutdown->waits_for, sizeof shutdown->waits_for, "%s %s %s",
-                   is_stop ? "stopping" : "starting", is_primary ? "primary" : "standby",
-                   node_name(core, shutdown->node));
+    runner_say(round->runner, "%s %s %s", is_stop ? "stopping" : "starting",
+               is_primary ? "primary" : "standby", node_name(core, shutdown->node));
     log_info("shutdown.step", "cluster=%s node=%s msg=\"%s\"", core->cluster, node_name(core, shutdown->node),
-             shutdown->waits_for);
-    job_run(&shutdown->job, round->host, core, step, shutdown->node, LONG_PATIENCE_MS, is_stop);
+             round->runner->waits_for);
+    job_run(&round->runner->job, step, shutdown->node, LONG_PATIENCE_MS, is_stop);
     return true;
 }
 
-static void note_result(struct round *round)
+/* Returns false if the same has to be tried again after a pause. */
+static bool note_result(struct round *round)
 {
     struct shutdown *shutdown = round->shutdown;
     const struct core *core = round->core;
     const uint32_t node = shutdown->node;
-    const bool is_stop = round->state.phase == SHUTDOWN_STOPPING, has_failed = shutdown->job.code != ERR_OK;
+    const bool is_stop = round->state.phase == SHUTDOWN_STOPPING,
+               has_failed = round->runner->job.code != ERR_OK;
     if (node == NO_NODE || (has_failed && !is_stop && fitness_is_starting_up(core, node) &&
-                            core->now_ms - shutdown->since_ms < LONG_PATIENCE_MS)) {
-        shutdown->retry_ms = has_failed ? core->now_ms + RETRY_MS : 0;
-        return;
+                            core->now_ms - round->runner->since_ms < LONG_PATIENCE_MS)) {
+        runner_retry_after(round->runner, has_failed ? RETRY_MS : 0);
+        return !has_failed;
     }
     shutdown->handled |= NODE_BIT(node);
-    shutdown->since_ms = core->now_ms;
+    round->runner->since_ms = core->now_ms;
     /* A host that is off needs no stop, and a server that its host has started needs no agent. */
     const bool is_off = verdict_of(core, node) == VERDICT_DOWN && !fitness_is_starting_up(core, node);
     if (has_failed && !(is_stop ? is_off : verdict_of(core, node) == VERDICT_UP)) {
         if (shutdown->failed == 0) {
             (void)snprintf(shutdown->error, sizeof shutdown->error, "%s did not %s: %.190s",
-                           node_name(core, node), is_stop ? "stop" : "start", EXPLAIN(&shutdown->job));
+                           node_name(core, node), is_stop ? "stop" : "start", EXPLAIN(&round->runner->job));
         }
         shutdown->failed |= NODE_BIT(node);
     }
+    return true;
 }
 
 /* --- Stopping */
@@ -359,12 +309,13 @@ static void tick_starting(struct round *round)
         shutdown->handled & ~shutdown->failed & ~NODE_BIT(primary) & ~fitness_delayed(core);
     if ((shutdown->failed & NODE_BIT(primary)) != 0 || (awaited != 0 && (awaited & ~shutdown->failed) == 0)) {
         give_up(round, shutdown->error);
-    } else if (!primary_serves(core, shutdown->since_ms)) {
-        await(round, "waiting for %s to answer as the primary", node_name(core, primary));
+    } else if (!primary_serves(core, round->runner->since_ms)) {
+        await(round, PHRASE("waiting for %s to answer as the primary", node_name(core, primary)));
     } else if (awaited != 0) {
-        await(round, "commits wait for %s, which does not stream",
-              node_name(core, (uint32_t)__builtin_ctz(awaited)));
-    } else if ((expected & ~find_streaming(core)) != 0 && core->now_ms - shutdown->since_ms < STRAGGLERS_MS) {
+        await(round, PHRASE("commits wait for %s, which does not stream",
+                            node_name(core, (uint32_t)__builtin_ctz(awaited))));
+    } else if ((expected & ~find_streaming(core)) != 0 &&
+               core->now_ms - round->runner->since_ms < STRAGGLERS_MS) {
         await(round, "the other standbys are connecting");
     } else if (shutdown_owns_pause(&round->state, &core->record)) {
         end_pause(round);
@@ -379,38 +330,36 @@ static void tick_starting(struct round *round)
 static bool is_obsolete(const struct round *round)
 {
     const struct core *core = round->core;
-    if (round->state.failure[0] != '\0' && core->now_ms - round->shutdown->since_ms < FAILURE_SHOWN_MS) {
+    if (round->state.failure[0] != '\0' && core->now_ms - round->runner->since_ms < FAILURE_SHOWN_MS) {
         return false;
     }
     return round->state.reason[0] != '\0' ? !core->record.paused
                                           : primary_serves(core, 0) && find_awaited(core) == 0;
 }
 
-void shutdown_tick(struct shutdown *shutdown, const struct reconciler_host *host, const struct core *core)
+static uint64_t find_mark(const void *self, const struct core *core)
 {
-    struct round round = {.shutdown = shutdown, .host = host, .core = core};
-    if (!core->leads || shutdown->job.state == JOB_RUNNING || shutdown->is_storing) {
+    struct shutdown_state state;
+    shutdown_state_load(((const struct shutdown *)self)->runner.job.host, core, &state);
+    return state.serial;
+}
+
+static void reset(void *self, bool is_continued)
+{
+    struct shutdown *shutdown = self;
+    (void)is_continued;
+    shutdown->handled = shutdown->failed = 0;
+}
+
+static void take_round(void *self, const struct core *core)
+{
+    struct shutdown *shutdown = self;
+    struct round round = {.shutdown = shutdown, .runner = &shutdown->runner, .core = core};
+    shutdown_state_load(round.runner->job.host, core, &round.state);
+    if (round.runner->has_result && !note_result(&round)) {
         return;
     }
-    shutdown_state_load(host, core, &round.state);
-    if (round.state.phase == SHUTDOWN_NONE) {
-        return;
-    }
-    if (shutdown->term != core->term || shutdown->serial != round.state.serial) {
-        shutdown->term = core->term;
-        shutdown->serial = round.state.serial;
-        shutdown->handled = shutdown->failed = 0;
-        shutdown->since_ms = core->now_ms;
-        shutdown->retry_ms = 0;
-        shutdown->waits_for[0] = '\0';
-    } else if (shutdown->job.state == JOB_DONE) {
-        note_result(&round);
-    }
-    shutdown->job.state = JOB_IDLE;
     shutdown->node = NO_NODE;
-    if (core->now_ms < shutdown->retry_ms) {
-        return;
-    }
     if (round.state.phase == SHUTDOWN_STOPPED || round.state.failure[0] != '\0') {
         if (is_obsolete(&round)) {
             enter_phase(&round, SHUTDOWN_NONE);
@@ -421,3 +370,5 @@ void shutdown_tick(struct shutdown *shutdown, const struct reconciler_host *host
         tick_starting(&round);
     }
 }
+
+const struct operation shutdown_operation = {.mark = find_mark, .reset = reset, .step = take_round};

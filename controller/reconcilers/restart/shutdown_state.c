@@ -6,8 +6,6 @@
 #include "base/clock.h"
 #include "base/fields.h"
 
-#define MEMO "shutdown"
-
 static const char *const phase_names[] = {"none", "stopping", "stopped", "starting", NULL};
 
 static const struct field state_fields[] = {
@@ -28,7 +26,7 @@ static const struct schema state_schema = SCHEMA("shutdown", struct shutdown_sta
 void shutdown_state_load(const struct reconciler_host *host, const struct core *core,
                          struct shutdown_state *ret_state)
 {
-    const json_t *memo = host->memo(host->data, core->cluster, MEMO);
+    const json_t *memo = host->memo(host->data, core->cluster, SHUTDOWN_MEMO);
     struct error err = {0};
     *ret_state = (struct shutdown_state){.phase = SHUTDOWN_NONE};
     if (memo != NULL && fields_decode(&state_schema, memo, ret_state, &err) != ERR_OK) {
@@ -36,12 +34,10 @@ void shutdown_state_load(const struct reconciler_host *host, const struct core *
     }
 }
 
-void shutdown_state_save(const struct reconciler_host *host, const struct core *core,
-                         const struct shutdown_state *state, reconciler_reply_cb done, void *ctx)
+void shutdown_state_save(struct job *job, const struct shutdown_state *state)
 {
-    host->save_memo(host->data, core->cluster, MEMO,
-                    state->phase == SHUTDOWN_NONE ? json_null() : fields_encode(&state_schema, state), done,
-                    ctx);
+    job_save(job, SHUTDOWN_MEMO,
+             state->phase == SHUTDOWN_NONE ? json_null() : fields_encode(&state_schema, state));
 }
 
 bool shutdown_owns_pause(const struct shutdown_state *state, const struct record *record)

@@ -2,7 +2,7 @@
 #ifndef RESTART_SHUTDOWN_STATE_H
 #define RESTART_SHUTDOWN_STATE_H
 
-#include "controller/reconcilers/reconciler.h"
+#include "controller/reconcilers/runner/job.h"
 
 enum shutdown_phase {
     SHUTDOWN_NONE,
@@ -29,8 +29,7 @@ struct shutdown_state {
 void shutdown_state_load(const struct reconciler_host *host, const struct core *core,
                          struct shutdown_state *ret_state);
 /* SHUTDOWN_NONE removes the memo. */
-void shutdown_state_save(const struct reconciler_host *host, const struct core *core,
-                         const struct shutdown_state *state, reconciler_reply_cb done, void *ctx);
+void shutdown_state_save(struct job *job, const struct shutdown_state *state);
 
 /* Is the cluster paused by the stop, and not by an operator's `pause`? */
 bool shutdown_owns_pause(const struct shutdown_state *state, const struct record *record);

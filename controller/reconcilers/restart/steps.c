@@ -64,7 +64,7 @@ static void conclude_reading(struct action *action, int code)
     if (code != ERR_OK) {
         (void)snprintf(reading->facts.fault, sizeof reading->facts.fault, "%.255s", action->error.message);
     }
-    ((struct job *)owner->data)->facts[action->command.node] = reading->facts;
+    ((struct restart_notes *)job_notes(owner))->facts[action->command.node] = reading->facts;
     free(reading);
     executor_leave(action);
     action_arrived(owner, NULL);
@@ -84,21 +84,21 @@ static void start_reading(struct action *owner, uint32_t node)
 void run_survey_restart(struct action *action, int step)
 {
     enum { START, READ };
-    struct job *job = action->data;
+    struct restart_notes *notes = job_notes(action);
     if (step == START) {
-        (void)memset(job->facts, 0, sizeof job->facts);
+        (void)memset(notes->facts, 0, sizeof notes->facts);
         action_go(action, READ);
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        if ((job->nodes & NODE_BIT(i)) != 0 && step == START) {
+        if ((notes->nodes & NODE_BIT(i)) != 0 && step == START) {
             action_expect(action, READ);
             start_reading(action, i);
-        } else if ((job->nodes & NODE_BIT(i)) != 0 && !job->facts[i].is_read) {
+        } else if ((notes->nodes & NODE_BIT(i)) != 0 && !notes->facts[i].is_read) {
             action_report(
                 action, ERR_REFUSED,
                 PROBLEM(.code = "settings_unreadable", .subject = action->record.nodes[i].spec.name,
                         .message = PHRASE("the settings of %s could not be read: %s",
-                                          action->record.nodes[i].spec.name, job->facts[i].fault),
+                                          action->record.nodes[i].spec.name, notes->facts[i].fault),
                         .hint = PHRASE("Run \"pgregent check %s\".", action->record.settings.cluster)));
             return;
         }
@@ -112,8 +112,8 @@ void run_survey_restart(struct action *action, int step)
  * each may be that one. Returns false after failing @action. */
 static bool would_all_start(struct action *action)
 {
-    struct job *job = action->data;
-    job->agentless[0] = '\0';
+    struct restart_notes *notes = job_notes(action);
+    notes->agentless[0] = '\0';
     for (unsigned i = 0; i < action->result.n_hooks; i++) {
         struct problem problem = hooks_problem(action, action->result.hooks[i].name);
         if (strcmp(problem.code, REASON_SERVER_WOULD_NOT_START) == 0) {
@@ -124,7 +124,7 @@ static bool would_all_start(struct action *action)
         } else {
             if (strcmp(problem.code, REASON_AGENT_UNREACHABLE) ==
                 0) { /* The plan may do without that node. */
-                (void)text_format(job->agentless, sizeof job->agentless, "%s", problem.subject);
+                (void)text_format(notes->agentless, sizeof notes->agentless, "%s", problem.subject);
             }
             continue;
         }
@@ -160,16 +160,16 @@ void run_preflight_restart(struct action *action, int step)
 void run_try_files(struct action *action, int step)
 {
     enum { START, BEFORE, RELOAD, RELOADED, LOOK, SEEN, DONE };
-    struct job *job = action->data;
+    struct restart_notes *notes = job_notes(action);
     switch (step) {
     case START: action_call(action, run_claim, BEFORE); return;
     case BEFORE:
-        job->needs_probe = false;
+        notes->needs_probe = false;
         action_rescue(action, RELOAD); /* The edit may be the cure. */
         action_call(action, run_prove_logins, RELOAD);
         return;
     case RELOAD:
-        job->needs_probe = job->has_probe;
+        notes->needs_probe = notes->has_probe;
         action_ask(action, action->server->session, RELOADED, "SELECT " LOADED_US_SQL ", pg_reload_conf()");
         return;
     case RELOADED:
@@ -197,9 +197,9 @@ void run_try_files(struct action *action, int step)
 void run_prepare_standby(struct action *action, int step)
 {
     enum { START, ASK_PRIMARY, OPEN, LOOK, SEEN, RESTARTPOINT, DONE };
-    const struct job *job = action->data;
-    const struct restart_facts *own = &job->facts[action->command.node],
-                               *primary = &job->facts[action->record.primary];
+    const struct restart_notes *notes = job_notes(action);
+    const struct restart_facts *own = &notes->facts[action->command.node],
+                               *primary = &notes->facts[action->record.primary];
     const struct restart *restart = &action->record.restart;
     char lsn[LSN_TEXT_SIZE];
     switch (step) {
@@ -238,7 +238,7 @@ void run_prepare_standby(struct action *action, int step)
 void run_await_readers(struct action *action, int step)
 {
     enum { START, LOOK, SEEN };
-    const struct job *job = action->data;
+    const struct restart_notes *notes = job_notes(action);
     const uint64_t now_ms = uv_now(action->executor->options.loop), waited_ms = now_ms - action->since;
     switch (step) {
     case START:
@@ -256,7 +256,7 @@ void run_await_readers(struct action *action, int step)
     default:
         if (PQntuples(action->answer) == 0) {
             action_return(action);
-        } else if (waited_ms < ROUTING_GRACE_MS + job->patience_ms) {
+        } else if (waited_ms < ROUTING_GRACE_MS + notes->patience_ms) {
             action_wait(action, LOOK_AGAIN_MS, LOOK, "a transaction is still open");
         } else {
             action_fail(action, ERR_REFUSED,

@@ -7,7 +7,7 @@
 /* The refusal if no hook serves `demote` and `start`. */
 extern const struct problem cannot_stop_servers;
 
-/* Reads the facts of job.nodes. Fails if one of them does not answer. */
+/* Reads the facts of restart_notes.nodes. Fails if one of them does not answer. */
 void run_survey_restart(struct action *action, int step);
 /* The same, after the `check` hooks. Also fails if no hook or agent can stop and start servers. */
 void run_preflight_restart(struct action *action, int step);

@@ -72,24 +72,6 @@ enum return_state return_judge(const struct core *core, const struct return_past
 
 /* --- Whether the time counts */
 
-static bool is_cluster_occupied(const struct core *core, struct kept_problem *ret_why)
-{
-    const struct record *record = &core->record;
-    if (core_is_left_to_operator(core)) {
-        return because(ret_why, .message = record->paused ? "the cluster is paused"
-                                                          : "a node was promoted outside pgregent");
-    }
-    if (record->restart.phase != RESTART_NONE) {
-        return because(ret_why, .message = "a rolling restart is in progress");
-    }
-    if (record_is_recovering(record)) {
-        return because(ret_why, .message = PHRASE("the last %s has not finished",
-                                                  recovery_kind_names[record->recovery.kind]));
-    }
-    return node_is_down(core, record->primary) &&
-           because(ret_why, .message = PHRASE("primary %s is down", name_of(core, record->primary)));
-}
-
 static enum return_health judge_node(const struct core *core, uint32_t slot, struct kept_problem *ret_why)
 {
     const struct node *node = &core->record.nodes[slot];
@@ -116,7 +98,8 @@ enum return_health return_judge_health(const struct core *core, const char *sile
                                        struct kept_problem *ret_why)
 {
     const nodeset nodes = return_nodes(&core->record);
-    if (is_cluster_occupied(core, ret_why)) {
+    if (node_is_down(core, core->record.primary)) {
+        (void)because(ret_why, .message = PHRASE("primary %s is down", name_of(core, core->record.primary)));
         return HEALTH_BAD;
     }
     enum return_health worst = HEALTH_GOOD;
@@ -158,22 +141,12 @@ bool return_must_wait(const struct core *core, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
     const struct observation *primary = node_recent_answer(core, record->primary);
-    if (schedule_is_pending(&record->schedule)) { /* A new primary would drop it. */
-        return because(ret_why,
-                       .message = PHRASE("%s has scheduled a switchover", record->schedule.operator_name));
-    }
     /* The old primary would start with them, and nobody would be there to see whether it does. */
     if (primary != NULL && *primary->pending_restart != '\0') {
         return because(
             ret_why,
             .message = PHRASE("settings of primary %s wait for a restart", name_of(core, record->primary)),
             .hint = PHRASE("Run \"pgregent restart %s --pending\".", core->cluster));
-    }
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const char *failure;
-        if (node_repair(core, i, &failure) == REPAIR_RUNNING) { /* It would lose its source. */
-            return because(ret_why, .message = PHRASE("%s is being repaired", name_of(core, i)));
-        }
     }
     if (return_choose(core, 0) == NO_NODE) {
         return because(ret_why, .message = "its standbys lag or are impaired");

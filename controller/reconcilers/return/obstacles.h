@@ -1,4 +1,4 @@
-/* What stands against a return to the preferred site. Pure. */
+/* What stands against a return to the preferred site, besides other operations (runner/conflicts.h). Pure. */
 #ifndef RETURN_OBSTACLES_H
 #define RETURN_OBSTACLES_H
 

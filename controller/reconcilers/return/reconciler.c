@@ -1,13 +1,13 @@
 #include "controller/reconcilers/return/reconciler.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/log.h"
-#include "base/memory.h"
 #include "controller/diagnosis/sites.h"
 #include "controller/reconcilers/return/status.h"
+#include "controller/reconcilers/runner/conflicts.h"
+#include "controller/reconcilers/runner/runner.h"
 
 enum {
     DOUBT_MS = 5000, /* A doubt that passes sooner does not restart the wait. */
@@ -16,46 +16,18 @@ enum {
     RETRY_MOST_MS = 5 * 60 * 1000,
 };
 
-enum call_state { CALL_IDLE, CALL_RUNNING, CALL_ANSWERED };
-
 struct returner {
     const struct reconciler_host *host;
-    bool is_saving;
-    /* The wait is not stored, so a new leader begins it again. So does every failover and switchover. */
-    uint64_t term;
-    uint32_t epoch;
+    struct runner runner;
     struct return_progress progress;
-    /* One request at a time. A tick takes its answer, and so acts on the present cluster state. */
-    enum call_state call;
-    bool is_dry_run;
-    uint32_t target;
-    int code;
-    struct kept_problem answer;
-    json_t *forecast; /* The answer of a dry run that has passed. Owned. */
+    bool is_due;
+    bool is_dry_run; /* The last request, */
+    uint32_t target; /* and its node. */
 };
-
-/* --- The memo */
 
 static const json_t *find_memo(const struct returner *self, const struct core *core)
 {
     return self->host->memo(self->host->data, core->cluster, RETURN_MEMO);
-}
-
-static void on_saved(void *ctx, int code, struct problem answer)
-{
-    (void)code; /* The next tick compares the memo again. */
-    (void)answer;
-    ((struct returner *)ctx)->is_saving = false;
-}
-
-/* @past: NULL removes it. */
-static void save(struct returner *self, const struct core *core, const struct return_past *past)
-{
-    if (!self->is_saving) {
-        self->is_saving = true;
-        self->host->save_memo(self->host->data, core->cluster, RETURN_MEMO,
-                              past == NULL ? json_null() : return_past_encode(past), on_saved, self);
-    }
 }
 
 /* --- The site's health */
@@ -92,10 +64,13 @@ static enum return_health judge_health(const struct returner *self, const struct
 }
 
 /* Returns whether nothing stands against the switchover at this moment. */
-static bool watch(struct returner *self, const struct core *core, const struct return_past *past)
+static bool count_time(struct returner *self, const struct core *core, const struct return_past *past)
 {
     struct return_progress *progress = &self->progress;
-    const enum return_health health = judge_health(self, core, &progress->obstacle);
+    const enum return_health health =
+        conflicts_find(self->host, core, INTENT_AWAIT_RETURN, &progress->obstacle)
+            ? HEALTH_BAD
+            : judge_health(self, core, &progress->obstacle);
     if (health == HEALTH_GOOD) {
         progress->obstacle = (struct kept_problem){0};
         progress->healthy_ms = core->now_ms;
@@ -106,35 +81,22 @@ static bool watch(struct returner *self, const struct core *core, const struct r
     }
     return health == HEALTH_GOOD &&
            core->now_ms - progress->healthy_since_ms >= return_past_wait_ms(past, &core->record.settings) &&
+           !conflicts_find(self->host, core, INTENT_RETURN, &progress->obstacle) &&
            !return_must_wait(core, &progress->obstacle);
 }
 
 /* --- The switchover */
 
-static void on_answer(void *ctx, int code, struct problem answer)
-{
-    struct returner *self = ctx;
-    self->call = CALL_ANSWERED;
-    self->code = code;
-    self->forecast = code == ERR_OK && self->is_dry_run ? json_loads(answer.message, 0, NULL) : NULL;
-    problem_keep(&self->answer, answer);
-}
-
 static void ask(struct returner *self, const struct core *core, uint32_t target, bool is_dry_run)
 {
-    struct request *request = allocate(sizeof *request);
-    request->kind = REQUEST_SWITCHOVER;
+    struct request *request = job_new_request(&self->runner.job, REQUEST_SWITCHOVER, RETURN_OPERATOR);
     request->flag = is_dry_run;
     request->is_unattended = true;
     request->committed_epoch = core->record.committed_epoch;
-    (void)snprintf(request->cluster, sizeof request->cluster, "%s", core->cluster);
     (void)snprintf(request->node, sizeof request->node, "%s", core->record.nodes[target].spec.name);
-    (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", RETURN_OPERATOR);
-    self->call = CALL_RUNNING;
     self->is_dry_run = is_dry_run;
     self->target = target;
-    self->host->request(self->host->data, request, on_answer, self);
-    free(request);
+    job_request(&self->runner.job, request);
 }
 
 static void postpone(struct returner *self, const struct core *core, const struct kept_problem *why)
@@ -160,61 +122,73 @@ static void postpone(struct returner *self, const struct core *core, const struc
 }
 
 /* The cluster may have changed since the question. */
-static void take_answer(struct returner *self, const struct core *core, bool is_due)
+static void take_answer(struct returner *self, const struct core *core)
 {
-    json_t *forecast = self->forecast;
-    self->forecast = NULL;
-    self->call = CALL_IDLE;
-    if (self->code != ERR_OK || return_would_harm(&core->record, forecast, &self->answer)) {
-        postpone(self, core, &self->answer);
-    } else if (is_due && self->is_dry_run && self->target == return_choose(core, self->progress.refused)) {
+    struct job *job = &self->runner.job;
+    if (job->code != ERR_OK || return_would_harm(&core->record, job->result, &job->problem)) {
+        postpone(self, core, &job->problem);
+    } else if (self->is_due && self->is_dry_run &&
+               self->target == return_choose(core, self->progress.refused)) {
         ask(self, core, self->target, false);
     }
-    json_decref(forecast);
 }
 
-/* Returns whether the switchover is due. */
-static bool attend(struct returner *self, const struct core *core)
+/* --- The operation */
+
+/* The wait is not stored, so a new leader begins it again. So does every failover and switchover. */
+static uint64_t find_mark(const void *self, const struct core *core)
 {
-    const json_t *memo = find_memo(self, core);
-    if (*core->record.settings.preferred_site == '\0') {
-        self->progress = (struct return_progress){0};
-        if (memo != NULL) {
-            save(self, core, NULL);
-        }
-        return false;
-    }
-    struct return_past past;
-    struct kept_problem why;
-    return_past_read(memo, &core->record, &past);
-    const bool is_stored = return_past_is_stored(&past, memo);
-    if (return_judge(core, &past, &why) != RETURN_PENDING || !is_stored || self->term != core->term ||
-        self->epoch != core->record.epoch) {
-        self->progress = (struct return_progress){0};
-        self->term = core->term;
-        self->epoch = core->record.epoch;
-        if (!is_stored) {
-            save(self, core, &past);
-        }
-        return false;
-    }
-    return watch(self, core, &past);
+    const bool has_work = *core->record.settings.preferred_site != '\0' || find_memo(self, core) != NULL;
+    return core->record.adopted && has_work ? (uint64_t)core->record.epoch + 1 : 0;
 }
 
-static void on_tick(void *data, const struct core *core)
+static void reset(void *data, bool is_continued)
+{
+    (void)is_continued;
+    ((struct returner *)data)->progress = (struct return_progress){0};
+}
+
+/* Returns false if the memo has to be replaced or removed. */
+static bool read_past(const struct returner *self, const struct core *core, struct return_past *ret_past)
+{
+    return_past_read(find_memo(self, core), &core->record, ret_past);
+    return *core->record.settings.preferred_site != '\0' &&
+           return_past_is_stored(ret_past, find_memo(self, core));
+}
+
+static void watch(void *data, const struct core *core)
 {
     struct returner *self = data;
-    const bool is_due = core->leads && core->record.adopted && attend(self, core);
-    if (self->call == CALL_ANSWERED) {
-        take_answer(self, core, is_due);
-    } else if (self->call == CALL_IDLE && is_due && core->now_ms >= self->progress.retry_ms) {
+    struct return_past past;
+    struct kept_problem why;
+    const bool is_pending = read_past(self, core, &past) && return_judge(core, &past, &why) == RETURN_PENDING;
+    if (!is_pending) {
+        reset(self, true);
+    }
+    self->is_due = is_pending && count_time(self, core, &past);
+}
+
+static void step(void *data, const struct core *core)
+{
+    struct returner *self = data;
+    struct return_past past;
+    if (self->runner.has_result) {
+        take_answer(self, core);
+    } else if (!read_past(self, core, &past)) {
+        job_save(&self->runner.job, RETURN_MEMO,
+                 *core->record.settings.preferred_site == '\0' ? json_null() : return_past_encode(&past));
+    } else if (self->is_due && core->now_ms >= self->progress.retry_ms) {
         ask(self, core, return_choose(core, self->progress.refused), true);
     }
 }
 
-static void on_open(void *self, const struct reconciler_scope *scope)
+static void on_open(void *data, const struct reconciler_scope *scope)
 {
-    ((struct returner *)self)->host = scope->host;
+    static const struct operation operation = {
+        .mark = find_mark, .reset = reset, .watch = watch, .step = step};
+    struct returner *self = data;
+    self->host = scope->host;
+    runner_open(&self->runner, scope, &operation, self);
 }
 
 static void on_report(void *data, const struct core *core, struct reconciler_report *report)
@@ -227,20 +201,5 @@ static void on_report(void *data, const struct core *core, struct reconciler_rep
     }
 }
 
-static bool is_busy(const void *data)
-{
-    const struct returner *self = data;
-    return self->is_saving || self->call == CALL_RUNNING;
-}
-
-static void on_close(void *self)
-{
-    json_decref(((struct returner *)self)->forecast);
-}
-
-const struct reconciler return_reconciler = {.state_size = sizeof(struct returner),
-                                             .open = on_open,
-                                             .tick = on_tick,
-                                             .report = on_report,
-                                             .is_busy = is_busy,
-                                             .close = on_close};
+const struct reconciler return_reconciler = {
+    .state_size = sizeof(struct returner), .open = on_open, .report = on_report};

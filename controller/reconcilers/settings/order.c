@@ -1,7 +1,6 @@
 /* A proposal: every node's agent checks it, then it goes on trial. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/failpoint.h"
@@ -15,11 +14,12 @@
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/fitness.h"
+#include "controller/reconcilers/runner/conflicts.h"
 #include "controller/reconcilers/settings/capacity.h"
+#include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/settings/state.h"
 
 enum {
-    SETTINGS_FORMAT = 3,
     CONTACT_PATIENCE_MS = 3000, /* A new leader has yet to hear the agents. */
     CHECK_DEADLINE_MS = 15000,
     WARNINGS_MAX = 4 * NODES_MAX,
@@ -28,43 +28,21 @@ enum {
 
 /* --- Answers */
 
-static void reply(struct settings_order *order, int code, struct problem problem)
-{
-    order->done(order->ctx, code, problem);
-    order->done = NULL;
-    order->is_storing = false;
-    json_decref(order->declaration);
-    json_decref(order->answer);
-    json_decref(order->parameters);
-    json_decref(order->probed);
-    order->declaration = order->answer = order->parameters = order->probed = NULL;
-}
-
 static bool refuse(struct settings_order *order, struct problem problem)
 {
-    reply(order, ERR_REFUSED, problem);
-    return false;
+    return runner_refuse(&order->runner, problem);
 }
 
 static void set_outcome(struct settings_order *order, int64_t version, const char *message)
 {
-    (void)json_object_set_new(order->answer, "message", json_string(message));
-    (void)json_object_set_new(order->answer, "version", version == 0 ? json_null() : json_integer(version));
-}
-
-static void send_answer(struct settings_order *order)
-{
-    char *text = json_dumps(order->answer, JSON_COMPACT);
-    if (text == NULL) {
-        abort();
-    }
-    reply(order, ERR_OK, PROBLEM(.message = text));
-    free(text);
+    (void)json_object_set_new(order->runner.answer, "message", json_string(message));
+    (void)json_object_set_new(order->runner.answer, "version",
+                              version == 0 ? json_null() : json_integer(version));
 }
 
 static void warn(struct settings_order *order, const char *text)
 {
-    json_t *warnings = json_object_get(order->answer, "warnings"), *warning = json_printable(text);
+    json_t *warnings = json_object_get(order->runner.answer, "warnings"), *warning = json_printable(text);
     size_t i = 0;
     while (i < json_array_size(warnings) && !json_equal(json_array_get(warnings, i), warning)) {
         i++;
@@ -73,13 +51,6 @@ static void warn(struct settings_order *order, const char *text)
         (void)json_array_append(warnings, warning);
     }
     json_decref(warning);
-}
-
-void settings_order_abandon(struct settings_order *order, struct problem why)
-{
-    if (order->done != NULL) {
-        reply(order, order->is_storing ? ERR_UNKNOWN : ERR_REFUSED, why);
-    }
 }
 
 /* --- Preconditions. Each returns false after refusing. */
@@ -105,22 +76,14 @@ static bool is_current(struct settings_order *order, const json_t *memo)
 
 static bool is_supported(struct settings_state *state, const struct core *core)
 {
-    if (core->format < SETTINGS_FORMAT) {
-        return refuse(
-            &state->order,
-            PROBLEM(.code = "upgrade_incomplete",
-                    .message = "declared settings are not supported by every controller",
-                    .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions."));
+    struct kept_problem why;
+    if (conflicts_find(state->host, core, INTENT_CHECK_SETTINGS, &why)) {
+        return refuse(&state->order, problem_borrow(&why));
     }
-    if (!config_has_agents(state->host->config, core->cluster)) {
-        return refuse(&state->order,
-                      PROBLEM(.code = "agents_needed",
-                              .message = "declared settings need pgregent-agent on every node",
-                              .hint = "Set up the agents, or edit the servers' files by hand."));
-    }
-    return (core->record.adopted && !core->record.released) ||
-           refuse(&state->order, PROBLEM(.code = "not_adopted", .message = "the cluster is not adopted",
-                                         .hint = PHRASE("Run \"pgregent explain %s\".", core->cluster)));
+    return config_has_agents(state->host->config, core->cluster) ||
+           refuse(&state->order, PROBLEM(.code = "agents_needed",
+                                         .message = "declared settings need pgregent-agent on every node",
+                                         .hint = "Set up the agents, or edit the servers' files by hand."));
 }
 
 static bool has_common_pools(struct settings_order *order)
@@ -164,25 +127,19 @@ static bool can_begin(struct settings_state *state, const struct core *core)
 {
     struct settings_order *order = &state->order;
     const json_t *trial = memo_trial(settings_memo(state, core));
-    const char *follow =
-        PHRASE("Follow it with \"pgregent status %s\", then run the command again.", core->cluster);
+    const bool is_stuck =
+        trial != NULL && memo_state(trial) == VERSION_ROLLING_BACK && world_is_overdue(state, core);
     const bool restarts_now = order->proposal.restarts && order->proposal.at_ms == 0 &&
-                              json_is_true(json_object_get(order->answer, "needs_restart"));
+                              json_is_true(json_object_get(order->runner.answer, "needs_restart"));
+    const bool needs_fitness = world_is_suspended(core) || restarts_now;
     struct kept_problem why;
-    if (trial != NULL && !awaits_restart(trial) &&
-        !(memo_state(trial) == VERSION_ROLLING_BACK && world_is_overdue(state))) {
-        return refuse(order,
-                      PROBLEM(.code = REASON_REQUEST_RUNNING,
-                              .message = PHRASE("version %" PRId64 " of the settings, by %s, is under way",
-                                                memo_version(trial), json_text_at(trial, "operator")),
-                              .hint = follow));
-    }
-    if (core->record.restart.phase != RESTART_NONE) {
-        return refuse(order, PROBLEM(.code = REASON_RESTART_RUNNING,
-                                     .message = "a rolling restart is in progress", .hint = follow));
+    if (conflicts_find(state->host, core, is_stuck ? INTENT_REPLACE_ROLLBACK : INTENT_CHANGE_SETTINGS,
+                       &why) ||
+        (needs_fitness && conflicts_find(state->host, core, INTENT_RESTART_NODE, &why))) {
+        return refuse(order, problem_borrow(&why));
     }
     /* The synchronous set settles by itself, and the restart waits for that. */
-    if ((world_is_suspended(core) || restarts_now) && !fitness_of_cluster(core, 0, &why) &&
+    if (needs_fitness && !fitness_of_cluster(core, 0, &why) &&
         strcmp(why.code, "synchronous_set_changing") != 0) {
         return refuse(order, problem_borrow(&why));
     }
@@ -217,9 +174,9 @@ static void add_node(struct settings_order *order, const char *name, const json_
         }
     }
     if (json_is_true(json_object_get(result, "restart"))) {
-        (void)json_object_set_new(order->answer, "needs_restart", json_true());
+        (void)json_object_set_new(order->runner.answer, "needs_restart", json_true());
     }
-    (void)json_array_append_new(json_object_get(order->answer, "nodes"),
+    (void)json_array_append_new(json_object_get(order->runner.answer, "nodes"),
                                 json_pack("{s:s, s:b, s:b, s:b, s:o}", "node", name, "checked",
                                           result != NULL, "hba", json_is_true(json_object_get(result, "hba")),
                                           "ident", json_is_true(json_object_get(result, "ident")),
@@ -242,7 +199,7 @@ static void pass_over(struct settings_order *order, const struct core *core, str
 static bool has_capacity(struct settings_order *order, const struct core *core)
 {
     const struct node *nodes = core->record.nodes;
-    const json_t *changes = json_object_get(order->job.result, "changes");
+    const json_t *changes = json_object_get(order->runner.job.result, "changes");
     unsigned n_nodes = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         n_nodes += nodes[i].spec.name[0] != '\0' && !nodes[i].leaving;
@@ -270,8 +227,8 @@ static void warn_of(struct settings_order *order, struct problem problem)
 /* Returns false after refusing. */
 static bool keeps_clients(struct settings_order *order, const char *node)
 {
-    const json_t *warnings = json_object_get(order->job.result, "warnings");
-    struct problem lockout = problem_decode(json_object_get(order->job.result, "lockout"));
+    const json_t *warnings = json_object_get(order->runner.job.result, "warnings");
+    struct problem lockout = problem_decode(json_object_get(order->runner.job.result, "lockout"));
     if (*lockout.code != '\0' && !order->proposal.is_forced) {
         lockout.subject = node;
         lockout.hint = PHRASE("%s To make the change anyway, pass --force.", lockout.hint);
@@ -288,7 +245,7 @@ static bool keeps_clients(struct settings_order *order, const char *node)
 
 static void end_check(struct settings_order *order, const struct core *core)
 {
-    const struct job *job = &order->job;
+    const struct job *job = &order->runner.job;
     const char *name = core->record.nodes[order->node].spec.name;
     const bool is_verdict = strcmp(job->problem.code, SETTINGS_NOT_PERMITTED) == 0 ||
                             strcmp(job->problem.code, SETTINGS_REJECTED) == 0;
@@ -298,7 +255,7 @@ static void end_check(struct settings_order *order, const struct core *core)
         pass_over(order, core, problem_borrow(&job->problem));
     } else if (has_capacity(order, core) && keeps_clients(order, name)) {
         add_node(order, name, job->result);
-        if (job->has_probe) {
+        if (order->notes.has_probe) {
             (void)json_object_set_new(order->probed, name, json_true());
         } else if (json_is_true(json_object_get(job->result, "hba"))) {
             warn(order, PHRASE("%s does not admit " PROBE_ROLE
@@ -325,7 +282,7 @@ static void begin_check(struct settings_state *state, const struct core *core)
     const char *name = core->record.nodes[order->node].spec.name;
     uint64_t asked_ms;
     const json_t *said = state->host->agent_settings(state->host->data, core, order->node, &asked_ms);
-    if (said == NULL && core->now_ms - order->since_ms < CONTACT_PATIENCE_MS) {
+    if (said == NULL && core->now_ms - order->runner.since_ms < CONTACT_PATIENCE_MS) {
         return;
     }
     if (said == NULL) {
@@ -340,11 +297,11 @@ static void begin_check(struct settings_state *state, const struct core *core)
                              .hint = "Upgrade pgregent on its host and restart pgregent-agent."));
     } else {
         note_versions(order, said);
-        configure_prepare(&order->job, json_pack("{s:s, s:I, s:o}", "action", "check", "version",
-                                                 (json_int_t)order->last + 1, "settings",
-                                                 declaration_for_node(order->declaration, name)));
-        order->job.has_probe = false;
-        job_run(&order->job, state->host, core, run_check_settings, order->node, CHECK_DEADLINE_MS, false);
+        configure_prepare(&order->runner.job, json_pack("{s:s, s:I, s:o}", "action", "check", "version",
+                                                        (json_int_t)order->last + 1, "settings",
+                                                        declaration_for_node(order->declaration, name)));
+        order->notes.has_probe = false;
+        job_run(&order->runner.job, run_check_settings, order->node, CHECK_DEADLINE_MS, false);
     }
 }
 
@@ -384,11 +341,9 @@ static void store(struct settings_state *state, const struct core *core)
              trial.version, order->operator_name);
     (void)FAILPOINT("settings.checked");
     wake_nodes(state);
-    state->progress_ms = uv_now(state->host->loop);
+    state->runner.since_ms = core->now_ms;
     state->surveyed_ms = 0;
-    order->is_storing = true;
-    order->job.state = JOB_RUNNING;
-    state->host->save_memo(state->host->data, core->cluster, SETTINGS_MEMO, next, job_end, &order->job);
+    job_save(&order->runner.job, SETTINGS_MEMO, next);
 }
 
 /* Returns whether it has answered: the declaration is the present one, and no restart for it is asked for. */
@@ -404,10 +359,10 @@ static bool answer_if_unchanged(struct settings_state *state, const json_t *memo
     if (!order->proposal.is_dry_run) {
         wake_nodes(state);
     }
-    (void)json_object_set_new(order->answer, "needs_restart", json_boolean(awaits_restart(trial)));
+    (void)json_object_set_new(order->runner.answer, "needs_restart", json_boolean(awaits_restart(trial)));
     set_outcome(order, is_under_way && !order->proposal.is_dry_run ? memo_version(trial) : 0,
                 "these settings are declared already");
-    send_answer(order);
+    runner_answer(&order->runner);
     return true;
 }
 
@@ -417,37 +372,32 @@ static void conclude(struct settings_state *state, const struct core *core)
     const json_t *memo = settings_memo(state, core);
     if (order->proposal.is_dry_run) {
         set_outcome(order, 0, "nothing was changed");
-        send_answer(order);
-    } else if (state->work.job.state != JOB_IDLE) {
+        runner_answer(&order->runner);
+    } else if (state->runner.job.state != JOB_IDLE) {
         return; /* Its result may change the memo. */
     } else if (is_current(order, memo) && !answer_if_unchanged(state, memo) && can_begin(state, core)) {
         store(state, core);
     }
 }
 
-void settings_order_take(struct settings_state *state, const struct core *core,
-                         const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx)
+void settings_propose(void *self, const struct core *core, const struct settings_proposal *proposal,
+                      reconciler_reply_cb done, void *ctx)
 {
+    struct settings_state *state = self;
     struct settings_order *order = &state->order;
     const json_t *memo = settings_memo(state, core);
-    if (order->done != NULL || order->job.state == JOB_RUNNING) {
-        done(ctx, ERR_REFUSED,
-             PROBLEM(.code = REASON_REQUEST_RUNNING, .message = "other settings are being checked",
-                     .hint = "Try again in a moment."));
+    if (!runner_take(&order->runner, core, "other settings are being checked", done, ctx)) {
         return;
     }
-    job_release(&order->job);
-    *order = (struct settings_order){
-        .done = done,
-        .ctx = ctx,
-        .proposal = *proposal,
-        .declaration = proposal->declaration == NULL ? json_object() : json_deep_copy(proposal->declaration),
-        .since_ms = core->now_ms,
-        .last = (int64_t)json_count_at(memo, "last"),
-        .answer = json_pack("{s:n, s:n, s:b, s:[], s:[]}", "message", "version", "needs_restart", false,
-                            "warnings", "nodes"),
-        .parameters = json_object(),
-        .probed = json_object()};
+    order->runner.answer = json_pack("{s:n, s:n, s:b, s:[], s:[]}", "message", "version", "needs_restart",
+                                     false, "warnings", "nodes");
+    order->proposal = *proposal;
+    order->declaration =
+        proposal->declaration == NULL ? json_object() : json_deep_copy(proposal->declaration);
+    order->node = 0;
+    order->last = (int64_t)json_count_at(memo, "last");
+    order->parameters = json_object();
+    order->probed = json_object();
     (void)snprintf(order->operator_name, sizeof order->operator_name, "%s", proposal->operator_name);
     order->proposal.declaration = order->declaration;
     order->proposal.operator_name = order->operator_name;
@@ -459,25 +409,24 @@ void settings_order_take(struct settings_state *state, const struct core *core,
     }
 }
 
-void settings_order_tick(struct settings_state *state, const struct core *core)
+static void reset(void *self, bool is_continued)
 {
+    struct settings_order *order = &((struct settings_state *)self)->order;
+    (void)is_continued;
+    json_decref(order->declaration);
+    json_decref(order->parameters);
+    json_decref(order->probed);
+    order->declaration = order->parameters = order->probed = NULL;
+}
+
+static void step(void *self, const struct core *core)
+{
+    struct settings_state *state = self;
     struct settings_order *order = &state->order;
-    struct job *job = &order->job;
-    const bool has_result = job->state == JOB_DONE;
-    if (order->done == NULL || job->state == JOB_RUNNING) {
-        return;
-    }
-    job->state = JOB_IDLE;
-    if (order->is_storing && job->code == ERR_OK) {
-        (void)FAILPOINT("settings.trying");
-        send_answer(order);
-    } else if (order->is_storing) {
-        reply(order, job->code, problem_borrow(&job->problem));
-    } else if (!core->leads) {
-        (void)refuse(order,
-                     PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
-                             .hint = "Run the command again."));
-    } else if (has_result) {
+    if (order->runner.job.is_store) {
+        (void)(order->runner.job.code == ERR_OK && FAILPOINT("settings.trying"));
+        runner_answer(&order->runner);
+    } else if (order->runner.has_result) {
         end_check(order, core);
     } else {
         const struct node *nodes = core->record.nodes;
@@ -488,3 +437,5 @@ void settings_order_tick(struct settings_state *state, const struct core *core)
         (order->node < NODES_MAX ? begin_check : conclude)(state, core);
     }
 }
+
+const struct operation proposal_order = {.reset = reset, .step = step};

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define SETTINGS_MEMO "settings"
+#include "controller/reconcilers/report.h"
 
 enum { BASED_ON_ANY = -1 };
 

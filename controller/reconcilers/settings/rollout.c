@@ -28,6 +28,7 @@ struct turn {
     struct settings_state *state;
     const struct core *core;
     const json_t *memo, *trial;
+    struct runner *runner;
     struct job *job;
     uint64_t now_ms;
 };
@@ -35,11 +36,6 @@ struct turn {
 static const char *name_of(const struct turn *turn, uint32_t node)
 {
     return node == NO_NODE ? NULL : turn->core->record.nodes[node].spec.name;
-}
-
-static void note_wait(const struct turn *turn, const char *text)
-{
-    (void)text_format(turn->state->waits_for, sizeof turn->state->waits_for, "%s", text);
 }
 
 static bool has_code(const struct job *job, const char *code)
@@ -59,7 +55,6 @@ static bool meets_restart(const struct turn *turn)
 
 static void enter(const struct turn *turn, enum version_state next, uint32_t node, const char *reason)
 {
-    const struct reconciler_host *host = turn->state->host;
     const int64_t version = memo_version(turn->trial);
     json_t *memo = memo_enter(turn->memo, &(struct transition){.state = next,
                                                                .time_ms = turn->core->wall_ms,
@@ -76,9 +71,7 @@ static void enter(const struct turn *turn, enum version_state next, uint32_t nod
                  version_state_names[next]);
     }
     (void)FAILPOINT(PHRASE("settings.%s", version_state_names[next]));
-    turn->state->move = (struct settings_move){.kind = MOVE_ENTER, .node = NO_NODE};
-    turn->job->state = JOB_RUNNING;
-    host->save_memo(host->data, turn->core->cluster, SETTINGS_MEMO, memo, job_end, turn->job);
+    job_save(turn->job, SETTINGS_MEMO, memo);
 }
 
 /* NULL: it was not asked for. */
@@ -91,7 +84,7 @@ static const char *explain_missed_restart(const struct turn *turn, const struct 
                    : NULL;
     }
     if (world->has_restarts) {
-        return turn->state->waits_for;
+        return turn->runner->waits_for;
     }
     return restart->failure[0] != '\0' ? restart->failure
            : restart->is_cancelled     ? "the rolling restart was cancelled"
@@ -102,7 +95,7 @@ static void fail(const struct turn *turn, uint32_t node)
 {
     if (node == NO_NODE) {
         enter(turn, VERSION_ROLLING_BACK, node,
-              PHRASE("the trial made no progress: %s", turn->state->waits_for));
+              PHRASE("the trial made no progress: %s", turn->runner->waits_for));
         return;
     }
     json_t *said = json_printable(json_text_at(turn->state->nodes[node].said, "reason"));
@@ -131,9 +124,9 @@ static void configure(const struct turn *turn, const struct settings_move *move,
         turn->job, json_pack("{s:s, s:I, s:o*, s:O*}", "action", action, "version", (json_int_t)move->version,
                              "settings", move->kind == MOVE_TRY ? settings_for(turn, move) : NULL, "restores",
                              json_object_get(find_version(turn, move), "restores")));
-    note_wait(turn, PHRASE("%s %s version %" PRId64, name_of(turn, move->node), doing, move->version));
-    job_run(turn->job, turn->state->host, turn->core, run, move->node,
-            move->kind == MOVE_PROVE ? PROOF_DEADLINE_MS : CONFIGURE_DEADLINE_MS, false);
+    runner_say(turn->runner, "%s %s version %" PRId64, name_of(turn, move->node), doing, move->version);
+    job_run(turn->job, run, move->node, move->kind == MOVE_PROVE ? PROOF_DEADLINE_MS : CONFIGURE_DEADLINE_MS,
+            false);
 }
 
 /* A node whose agent waits for no confirmation is one at which a restart has stopped. Only its logins are in doubt. */
@@ -154,7 +147,7 @@ static void prove(const struct turn *turn, const struct settings_world *world,
         }
     }
     work->must_stream = move->node != world->primary && !world->nodes[move->node].is_delayed;
-    work->job.needs_probe =
+    work->notes.needs_probe =
         json_object_get(json_object_get(turn->trial, "probed"), name_of(turn, move->node)) != NULL;
     configure(turn, move, run_prove_settings, "confirm", "has to admit logins with");
 }
@@ -163,9 +156,8 @@ static void refresh(const struct turn *turn, const struct settings_move *move)
 {
     configure_prepare(turn->job, json_pack("{s:s, s:b}", "action", "refresh", "renews",
                                            memo_trial_reach(turn->memo) == REACH_POOLED_SESSIONS));
-    note_wait(turn, PHRASE("%s updates its PgBouncer", name_of(turn, move->node)));
-    job_run(turn->job, turn->state->host, turn->core, run_agent_configure, move->node, CONFIGURE_DEADLINE_MS,
-            false);
+    runner_say(turn->runner, "%s updates its PgBouncer", name_of(turn, move->node));
+    job_run(turn->job, run_agent_configure, move->node, CONFIGURE_DEADLINE_MS, false);
 }
 
 /* A PgBouncer that lags is no reason to take a version from the servers, least of all a rule that keeps somebody out. */
@@ -192,13 +184,13 @@ static bool restarts_unasked(const struct turn *turn)
 static void request_restart(const struct turn *turn, const struct settings_move *move)
 {
     struct request *request =
-        job_new_request(turn->core, REQUEST_RESTART,
+        job_new_request(turn->job, REQUEST_RESTART,
                         restarts_unasked(turn) ? OWN_INITIATIVE : json_text_at(turn->trial, "operator"));
     request->pending_only = true;
     request->cancels = move->kind == MOVE_CANCEL_RESTART;
     (void)snprintf(request->node, sizeof request->node, "%s",
                    move->node == NO_NODE ? "" : name_of(turn, move->node));
-    job_request(turn->job, turn->state->host, request);
+    job_request(turn->job, request);
 }
 
 static const char *explain_suspension(const struct record *record)
@@ -219,12 +211,12 @@ static void begin(const struct turn *turn, const struct settings_world *world,
     state->epoch = turn->core->record.epoch;
     switch (move->kind) {
     case MOVE_NONE:
-        state->progress_ms = turn->now_ms;
-        note_wait(turn, world->is_suspended ? explain_suspension(&turn->core->record) : "");
+        turn->runner->since_ms = turn->core->now_ms;
+        runner_say(turn->runner, "%s", world->is_suspended ? explain_suspension(&turn->core->record) : "");
         return;
     case MOVE_WAIT:
         if (move->why != NULL) {
-            note_wait(turn, PHRASE("%s %s", name_of(turn, move->node), move->why));
+            runner_say(turn->runner, "%s %s", name_of(turn, move->node), move->why);
         }
         return;
     case MOVE_TRY: configure(turn, move, run_agent_configure, "try", "tries"); return;
@@ -235,9 +227,8 @@ static void begin(const struct turn *turn, const struct settings_world *world,
     case MOVE_SURVEY:
         state->surveyed_ms = 0;
         state->surveyed_view = world_view(turn->core);
-        turn->job->nodes = world_surveyed_nodes(turn->core);
-        job_run(turn->job, state->host, turn->core, run_survey_restart, NO_NODE, CONFIGURE_DEADLINE_MS,
-                false);
+        state->work.notes.nodes = world_surveyed_nodes(turn->core);
+        job_run(turn->job, run_survey_restart, NO_NODE, CONFIGURE_DEADLINE_MS, false);
         return;
     case MOVE_RESTART:
     case MOVE_CANCEL_RESTART: request_restart(turn, move); return;
@@ -290,7 +281,7 @@ static void note_success(const struct turn *turn, const struct settings_move *mo
     } else if (is_repeated || (move->kind == MOVE_REVERT && memo_version(notes->said) == move->version)) {
         rest(turn, notes, RETRY_MS); /* That was no progress. */
     } else {
-        turn->state->progress_ms = turn->now_ms;
+        turn->runner->since_ms = turn->core->now_ms;
         log_info("settings.node", "cluster=%s node=%s version=%" PRId64, turn->core->cluster, notes->name,
                  memo_version(notes->said));
     }
@@ -310,7 +301,6 @@ static void end_call(const struct turn *turn, const struct settings_move *move)
         notes->said = json_incref(said);
         notes->said_ms = turn->now_ms;
     }
-    job_release(job);
     if (job->code == ERR_OK) {
         note_success(turn, move, notes);
     } else if (has_disproved_trial(turn, move)) {
@@ -324,7 +314,7 @@ static void end_call(const struct turn *turn, const struct settings_move *move)
         const bool is_refused = job->code == ERR_REFUSED && move->kind == MOVE_TRY &&
                                 !(goes_forward(turn) && memo_state(turn->trial) == VERSION_TRYING &&
                                   move->version == memo_version(turn->trial));
-        note_wait(turn, DESCRIBE(&job->problem));
+        runner_say(turn->runner, "%s", DESCRIBE(&job->problem));
         rest(turn, notes,
              !is_refused                           ? RETRY_MS
              : has_code(job, SETTINGS_ROLLED_BACK) ? BLAMED_RETRY_MS
@@ -342,8 +332,7 @@ static void end_refresh(const struct turn *turn, const struct settings_move *mov
     }
     (void)text_format(notes->refresh_failure, sizeof notes->refresh_failure, "%s",
                       has_failed ? DESCRIBE(&turn->job->problem) : "");
-    turn->state->progress_ms = turn->now_ms;
-    job_release(turn->job);
+    turn->runner->since_ms = turn->core->now_ms;
 }
 
 static void end_restart_request(const struct turn *turn, const struct settings_move *move)
@@ -356,7 +345,7 @@ static void end_restart_request(const struct turn *turn, const struct settings_m
         enter(turn, VERSION_ROLLING_BACK, job->problem.subject[0] == '\0' ? NO_NODE : subject,
               DESCRIBE(&job->problem));
     } else {
-        note_wait(turn, EXPLAIN(job));
+        runner_say(turn->runner, "%s", EXPLAIN(job));
     }
     if (restarts_unasked(turn) && move->node != NO_NODE) {
         struct node_notes *notes = &turn->state->nodes[move->node];
@@ -364,7 +353,7 @@ static void end_restart_request(const struct turn *turn, const struct settings_m
         rest(turn, notes, SLOW_RETRY_MS);
     }
     turn->state->surveyed_ms = 0;
-    turn->state->retry_ms = turn->now_ms + RETRY_MS;
+    runner_retry_after(turn->runner, RETRY_MS);
 }
 
 static void end(const struct turn *turn)
@@ -375,15 +364,13 @@ static void end(const struct turn *turn)
         end_restart_request(turn, &move);
     } else if (move.kind == MOVE_REFRESH) {
         end_refresh(turn, &move);
-    } else if (move.kind != MOVE_ENTER && move.kind != MOVE_SURVEY) {
+    } else if (move.kind != MOVE_SURVEY) {
         end_call(turn, &move);
     } else if (turn->job->code != ERR_OK) {
-        note_wait(turn, DESCRIBE(&turn->job->problem));
-        state->retry_ms = turn->now_ms + RETRY_MS;
-    } else if (move.kind == MOVE_SURVEY) {
-        state->surveyed_ms = turn->now_ms;
+        runner_say(turn->runner, "%s", DESCRIBE(&turn->job->problem));
+        runner_retry_after(turn->runner, RETRY_MS);
     } else {
-        state->progress_ms = turn->now_ms;
+        state->surveyed_ms = turn->now_ms;
     }
 }
 
@@ -404,28 +391,47 @@ static void spare_blaming_nodes(const struct turn *turn)
     }
 }
 
-void rollout_tick(struct settings_state *state, const struct core *core)
+/* One mark for all versions: what is known of the nodes outlasts each. */
+static uint64_t find_mark(const void *self, const struct core *core)
 {
+    const struct settings_state *state = self;
+    return settings_memo(state, core) != NULL && config_has_agents(state->host->config, core->cluster);
+}
+
+static void reset(void *self, bool is_continued)
+{
+    struct settings_state *state = self;
+    (void)is_continued;
+    world_forget(state);
+    json_decref(state->work.parameters);
+    state->work.parameters = NULL;
+}
+
+static void watch(void *self, const struct core *core)
+{
+    world_listen(self, core);
+}
+
+static void step(void *self, const struct core *core)
+{
+    struct settings_state *state = self;
     const json_t *memo = settings_memo(state, core);
     const struct turn turn = {.state = state,
                               .core = core,
                               .memo = memo,
                               .trial = memo_trial(memo),
-                              .job = &state->work.job,
+                              .runner = &state->runner,
+                              .job = &state->runner.job,
                               .now_ms = uv_now(state->host->loop)};
     struct settings_world world;
-    if (turn.job->state == JOB_RUNNING || state->order.is_storing) {
-        return;
-    }
-    if (turn.job->state == JOB_DONE) {
-        turn.job->state = JOB_IDLE;
+    if (turn.runner->has_result) {
         end(&turn);
         return;
     }
-    if (turn.now_ms >= state->retry_ms) {
-        spare_blaming_nodes(&turn);
-        world_describe(state, core, &world);
-        const struct settings_move move = settings_decide(&world);
-        begin(&turn, &world, &move);
-    }
+    spare_blaming_nodes(&turn);
+    world_describe(state, core, &world);
+    const struct settings_move move = settings_decide(&world);
+    begin(&turn, &world, &move);
 }
+
+const struct operation rollout_operation = {.mark = find_mark, .reset = reset, .watch = watch, .step = step};

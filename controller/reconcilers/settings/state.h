@@ -19,41 +19,36 @@ struct node_notes {
     char refresh_failure[PHRASE_SIZE];
 };
 
-/* A job about one node. */
+/* The notes of a job about one node. */
 struct node_job {
-    struct job job;     /* First: action->data points to both. */
-    json_t *parameters; /* Owned. Those that have to be in force; NULL: only the logins are proven. */
+    struct restart_notes notes; /* First: job.notes points to both. */
+    json_t *parameters;         /* Owned. Those that have to be in force; NULL: only the logins are proven. */
     bool must_stream;
 };
 
 /* A proposal that is being checked or stored. */
 struct settings_order {
-    struct job job;
-    reconciler_reply_cb done; /* NULL: there is none. */
-    void *ctx;
+    struct runner runner;
+    struct restart_notes notes;
     struct settings_proposal proposal; /* Borrows from the next two. */
     json_t *declaration;
     char operator_name[OPERATOR_SIZE];
-    uint64_t since_ms;
     uint32_t node; /* Which is being checked. */
     int64_t last;  /* The highest version that a node knows. */
-    json_t *answer, *parameters, *probed;
-    bool is_storing;
+    json_t *parameters, *probed;
 };
 
 struct settings_state {
     const struct reconciler_host *host;
     struct settings_order order;
 
-    uint64_t term; /* For which the rest holds. */
+    struct runner runner; /* Of the rollout. The rest holds for its term. */
     struct node_notes nodes[NODES_MAX];
     struct node_job work;
     struct settings_move move; /* Of that job, */
     uint32_t epoch;            /* which began in this epoch. */
-    uint64_t retry_ms, progress_ms;
     uint64_t restart_version, proven_restart_id;
-    uint64_t surveyed_ms, surveyed_view; /* Of work.job.facts; 0: they are outdated. */
-    char waits_for[PHRASE_SIZE];
+    uint64_t surveyed_ms, surveyed_view; /* Of work.notes.facts; 0: they are outdated. */
 };
 
 static inline const json_t *settings_memo(const struct settings_state *state, const struct core *core)
@@ -68,19 +63,16 @@ void world_forget(struct settings_state *state);
 void world_describe(const struct settings_state *state, const struct core *core,
                     struct settings_world *ret_world);
 bool world_is_suspended(const struct core *core);
-bool world_is_overdue(const struct settings_state *state);
+bool world_is_overdue(const struct settings_state *state, const struct core *core);
 /* The nodes that a survey reads, and a fingerprint of what would outdate it. */
 nodeset world_surveyed_nodes(const struct core *core);
 uint64_t world_view(const struct core *core);
 
 /* rollout.c: carries out the decisions. */
-void rollout_tick(struct settings_state *state, const struct core *core);
+extern const struct operation rollout_operation;
 
 /* order.c */
-void settings_order_take(struct settings_state *state, const struct core *core,
-                         const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx);
-void settings_order_tick(struct settings_state *state, const struct core *core);
-void settings_order_abandon(struct settings_order *order, struct problem why);
+extern const struct operation proposal_order;
 
 /* steps.c: routines for job_run(). */
 #define REASON_SETTING_NOT_IN_FORCE "setting_not_in_force"

@@ -75,7 +75,7 @@ static void doubt(struct action *action, int again, const char *fault)
 void run_prove_settings(struct action *action, int step)
 {
     enum { START, LOGGED_IN, READ, VALUES, LOOK, STREAM, CONFIRM, DONE };
-    struct node_job *work = action->data;
+    const struct node_job *work = job_notes(action);
     char fault[PHRASE_SIZE];
     switch (step) {
     case START: action_call(action, run_prove_logins, LOGGED_IN); return;

@@ -52,7 +52,7 @@ static void report_trial(const struct settings_state *state, const struct core *
                                       json_text_at(trial, "operator"), title, at, at + sizeof "2026-01-31")));
     } else {
         problem_list_add(
-            report->problems, core->leads && world_is_overdue(state) ? REPORT_WARNING : REPORT_NOTICE, NULL,
+            report->problems, world_is_overdue(state, core) ? REPORT_WARNING : REPORT_NOTICE, NULL,
             PROBLEM(.code = "settings_changing",
                     .message =
                         PHRASE("%s is %s", title,
@@ -101,7 +101,7 @@ void settings_report(const struct settings_state *state, const struct core *core
                      struct reconciler_report *report)
 {
     const json_t *memo = settings_memo(state, core), *trial = memo_trial(memo);
-    const char *waits_for = core->leads && trial != NULL ? state->waits_for : "";
+    const char *waits_for = trial != NULL ? runner_waits_for(&state->runner, core) : "";
     report_member(report, "settings", memo == NULL ? json_null() : describe(memo, waits_for));
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (core->record.nodes[i].spec.name[0] != '\0') {

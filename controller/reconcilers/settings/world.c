@@ -136,8 +136,8 @@ static bool is_pending_for(const struct restart_facts *facts, const json_t *para
 static void describe_facts(const struct settings_state *state, const json_t *trial, uint32_t i,
                            struct settings_world *world)
 {
-    const struct restart_facts *own = &state->work.job.facts[i],
-                               *primary = &state->work.job.facts[world->primary];
+    const struct restart_facts *own = &state->work.notes.facts[i],
+                               *primary = &state->work.notes.facts[world->primary];
     const struct node_notes *notes = &state->nodes[i];
     struct settings_node *node = &world->nodes[i];
     if (!own->is_read || !primary->is_read) {
@@ -212,9 +212,9 @@ bool world_is_suspended(const struct core *core)
            status_of(core, record->primary).verdict != VERDICT_UP;
 }
 
-bool world_is_overdue(const struct settings_state *state)
+bool world_is_overdue(const struct settings_state *state, const struct core *core)
 {
-    return uv_now(state->host->loop) - state->progress_ms > PATIENCE_MS;
+    return runner_is_current(&state->runner, core) && core->now_ms - state->runner.since_ms > PATIENCE_MS;
 }
 
 void world_describe(const struct settings_state *state, const struct core *core,
@@ -233,7 +233,7 @@ void world_describe(const struct settings_state *state, const struct core *core,
                                          .fallback = memo_version(memo_fallback(memo)),
                                          .primary = record->primary,
                                          .is_suspended = world_is_suspended(core),
-                                         .is_overdue = world_is_overdue(state),
+                                         .is_overdue = world_is_overdue(state, core),
                                          .is_surveyed = has_facts || !needs_facts};
     for (uint32_t i = 0; i < NODES_MAX && !ret_world->is_suspended; i++) {
         struct settings_node *node = &ret_world->nodes[i];

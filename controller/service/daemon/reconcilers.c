@@ -15,6 +15,7 @@
 #include "controller/reconcilers/reads/reconciler.h"
 #include "controller/reconcilers/restart/reconciler.h"
 #include "controller/reconcilers/return/reconciler.h"
+#include "controller/reconcilers/runner/runner.h"
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
 #include "controller/service/daemon/heap.h"
@@ -31,6 +32,7 @@ struct states {
     char cluster[NAME_SIZE];
     bool is_forgotten;
     void *selves[RECONCILER_NR];
+    struct runner *runners; /* Within those. */
 };
 
 struct reconcilers {
@@ -59,7 +61,8 @@ static void *const *need_states(struct reconcilers *reconcilers, const struct co
     states->next = reconcilers->clusters;
     reconcilers->clusters = states;
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        const struct reconciler_scope scope = {&reconcilers->host, states->cluster, reconcilers->shared[i]};
+        const struct reconciler_scope scope = {&reconcilers->host, states->cluster, reconcilers->shared[i],
+                                               &states->runners};
         states->selves[i] = allocate(all[i]->state_size);
         if (all[i]->open != NULL) {
             all[i]->open(states->selves[i], &scope);
@@ -73,6 +76,7 @@ static void free_states(struct states **link)
 {
     struct states *states = *link;
     *link = states->next;
+    runners_close(states->runners);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->close != NULL) {
             all[i]->close(states->selves[i]);
@@ -84,7 +88,7 @@ static void free_states(struct states **link)
 
 static bool is_needed(const struct states *states)
 {
-    bool is = !states->is_forgotten;
+    bool is = !states->is_forgotten || runners_are_busy(states->runners);
     for (unsigned i = 0; !is && i < RECONCILER_NR; i++) {
         is = all[i]->is_busy != NULL && all[i]->is_busy(states->selves[i]);
     }
@@ -123,6 +127,7 @@ void reconcilers_tick(struct reconcilers *reconcilers, const struct core *core)
         }
     }
     void *const *selves = need_states(reconcilers, core);
+    runners_tick(find_states(reconcilers, core->cluster)->runners, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->tick != NULL) {
             all[i]->tick(selves[i], core);
@@ -152,6 +157,7 @@ void reconcilers_forget(struct reconcilers *reconcilers, const char *cluster)
             all[i]->forget(states->selves[i]);
         }
     }
+    runners_forget(states->runners);
     states->is_forgotten = true;
 }
 

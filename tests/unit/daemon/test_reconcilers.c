@@ -67,16 +67,21 @@ static void test_a_forgotten_state_lasts_until_its_callbacks_have_come(void **st
     stop(reconcilers, "other", &answers[1]);
 
     reconcilers_forget(reconcilers, "main");
+    assert_string_equal(answers[0].code, "state_changed");
     core_init(&idle, "idle");
     reconcilers_tick(reconcilers, &idle);
     stop(reconcilers, "main", &answers[2]);
     assert_int_equal(n_saves, 3);
-    for (unsigned i = 0; i < n_saves; i++) {
+    saves[0].done(saves[0].ctx, ERR_OK, PROBLEM(.message = ""));
+    for (unsigned i = 1; i < n_saves; i++) {
+        core_init(&idle, i == 1 ? "other" : "main");
+        reconcilers_tick(reconcilers, &idle);
         assert_string_equal(answers[i].message, "");
         saves[i].done(saves[i].ctx, ERR_OK, PROBLEM(.message = ""));
-        assert_string_equal(answers[i].message, "the leader has begun");
         reconcilers_tick(reconcilers, &idle);
+        assert_string_equal(answers[i].message, "the leader has begun");
     }
+    assert_string_equal(answers[0].code, "state_changed");
     reconcilers_free(reconcilers);
     assert_int_equal(uv_loop_close(&loop), 0);
 }

@@ -36,16 +36,17 @@ static void on_request(void *data, const struct request *request, reconciler_rep
 
 static void pass(uint64_t ms)
 {
-    static const struct reconciler_host host = {.request = on_request};
     for (uint64_t end_ms = core.now_ms + ms; core.now_ms < end_ms;) {
         core.now_ms += TICK_MS;
         core.wall_ms += TICK_MS;
-        scheduler_tick(&scheduler, &host, &core);
+        runners_tick(&scheduler.runner, &core);
     }
 }
 
 static int set_up(void **state)
 {
+    static const struct reconciler_host host = {.request = on_request};
+    struct runner *runners = NULL;
     (void)state;
     core_init(&core, "main");
     core.leads = true;
@@ -54,6 +55,8 @@ static int set_up(void **state)
     core.record.schedule = (struct scheduled_switchover){
         .at_ms = AT_MS, .node = "pg2", .operator_name = "alice", .deadline_ms = 7000, .skip_hooks = "vip"};
     (void)memset(&scheduler, 0, sizeof scheduler);
+    runner_open(&scheduler.runner, &(struct reconciler_scope){.host = &host, .runners = &runners},
+                &schedule_operation, &scheduler);
     n_asked = 0;
     code = ERR_OK;
     answer = PROBLEM(.message = "");

@@ -10,6 +10,7 @@
 #include "controller/diagnosis/quorum.h"
 #include "controller/reconcilers/return/past.h"
 #include "controller/reconcilers/return/reconciler.h"
+#include "controller/reconcilers/runner/runner.h"
 #include "tests/unit/core_world.h"
 
 enum { AFTER_MS = 10000, MOMENT_MS = 2000, DAY_MS = 24 * 3600 * 1000 };
@@ -17,6 +18,7 @@ enum { AFTER_MS = 10000, MOMENT_MS = 2000, DAY_MS = 24 * 3600 * 1000 };
 static struct world *w;
 static struct spec spec;
 static void *self;
+static struct runner *runners;
 static struct {
     json_t *memo;
     unsigned n_saves, n_dry_runs, n_switchovers;
@@ -89,7 +91,7 @@ static void run(uint64_t ms)
 {
     for (uint64_t end_ms = w->now_ms + ms; w->now_ms < end_ms;) {
         pass(w, TICK_MS);
-        return_reconciler.tick(self, &w->core);
+        runners_tick(runners, &w->core);
         const reconciler_reply_cb done = fake.done;
         if (done != NULL && w->reply_code != -1) {
             fake.done = NULL;
@@ -103,8 +105,9 @@ static void run(uint64_t ms)
 
 static void close_reconciler(void)
 {
-    assert_false(return_reconciler.is_busy(self));
-    return_reconciler.close(self);
+    assert_false(runners_are_busy(runners));
+    runners_close(runners);
+    runners = NULL;
     free(self);
 }
 
@@ -117,7 +120,8 @@ static void open_reconciler(void)
                                                 .placement = find_placement};
     self = calloc(1, return_reconciler.state_size);
     assert_non_null(self);
-    return_reconciler.open(self, &(struct reconciler_scope){.host = &host, .cluster = "main"});
+    return_reconciler.open(self,
+                           &(struct reconciler_scope){.host = &host, .cluster = "main", .runners = &runners});
 }
 
 /* It has nothing but the record and the memo. */

@@ -1,4 +1,4 @@
-#include "controller/reconcilers/restart/job.h"
+#include "controller/reconcilers/runner/job.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,6 +6,7 @@
 
 #include "base/memory.h"
 #include "cluster/reasons.h"
+#include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "hooks/agent_call.h"
 
@@ -14,6 +15,14 @@ void job_release(struct job *job)
     json_decref(job->arguments);
     json_decref(job->result);
     job->arguments = job->result = NULL;
+}
+
+void job_begin(struct job *job)
+{
+    job->state = JOB_RUNNING;
+    job->is_store = false;
+    json_decref(job->result);
+    job->result = NULL;
 }
 
 void job_end(void *data, int code, struct problem answer)
@@ -49,9 +58,10 @@ void job_equip(struct action *action, const struct core *core)
     }
 }
 
-void job_run(struct job *job, const struct reconciler_host *host, const struct core *core, routine run,
-             uint32_t node, uint64_t deadline_ms, bool claims)
+void job_run(struct job *job, routine run, uint32_t node, uint64_t deadline_ms, bool claims)
 {
+    const struct reconciler_host *host = job->host;
+    const struct core *core = job->core;
     const struct record *record = &core->record;
     const struct command command = {
         .node = node, .epoch = record->epoch, .rule_number = record->rule_number, .deadline_ms = deadline_ms};
@@ -61,32 +71,56 @@ void job_run(struct job *job, const struct reconciler_host *host, const struct c
     action->conclude = conclude;
     action->server = claims ? executor_server(host->executor, core->cluster, action->spec) : NULL;
     job_equip(action, core);
-    job->state = JOB_RUNNING;
+    job_begin(job);
     job->action = action;
     executor_enter(action);
 }
 
-void job_cancel(struct job *job)
+void job_cancel(struct job *job, const char *why)
 {
     if (job->action != NULL) {
-        action_cancel(job->action, ERR_CANCELED, "the rolling restart was interrupted");
+        action_cancel(job->action, ERR_CANCELED, why);
     }
 }
 
-struct request *job_new_request(const struct core *core, enum request_kind kind, const char *operator_name)
+void *job_notes(const struct action *action)
+{
+    return ((const struct job *)action->data)->notes;
+}
+
+struct request *job_new_request(const struct job *job, enum request_kind kind, const char *operator_name)
 {
     struct request *request = allocate(sizeof *request);
     request->kind = kind;
-    (void)snprintf(request->cluster, sizeof request->cluster, "%s", core->cluster);
+    (void)snprintf(request->cluster, sizeof request->cluster, "%s", job->core->cluster);
     (void)snprintf(request->operator_name, sizeof request->operator_name, "%s", operator_name);
     return request;
 }
 
-void job_request(struct job *job, const struct reconciler_host *host, struct request *request)
+static void on_answer(void *data, int code, struct problem answer)
 {
-    job->state = JOB_RUNNING;
-    host->request(host->data, request, job_end, job);
+    ((struct job *)data)->result = code == ERR_OK ? json_loads(answer.message, 0, NULL) : NULL;
+    job_end(data, code, answer);
+}
+
+void job_request(struct job *job, struct request *request)
+{
+    job_begin(job);
+    job->host->request(job->host->data, request, on_answer, job);
     free(request);
+}
+
+void job_store(struct job *job, struct request *request)
+{
+    job_request(job, request);
+    job->is_store = true;
+}
+
+void job_save(struct job *job, const char *name, json_t *value)
+{
+    job_begin(job);
+    job->is_store = true;
+    job->host->save_memo(job->host->data, job->core->cluster, name, value, job_end, job);
 }
 
 char *job_describe(const struct kept_problem *problem, char *ret_text, size_t size)

@@ -1,0 +1,139 @@
+#include "controller/reconcilers/runner/conflicts.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/json_stream.h"
+#include "cluster/reasons.h"
+#include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
+#include "controller/diagnosis/phase.h"
+
+enum obstacle {
+    NO_MORE,
+    BELOW_FORMAT_2,
+    BELOW_FORMAT_3,
+    NOT_ADOPTED,
+    PAUSED,
+    USURPED,
+    NO_PRIMARY, /* A failover or switchover has not committed. */
+    RECOVERY,   /* It has not closed. */
+    RESTART,
+    STOP,
+    SETTINGS, /* On trial or being rolled back, and not merely waiting for a restart. */
+    SCHEDULED_SWITCHOVER,
+    REPAIR,
+    FIRST_REPAIR, /* Without retries, which may go on for ever. */
+};
+
+/* The first one that holds gives the reason code. */
+static const enum obstacle table[INTENT_NR][6] = {
+    [INTENT_RESTART] = {BELOW_FORMAT_2, RESTART, NOT_ADOPTED, PAUSED, RECOVERY},
+    [INTENT_RESTART_NODE] = {NOT_ADOPTED, PAUSED, RECOVERY},
+    [INTENT_STOP] = {NOT_ADOPTED, NO_PRIMARY, RESTART, FIRST_REPAIR},
+    [INTENT_START] = {NOT_ADOPTED, NO_PRIMARY, RESTART},
+    [INTENT_PAUSE] = {STOP},
+    [INTENT_CHECK_SETTINGS] = {BELOW_FORMAT_3, NOT_ADOPTED},
+    [INTENT_CHANGE_SETTINGS] = {SETTINGS, RESTART, NOT_ADOPTED, PAUSED, NO_PRIMARY},
+    [INTENT_REPLACE_ROLLBACK] = {RESTART, NOT_ADOPTED, PAUSED, NO_PRIMARY},
+    [INTENT_ROTATE_PASSWORDS] = {BELOW_FORMAT_3},
+    [INTENT_AWAIT_RETURN] = {PAUSED, USURPED, RESTART, RECOVERY},
+    /* A new primary would drop the schedule, and a repair would lose its source. */
+    [INTENT_RETURN] = {SCHEDULED_SWITCHOVER, REPAIR},
+};
+
+/* Returns true. */
+static bool keep(struct kept_problem *ret_why, struct problem problem)
+{
+    problem_keep(ret_why, problem);
+    return true;
+}
+
+#define because(...) keep(ret_why, PROBLEM(__VA_ARGS__))
+
+static bool is_in(const json_t *memo, const char *key, const char *state)
+{
+    return strcmp(json_text_at(memo, key), state) == 0;
+}
+
+static bool holds(const struct reconciler_host *host, const struct core *core, enum obstacle obstacle,
+                  struct kept_problem *ret_why)
+{
+    const struct record *record = &core->record;
+    const char *cluster = core->cluster, *failure;
+    const json_t *memo;
+    switch (obstacle) {
+    case NO_MORE: return false;
+    case BELOW_FORMAT_2:
+    case BELOW_FORMAT_3:
+        return core->format < (obstacle == BELOW_FORMAT_2 ? 2U : 3U) &&
+               because(.code = "upgrade_incomplete", .message = "not every controller supports this request",
+                       .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");
+    case NOT_ADOPTED:
+        return (!record->adopted || record->released) &&
+               because(.code = "not_adopted", .message = "the cluster is not adopted",
+                       .hint = PHRASE("Run \"pgregent explain %s\".", cluster));
+    case PAUSED:
+        return record->paused && because(.code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused",
+                                         .hint = PHRASE("Run \"pgregent resume %s\".", cluster));
+    case USURPED:
+        return !record->paused && core_is_left_to_operator(core) &&
+               because(.message = "a node was promoted outside pgregent");
+    case NO_PRIMARY:
+    case RECOVERY:
+        return (obstacle == RECOVERY ? record_is_recovering(record) : record_is_unsettled(record)) &&
+               because(.code = REASON_RECOVERY_RUNNING,
+                       .message = PHRASE("%s %" PRIu64 " has not finished", recovery_title(&record->recovery),
+                                         record->recovery.id),
+                       .hint = PHRASE("Follow it with \"pgregent status %s --wait\".", cluster));
+    case RESTART:
+        return record->restart.phase != RESTART_NONE &&
+               because(.code = REASON_RESTART_RUNNING,
+                       .message =
+                           PHRASE("a rolling restart by %s is in progress", record->restart.operator_name),
+                       .hint = PHRASE(
+                           "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s "
+                           "--cancel\".",
+                           cluster, cluster));
+    case STOP:
+        memo = host->memo(host->data, cluster, SHUTDOWN_MEMO);
+        return is_in(memo, "phase", "stopping") && is_in(memo, "failure", "") &&
+               because(.code = "shutdown_running", .message = "the cluster is being stopped",
+                       .hint = "To go back, run \"pgregent start\".");
+    case SETTINGS:
+        memo = json_object_get(host->memo(host->data, cluster, SETTINGS_MEMO), "trial");
+        return memo != NULL && !is_in(memo, "state", "restart_pending") &&
+               !is_in(memo, "state", "scheduled") &&
+               because(.code = REASON_REQUEST_RUNNING,
+                       .message = PHRASE("version %" PRIu64 " of the settings, by %s, is under way",
+                                         json_count_at(memo, "version"), json_text_at(memo, "operator")),
+                       .hint = PHRASE("Follow it with \"pgregent status %s\", then run the command again.",
+                                      cluster));
+    case SCHEDULED_SWITCHOVER:
+        return schedule_is_pending(&record->schedule) &&
+               because(.code = "switchover_scheduled",
+                       .message = PHRASE("%s has scheduled a switchover", record->schedule.operator_name));
+    case REPAIR:
+    case FIRST_REPAIR:
+        for (uint32_t i = 0; i < NODES_MAX; i++) {
+            const struct task *task = &core->tasks[COMMAND_REJOIN][i];
+            if (obstacle == REPAIR ? node_repair(core, i, &failure) == REPAIR_RUNNING
+                                   : task->state == TASK_RUNNING && task->failures == 0) {
+                return because(.code = REASON_REPAIR_RUNNING, .subject = record->nodes[i].spec.name,
+                               .message = PHRASE("%s is being repaired", record->nodes[i].spec.name),
+                               .hint = PHRASE("Follow that with \"pgregent status %s --wait\".", cluster));
+            }
+        }
+    }
+    return false;
+}
+
+bool conflicts_find(const struct reconciler_host *host, const struct core *core, enum intent intent,
+                    struct kept_problem *ret_why)
+{
+    bool found = false;
+    for (size_t i = 0; !found && i < sizeof table[0] / sizeof table[0][0]; i++) {
+        found = holds(host, core, table[intent][i], ret_why);
+    }
+    return found;
+}
