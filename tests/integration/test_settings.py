@@ -238,16 +238,21 @@ def test_a_change_meets_a_failover(site):
     assert site.show("max_connections") == 3 * [170]
 
 
+def find_leader(machine):
+    return json.loads(machine.run("pgregent controller list --output json"))["leader"]
+
+
 def lead_with(site, failpoint):
     """Returns the machine of a leader that will crash at @failpoint, once."""
     site.wait_healthy(can_fail_over=True)
-    leader = json.loads(site.machines[0].run("pgregent controller list --output json"))["leader"]
+    leader = find_leader(site.machines[0])
     machine = next(machine for machine in site.machines if machine.name != leader)
     machine.path("/usr/sbin/pgregentd").unlink()
     shutil.copy(BUILD / "controller/pgregentd", machine.path("/usr/sbin/pgregentd"))  # The package's has no failpoints.
     machine.run(f"systemctl reset-failed pgregentd; systemctl set-environment PGREGENT_FAILPOINT={failpoint}:crash; "
                 "systemctl restart pgregentd; systemctl unset-environment PGREGENT_FAILPOINT")
-    wait_for(lambda: machine.run(f"pgregent controller transfer {machine.name}") or True, "it leads", every=0.5)
+    transfer = f"pgregent controller transfer {machine.name}"
+    wait_for(lambda: find_leader(machine) == machine.name or machine.run(transfer) or True, "it leads", every=0.5)
     return machine
 
 
