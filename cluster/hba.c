@@ -8,8 +8,7 @@
 #include <strings.h>
 
 #include "base/json_stream.h"
-
-#define BLANKS " \t\r\n"
+#include "cluster/hba_fields.h"
 
 enum { ADDRESS_BYTES = 16 };
 
@@ -263,77 +262,53 @@ bool hba_has_option(const json_t *rule, const char *start)
 
 /* --- Text */
 
-/* A new array of the words of the next field, which is empty at the end of the line. */
-static json_t *read_field(const char **rest)
+static void put(json_t *rule, const char *key, const char *text)
 {
-    json_t *words = json_array();
-    const char *at = *rest;
-    do {
-        char word[PHRASE_SIZE];
-        size_t length = 0;
-        bool is_quoted = false;
-        const char *start = at += strspn(at, BLANKS ",");
-        for (; *at != '\0' && (is_quoted || strchr(BLANKS ",#", *at) == NULL); at++) {
-            bool is_doubled = is_quoted && at[0] == '"' && at[1] == '"';
-            is_quoted ^= *at == '"' && !is_doubled;
-            if ((*at != '"' || is_doubled) && length < sizeof word) {
-                word[length++] = *at;
-            }
-            at += is_doubled;
-        }
-        if (at != start) {
-            (void)json_array_append_new(words, json_stringn_nocheck(word, length));
-        }
-    } while (*at == ',');
-    *rest = at;
-    return words;
+    (void)json_object_set_new(rule, key, json_string_nocheck(text));
 }
 
-static const char *read_word(const char **rest, json_t *rule, const char *key)
+static const char *word_at(const json_t *fields, size_t i)
 {
-    json_t *words = read_field(rest);
-    (void)json_object_set_new(rule, key, json_string_nocheck(text_at(words, 0)));
-    json_decref(words);
-    return json_text_at(rule, key);
+    return text_at(json_array_get(fields, i), 0);
 }
 
-static void read_address(const char **rest, json_t *rule)
+/* Returns how many fields it took: @mask is the next one, and may be the method. */
+static size_t put_address(json_t *rule, const char *field, const char *mask)
 {
-    char *bits = PHRASE("%s", read_word(rest, rule, "address")), text[INET6_ADDRSTRLEN];
+    char *bits = PHRASE("%s", field), text[INET6_ADDRSTRLEN];
     const char *address = strsep(&bits, "/");
     unsigned char bytes[ADDRESS_BYTES];
     if (inet_pton(family_of(address), address, bytes) != 1) {
-        return;
+        put(rule, "address", field);
+        return 1;
     }
-    if (bits == NULL) {
-        (void)read_word(rest, rule, "netmask");
-        return;
+    if (bits != NULL) {
+        make_mask(strtol(bits, NULL, 10), bytes);
+        mask = inet_ntop(family_of(address), bytes, text, sizeof text);
     }
-    make_mask(strtol(bits, NULL, 10), bytes);
-    (void)json_object_set_new(rule, "address", json_string(address));
-    (void)json_object_set_new(rule, "netmask",
-                              json_string(inet_ntop(family_of(address), bytes, text, sizeof text)));
+    put(rule, "address", address);
+    put(rule, "netmask", mask);
+    return bits == NULL ? 2 : 1;
 }
 
 json_t *hba_parse(const char *line)
 {
-    json_t *rule = json_pack("{s:[]}", "options");
-    if (*read_word(&line, rule, "type") == '\0') {
-        json_decref(rule);
-        return NULL;
+    json_t *fields = hba_split(line), *rule = NULL;
+    size_t next = 3;
+    if (*word_at(fields, 0) != '\0') {
+        rule = json_pack("{s:[], s:[], s:[]}", "database", "user_name", "options");
+        put(rule, "type", word_at(fields, 0));
+        (void)json_array_extend(json_object_get(rule, "database"), json_array_get(fields, 1));
+        (void)json_array_extend(json_object_get(rule, "user_name"), json_array_get(fields, 2));
+        if (!is(rule, "type", "local")) {
+            next += put_address(rule, word_at(fields, next), word_at(fields, next + 1));
+        }
+        put(rule, "auth_method", word_at(fields, next));
+        while (++next < json_array_size(fields)) {
+            (void)json_array_extend(json_object_get(rule, "options"), json_array_get(fields, next));
+        }
     }
-    (void)json_object_set_new(rule, "database", read_field(&line));
-    (void)json_object_set_new(rule, "user_name", read_field(&line));
-    if (!is(rule, "type", "local")) {
-        read_address(&line, rule);
-    }
-    (void)read_word(&line, rule, "auth_method");
-    for (bool has_more = true; has_more;) {
-        json_t *words = read_field(&line);
-        has_more = json_array_size(words) > 0;
-        (void)json_array_extend(json_object_get(rule, "options"), words);
-        json_decref(words);
-    }
+    json_decref(fields);
     return rule;
 }
 

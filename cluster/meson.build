@@ -3,13 +3,13 @@ cluster = static_library('cluster', 'names.c', 'skip_list.c', 'stamp.c', include
 cluster_dep = declare_dependency(link_with: cluster, include_directories: root)
 
 # Apart, because they allocate.
-declaration = static_library('declaration', 'declaration.c', 'permission.c', dependencies: base_dep)
+declaration = static_library('declaration', 'declaration.c', 'hba_fields.c', 'permission.c', dependencies: base_dep)
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)
 admission = static_library('admission', 'admission.c', dependencies: net_dep)
 admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)
 policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settings.c', 'pooled_rules.c',
-  'way_back.c', dependencies: [net_dep, pg_dep])
-policy_dep = declare_dependency(link_with: policy, dependencies: [net_dep, pg_dep])
+  'way_back.c', dependencies: [declaration_dep, net_dep, pg_dep])
+policy_dep = declare_dependency(link_with: policy, dependencies: [declaration_dep, net_dep, pg_dep])
 
 # What the agent and the set-up commands both check of a server's files.
 server_files = static_library('server_files', 'copy_obstacles.c', 'server_programs.c', dependencies: base_dep)

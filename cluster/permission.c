@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "cluster/hba_fields.h"
 
 #define WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 
@@ -57,30 +58,20 @@ bool permits_parameter(const struct allowance *allowed, const char *name, const 
     return find_match(core_patterns, name) == NULL;
 }
 
-/* As PostgreSQL splits a rule, but without telling a list from the next field. */
+/* Without telling a list from the next field. */
 static void split_rule(const char *rule, struct names *ret_words)
 {
-    char word[PATH_MAX];
-    size_t used = 0;
-    bool is_quoted = false, has_word = false;
+    json_t *fields = hba_split(rule), *field, *word;
+    size_t i, k;
     *ret_words = (struct names){0};
-    for (bool is_end = false; !is_end; rule++) {
-        is_end = *rule == '\0' || (*rule == '#' && !is_quoted);
-        if (is_end || (!is_quoted && strchr(" \t\r,", *rule) != NULL)) {
-            word[used] = '\0';
-            if (has_word) {
-                names_add(ret_words, word);
-            }
-            used = 0;
-            has_word = false;
-            continue;
-        }
-        has_word = true;
-        is_quoted ^= *rule == '"';
-        if (*rule != '"' && used < sizeof word - 1) {
-            word[used++] = *rule;
+    json_array_foreach(fields, i, field)
+    {
+        json_array_foreach(field, k, word)
+        {
+            names_add(ret_words, json_string_value(word));
         }
     }
+    json_decref(fields);
 }
 
 bool permits_hba_rule(const struct allowance *allowed, const char *rule, const char **ret_word)

@@ -1,12 +1,12 @@
 #include "controller/reconcilers/drift/rules.h"
 
-#include <arpa/inet.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/memory.h"
-#include "base/text.h"
+#include "cluster/hba.h"
+#include "cluster/hba_fields.h"
 
 #define BLANKS " \t\r"
 
@@ -14,22 +14,6 @@ const char *const rule_sections[FILE_NR] = {"hba", "ident"};
 const char *const rule_file_names[FILE_NR] = {"pg_hba.conf", "pg_ident.conf"};
 
 /* --- Fields */
-
-/* Reads one element of a comma-separated list, without its quotes. Returns what follows it. */
-static const char *read_item(const char *line, char *ret_item)
-{
-    for (bool is_quoted = false; *line != '\0' && (is_quoted || strchr(BLANKS ",#", *line) == NULL); line++) {
-        if (*line != '"') {
-            *ret_item++ = *line;
-        } else if (is_quoted && line[1] == '"') {
-            *ret_item++ = *line++;
-        } else {
-            is_quoted = !is_quoted;
-        }
-    }
-    *ret_item = '\0';
-    return line;
-}
 
 static char *write_item(char *out, const char *item)
 {
@@ -45,22 +29,22 @@ static char *write_item(char *out, const char *item)
 /* Quotes stay only where they are needed, since pg_hba_file_rules does not tell "all" from all. */
 static void split_line(const char *line, struct names *fields)
 {
-    char *item = allocate(strlen(line) + 1), *field = allocate(5 * strlen(line) + 1);
-    for (line += strspn(line, BLANKS); *line != '\0' && *line != '#'; line += strspn(line, BLANKS)) {
+    json_t *given = hba_split(line), *words;
+    char *field = allocate(5 * strlen(line) + 1);
+    size_t i;
+    json_array_foreach(given, i, words)
+    {
         char *end = field;
-        for (bool has_more = true; has_more; line += has_more) {
-            line = read_item(line + strspn(line, BLANKS), item);
-            has_more = *line == ',';
-            if (*item != '\0') {
-                end = write_item(stpcpy(end, end == field ? "" : ","), item);
-            }
+        for (size_t k = 0; k < json_array_size(words); k++) {
+            const char *item = json_string_value(json_array_get(words, k));
+            end = *item == '\0' ? end : write_item(stpcpy(end, end == field ? "" : ","), item);
         }
         if (end != field) {
             names_add(fields, field);
         }
     }
-    free(item);
     free(field);
+    json_decref(given);
 }
 
 static char *join_fields(const struct names *fields, size_t first)
@@ -76,36 +60,15 @@ static char *join_fields(const struct names *fields, size_t first)
     return text;
 }
 
-/* --- Addresses */
-
 /* Adds "ADDRESS/BITS" or "ADDRESS MASK" as a network, whose host bits are zero. Returns the fields that it took. */
-static size_t add_address(struct names *out, const char *field, const char *next)
+static size_t add_address(struct names *out, const char *line, const char *field)
 {
-    unsigned char bytes[16], mask[16] = {0};
-    char text[INET6_ADDRSTRLEN];
-    const size_t length = strcspn(field, "/");
-    const bool has_bits = field[length] == '/';
-    const int family = strchr(field, ':') == NULL ? AF_INET : AF_INET6;
-    const unsigned size = family == AF_INET ? 32 : 128;
-    if (inet_pton(family, PHRASE("%.*s", (int)length, field), bytes) != 1 ||
-        (!has_bits && inet_pton(family, next, mask) != 1)) {
-        names_add(out, field); /* A keyword or a host name. */
-        return 1;
-    }
-    const unsigned long given = has_bits ? strtoul(field + length + 1, NULL, 10) : 0;
-    unsigned n_bits = 0;
-    bool is_prefix = true;
-    for (unsigned i = 0; i < size; i++) {
-        const unsigned bit = 0x80U >> i % 8;
-        if (i < given || (mask[i / 8] & bit) != 0) {
-            is_prefix &= n_bits++ == i;
-        } else {
-            bytes[i / 8] &= (unsigned char)~bit;
-        }
-    }
-    (void)inet_ntop(family, bytes, text, sizeof text);
-    names_add(out, is_prefix ? PHRASE("%s/%u", text, n_bits) : PHRASE("%s %s", text, next));
-    return has_bits ? 1 : 2;
+    char subnet[PHRASE_SIZE];
+    json_t *rule = hba_parse(line);
+    const bool is_network = *json_text_at(rule, "netmask") != '\0';
+    names_add(out, is_network ? hba_subnet(rule, subnet) : field);
+    json_decref(rule);
+    return is_network && strchr(field, '/') == NULL ? 2 : 1;
 }
 
 /* --- Rules */
@@ -134,7 +97,7 @@ static bool parse_rule(enum rule_file file, const char *line, struct access_rule
     }
     while (taken < given.n && fields->n < needed) {
         if (needed == 5 && taken == HBA_ADDRESS && taken + 1 < given.n) {
-            taken += add_address(fields, given.list[taken], given.list[taken + 1]);
+            taken += add_address(fields, line, given.list[taken]);
         } else {
             const char *field = given.list[taken++];
             /* PostgreSQL takes the method ident on a socket for peer. */
