@@ -98,7 +98,7 @@ char *hba_subnet(const json_t *rule, char ret_text[PHRASE_SIZE])
                : text_format(ret_text, PHRASE_SIZE, "%s %s", address, json_text_at(rule, "netmask"));
 }
 
-static bool has_address(const json_t *rule, const struct hba_client *client)
+bool hba_has_address(const json_t *rule, const struct hba_client *client)
 {
     const char *address = json_text_at(rule, "address"), *name = client->host_name;
     struct subnet subnet, host = {.family = family_of(client->address)};
@@ -125,7 +125,7 @@ bool hba_has_client(const json_t *rule, const struct hba_client *client)
     }
     return (is(rule, "type", "host") || is(rule, "type", "hostnogssenc") ||
             is(rule, "type", client->has_tls ? "hostssl" : "hostnossl")) &&
-           has_address(rule, client);
+           hba_has_address(rule, client);
 }
 
 json_t *hba_filter(const json_t *rules, const struct hba_client *client)

@@ -26,7 +26,9 @@ char *hba_format(const json_t *rule, char ret_text[PHRASE_SIZE]);
 
 /* Whether @rule can apply to @client, who is in one of the server's subnets. */
 bool hba_has_client(const json_t *rule, const struct hba_client *client);
-/* A new array of those that can. */
+/* The same by its address alone. */
+bool hba_has_address(const json_t *rule, const struct hba_client *client);
+/* A new array of the rules that can apply. */
 json_t *hba_filter(const json_t *rules, const struct hba_client *client);
 
 /* @groups has the role and those that it is in. */

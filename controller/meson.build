@@ -1,6 +1,7 @@
 subdir('service/config')
 subdir('act/action')
 subdir('act/steps')
+subdir('diagnosis/snapshot')
 subdir('diagnosis/check')
 subdir('diagnosis')
 subdir('act/executor')

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "controller/reconcilers/drift/rules.h"
-#include "controller/reconcilers/drift/value.h"
+#include "controller/diagnosis/snapshot/rules.h"
+#include "controller/diagnosis/snapshot/value.h"
 #include "tests/fuzz/fuzz.h"
 
 static void read_rules(enum rule_file file, const char *text)

@@ -1,5 +1,6 @@
 """"can fail over now: yes" is true: prerequisites are re-checked, nodes are compared, and switchovers are gated."""
 import contextlib
+import re
 
 import psycopg2.extras
 import pytest
@@ -200,6 +201,23 @@ def test_weakened_durability_is_reported_at_every_level(site):
         site.wait_not_ready(primary.name, "synchronous_commit")
         site.wait_warning("wal_keep_size is 0")
         site.wait_warning("full_page_writes is off")
+
+
+@pytest.mark.versions
+def test_every_command_reads_a_value_as_postgresql_does(site):
+    _, standby, _ = site.roles()
+    limit = int(standby.value("SHOW max_connections"))
+
+    def opinions():
+        restart = site.group.run("restart", CLUSTER, "--dry-run")
+        return [site.problems(), restart.stdout + restart.stderr, site.group.run("config", "diff", CLUSTER).stdout]
+
+    for spelling in (f"{limit / 10}e1", hex(limit), f"{limit - 1}.6"):
+        with with_setting(standby, f"max_connections = '{spelling}'"):
+            assert [said for said in opinions() if "max_connections" in said] == []
+    with with_setting(standby, f"max_connections = '{(limit - 1) / 10}e1'"):
+        for said in opinions():
+            assert re.search(rf"max_connections.*\b{limit - 1}\b", said), said
 
 
 @pytest.mark.on_request

@@ -23,6 +23,7 @@ LAYERS = [
     "agent/pooler",
     "agent/process cli/setup controller/service/config controller/act/action controller/core/format1",
     "controller/act/steps",
+    "controller/diagnosis/snapshot",
     "controller/diagnosis/check",
     "controller/diagnosis controller/act/executor",
     "controller/reconcilers",

@@ -21,7 +21,8 @@ NOT_OURS = {
         "prepared transactions", "lock file", "could not write", "listening on",
         "contains errors", "could not load ", "certificate file", "private key", "group names", "DH parameters",
         "SSL protocol", "SSL certificate", "SSL error",
-        "command line", "configuration file", "io worker", "too many c", "out of shared memory"],
+        "command line", "configuration file", "environment variable", "io worker",
+        "too many c", "out of shared memory"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery"],
     "libpq": [

@@ -80,6 +80,7 @@ struct action {
     struct hook_job *jobs;         /* Owned. */
     struct rollout *rollout;       /* NULL: it is no part of one. */
     struct inspection *inspection; /* Owned. */
+    struct snapshot *snapshot;     /* Owned. */
     struct delegated *delegated;   /* Owned. Not NULL while another controller runs the command. */
     void *data;                    /* Of whoever made the action. */
 };

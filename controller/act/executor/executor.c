@@ -19,6 +19,7 @@
 #include "controller/act/steps/impostor.h"
 #include "controller/act/steps/notes.h"
 #include "controller/diagnosis/check/survey.h"
+#include "controller/diagnosis/snapshot/reader.h"
 
 /* Which routine carries out which command, and what may run at the same time.
  *
@@ -107,6 +108,7 @@ static void release(struct action *action)
 {
     hooks_free(action);
     check_free(action);
+    reader_free(action);
 }
 
 static void stop(struct action *action)

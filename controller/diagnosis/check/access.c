@@ -2,33 +2,33 @@
  *
  * Its pg_hba.conf is read if the role may do so. The file counts, not the loaded rules, because a failover
  * reloads it. A trial login as the replication role gives weaker evidence and needs no grant. */
+#include <arpa/inet.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "controller/diagnosis/check/hba.h"
 #include "controller/diagnosis/check/inspection.h"
 #include "controller/diagnosis/check/requirements.h"
 
 enum { TRIAL_TIMEOUT_MS = 2000 };
 
-/* The rules whose database and user match each enum hba_login, in file order, and the lines with errors.
- * A regular expression or samerole is assumed to match unless the rule rejects. */
-#define HBA_SQL                                                                                              \
-    "SELECT login, type, address, netmask, auth_method = 'reject', error IS NOT NULL, line_number"           \
-    " FROM pg_hba_file_rules() WITH ORDINALITY AS rule,"                                                     \
-    " (VALUES (0, %s::text), (1, current_user::text), (2, %s::text)) AS given (login, who)"                  \
-    " WHERE CASE WHEN error IS NOT NULL AND type IS NULL THEN login = 0 ELSE type <> 'local'"                \
-    " AND EXISTS (SELECT FROM unnest(database) AS db WHERE CASE WHEN login = 0 THEN db = 'replication'"      \
-    " ELSE db IN ('all', current_database()) OR (db = 'sameuser' AND who = current_database())"              \
-    " OR (db ~ '^(/|samerole$|samegroup$)' AND auth_method <> 'reject') END)"                                \
-    " AND EXISTS (SELECT FROM unnest(user_name) AS listed WHERE listed IN ('all', who)"                      \
-    " OR (listed ~ '^/' AND auth_method <> 'reject') OR EXISTS (SELECT FROM pg_roles AS m, pg_roles AS g"    \
-    " WHERE m.rolname = who AND '+' || g.rolname = listed AND pg_has_role(m.oid, g.oid, 'MEMBER')"           \
-    " AND NOT (m.rolsuper AND auth_method = 'reject'))) END ORDER BY ordinality"
+enum login_kind { AS_STANDBY, AS_CONTROLLER, AS_REWIND, LOGIN_KIND_NR };
 
-static void ask_for_rules(struct action *action, int next)
+/* For each enum login_kind, its role and those that it is in. Not pg_has_role(), for which a superuser is in all. */
+#define GROUPS_SQL                                                                                            \
+    "WITH RECURSIVE membership (kind, id) AS (SELECT kind, oid FROM pg_roles"                                 \
+    " JOIN (VALUES (0, %s::name), (1, current_user), (2, %s::name)) AS given (kind, rolname) USING (rolname)" \
+    " UNION SELECT kind, roleid FROM pg_auth_members JOIN membership ON member = id)"                         \
+    " SELECT kind, pg_get_userbyid(id) FROM membership"
+
+static bool knows_rules(const struct facts *facts)
+{
+    return facts->groups != NULL;
+}
+
+static void ask_for_groups(struct action *action, int next)
 {
     const struct settings *settings = &action->record.settings;
     char replicator[2 * sizeof settings->replication_user + 8],
@@ -36,27 +36,43 @@ static void ask_for_rules(struct action *action, int next)
     (void)pg_literal_format(action->inspection->nodes[action->command.node].replicator, replicator,
                             sizeof replicator);
     (void)pg_literal_format(settings->rewind_user, rewinder, sizeof rewinder);
-    action_ask(action, action->look, next, HBA_SQL, replicator, rewinder);
+    action_ask(action, action->look, next, "SET jit = off; " GROUPS_SQL, replicator, rewinder);
 }
 
-static void take_rules(struct action *action, struct hba *hba)
+static void take_groups(const struct action *action, struct facts *facts)
 {
-    hba->is_known = true;
+    facts->groups = json_pack("[[], [], []]");
     for (int row = 0; row < PQntuples(action->answer); row++) {
-        const char *type = action_text(action, row, 1);
-        if (action_true(action, row, 5) && type[0] == '\0') {
-            hba->is_known = false; /* The server keeps its old rules, which nothing shows. */
-            finding_set_fix(
-                finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "hba_invalid"),
-                            action->command.node,
-                            "pg_hba.conf has an error in line %s, so the server would not restart",
-                            action_text(action, row, 6)),
-                "Correct the line. SELECT * FROM pg_hba_file_rules WHERE error IS NOT NULL;");
-            return;
-        }
-        hba_add(hba, (enum hba_login)strtoul(action_text(action, row, 0), NULL, 10), type,
-                action_text(action, row, 2), action_text(action, row, 3), action_true(action, row, 4));
+        (void)json_array_append_new(
+            json_array_get(facts->groups, (size_t)(*action_text(action, row, 0) - '0')),
+            json_string_nocheck(action_text(action, row, 1)));
     }
+}
+
+/* The server keeps its old rules, which nothing shows. */
+static void report_invalid_rules(struct action *action, const char *line)
+{
+    if (*line != '\0') {
+        finding_set_fix(finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "hba_invalid"),
+                                    action->command.node,
+                                    "pg_hba.conf has an error in line %s, so the server would not restart",
+                                    line),
+                        "Correct the line. SELECT * FROM pg_hba_file_rules WHERE error IS NOT NULL;");
+    }
+}
+
+static bool refuses(const struct action *action, const struct facts *facts, enum login_kind kind,
+                    const char *address)
+{
+    const struct settings *settings = &action->record.settings;
+    const char *const roles[LOGIN_KIND_NR] = {facts->replicator, settings->login_user, settings->rewind_user};
+    const struct hba_login login = {.database = kind == AS_STANDBY ? NULL : settings->login_dbname,
+                                    .role = roles[kind],
+                                    .groups = json_array_get(facts->groups, kind),
+                                    .address = address,
+                                    .has_tls =
+                                        strcmp(snapshot_row(&facts->snapshot, "ssl").setting, "off") != 0};
+    return knows_rules(facts) && hba_refuses(&facts->snapshot.rules[FILE_HBA], login);
 }
 
 /* The standbys' password file, if this host has it too. libpq ignores one that others may read. */
@@ -68,11 +84,6 @@ static bool has_standby_passfile(const struct action *action)
            access(path, R_OK) == 0;
 }
 
-static bool has_tls(const struct facts *facts)
-{
-    return strcmp(facts->compared[COMPARED_SSL].running, "off") != 0;
-}
-
 /* False: the outcome is known, or would add nothing to the rules. */
 static bool needs_trial(const struct action *action, struct facts *facts)
 {
@@ -81,9 +92,8 @@ static bool needs_trial(const struct action *action, struct facts *facts)
     if (facts->replicator[0] == '\0') {
         return false;
     }
-    if (facts->hba.is_known) {
-        return has_standby_passfile(action) &&
-               !hba_refuses(&facts->hba, HBA_STANDBY, facts->controller_address, has_tls(facts));
+    if (knows_rules(facts)) {
+        return has_standby_passfile(action) && !refuses(action, facts, AS_STANDBY, facts->controller_address);
     }
     if (last != NULL && last->outcome == LOGIN_NO_ENTRY && strcmp(last->node, facts->login.node) == 0 &&
         strcmp(last->loaded, facts->login.loaded) == 0) {
@@ -121,14 +131,15 @@ void run_access(struct action *action, int step)
     struct facts *facts = &it->nodes[action->command.node];
     switch (step) {
     case START:
-        if (facts->may_read_hba) {
-            ask_for_rules(action, RULES);
+        report_invalid_rules(action, facts->snapshot.hba_fault_line);
+        if (facts->snapshot.unread[FILE_HBA][0] == '\0') {
+            ask_for_groups(action, RULES);
         } else {
             action_go(action, TRY);
         }
         return;
     case RULES:
-        take_rules(action, &facts->hba);
+        take_groups(action, facts);
         action_go(action, TRY);
         return;
     case TRY:
@@ -192,7 +203,7 @@ static void judge_rules(struct action *action, uint32_t node)
         /* The rules were selected for this node's role, and say nothing about another. */
         bool has_same_role = facts->replicator[0] != '\0' &&
                              strcmp(facts->replicator, action->inspection->nodes[other].replicator) == 0;
-        if (has_same_role && hba_refuses(&facts->hba, HBA_STANDBY, address, has_tls(facts))) {
+        if (has_same_role && refuses(action, facts, AS_STANDBY, address)) {
             unsigned effects = is_candidate(action, node) ? effects_of_losing(action, other) : EFFECT_SHOWN;
             suggest_rule(
                 finding_add(action, FINDING(FINDING_WARNING, effects, .code = "hba_refuses_standby"), node,
@@ -201,8 +212,7 @@ static void judge_rules(struct action *action, uint32_t node)
                             name, address),
                 "replication", facts->replicator, address);
         }
-        if (settings->rewind_user[0] != '\0' &&
-            hba_refuses(&facts->hba, HBA_REWIND, address, has_tls(facts))) {
+        if (settings->rewind_user[0] != '\0' && refuses(action, facts, AS_REWIND, address)) {
             suggest_rule(finding_add(action,
                                      FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "hba_refuses_rewind"),
                                      node,
@@ -232,7 +242,7 @@ static void judge_without_rules(struct action *action, uint32_t node)
             " standbys may be unable to follow this node");
         finding_set_fix(finding,
                         "Copy the primary's replication lines and reload, or allow an exact check: ");
-    } else if (!nodes[node].may_read_hba) {
+    } else if (!nodes[node].snapshot.may_read[FILE_HBA]) {
         finding = finding_add(
             action, FINDING(FINDING_WARNING, 0, .code = "hba_unreadable"), node,
             "pg_hba.conf cannot be read, so it is unknown whether standbys could follow this node");
@@ -264,16 +274,27 @@ static void judge_password(struct action *action, uint32_t node)
     }
 }
 
+struct ip_address {
+    int family;
+    unsigned char bytes[16];
+};
+
+static bool parse_address(const char *text, struct ip_address *ret_address)
+{
+    *ret_address = (struct ip_address){.family = strchr(text, ':') == NULL ? AF_INET : AF_INET6};
+    return inet_pton(ret_address->family, text, ret_address->bytes) == 1;
+}
+
 /* Only a list of IP addresses can be judged; "*", "0.0.0.0", "::" and host names may cover the address. */
-static bool may_listen_on(const char *listen_addresses, const struct hba_address *wanted)
+static bool may_listen_on(const char *listen_addresses, const struct ip_address *wanted)
 {
     char list[TEXT_SIZE], *rest = NULL;
     (void)snprintf(list, sizeof list, "%s", listen_addresses);
     for (char *item = strtok_r(list, ", \"", &rest); item != NULL; item = strtok_r(NULL, ", \"", &rest)) {
-        struct hba_address address;
-        const struct hba_address any = {.length = wanted->length};
+        struct ip_address address;
+        const struct ip_address any = {.family = wanted->family};
         if (strcmp(item, "localhost") != 0 &&
-            (!hba_address_parse(item, &address) || memcmp(&address, wanted, sizeof address) == 0 ||
+            (!parse_address(item, &address) || memcmp(&address, wanted, sizeof address) == 0 ||
              memcmp(&address, &any, sizeof address) == 0)) {
             return true;
         }
@@ -285,9 +306,9 @@ static void judge_listening(struct action *action, uint32_t node)
 {
     const struct facts *facts = &action->inspection->nodes[node];
     const char *host = action->record.nodes[node].spec.replication_host;
-    const char *listening = facts->compared[COMPARED_LISTEN_ADDRESSES].running;
-    struct hba_address wanted;
-    if (hba_address_parse(host, &wanted) && strcmp(host, facts->server_address) != 0 &&
+    const char *listening = snapshot_row(&facts->snapshot, "listen_addresses").setting;
+    struct ip_address wanted;
+    if (parse_address(host, &wanted) && strcmp(host, facts->server_address) != 0 &&
         !may_listen_on(listening, &wanted)) {
         finding_set_fix(
             finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNFIT, .code = "listen_address_missing"),
@@ -307,7 +328,7 @@ void access_judge(struct action *action)
         if (!facts->is_read) {
             continue;
         }
-        if (hba_refuses(&facts->hba, HBA_CONTROLLER, facts->controller_address, has_tls(facts))) {
+        if (refuses(action, facts, AS_CONTROLLER, facts->controller_address)) {
             suggest_rule(finding_add(action,
                                      FINDING(FINDING_WARNING, EFFECT_UNUSABLE | EFFECT_NO_LOGIN,
                                              .code = "hba_refuses_controller"),
@@ -315,7 +336,7 @@ void access_judge(struct action *action)
                                      action->executor->options.controller),
                          settings->login_dbname, settings->login_user, facts->controller_address);
         }
-        if (facts->hba.is_known && (is_candidate(action, node) || node == action->record.primary)) {
+        if (knows_rules(facts) && (is_candidate(action, node) || node == action->record.primary)) {
             judge_rules(action, node);
         } else if (is_candidate(action, node)) {
             judge_without_rules(action, node);

@@ -1,48 +1,10 @@
 /* Settings that have to agree across nodes, and whether enough standbys would be left after a failover. */
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "controller/act/steps/settings.h"
 #include "controller/core/sites.h"
 #include "controller/diagnosis/check/inspection.h"
-
-#define X(name, text) text,
-static const char *const compared_names[] = {COMPARED_MAP(X)};
-#undef X
-
-/* pgregent's own default_transaction_read_only is in postgresql.auto.conf, and is removed at a promotion. */
-#define X(name, text) "'" text "', "
-static const char compared_sql[] =
-    "SELECT name, s.setting, CASE WHEN source = 'command line' THEN s.setting"
-    " ELSE coalesce(f.setting, boot_val) END FROM pg_settings AS s"
-    " LEFT JOIN (SELECT DISTINCT ON (1) lower(name) AS name, setting FROM pg_file_settings"
-    " WHERE name <> 'default_transaction_read_only' OR sourcefile NOT LIKE '%postgresql.auto.conf'"
-    " ORDER BY 1, seqno DESC) AS f USING (name) WHERE name = ANY (ARRAY[" COMPARED_MAP(X) "NULL])";
-#undef X
-
-void run_read_compared(struct action *action, int step)
-{
-    enum { START, READ };
-    struct facts *facts = &action->inspection->nodes[action->command.node];
-    if (step == START) {
-        action_ask(action, action->look, READ, "%s", compared_sql);
-        return;
-    }
-    for (int row = 0; row < PQntuples(action->answer); row++) {
-        for (unsigned i = 0; i < COMPARED_NR; i++) {
-            struct compared_value *value = &facts->compared[i];
-            if (strcmp(action_text(action, row, 0), compared_names[i]) == 0) {
-                (void)snprintf(value->running, sizeof value->running, "%s", action_text(action, row, 1));
-                (void)snprintf(value->configured, sizeof value->configured, "%s",
-                               action_text(action, row, 2));
-            }
-        }
-    }
-    facts->is_read = true;
-    action_return(action);
-}
+#include "controller/diagnosis/snapshot/value.h"
 
 bool is_candidate(const struct action *action, uint32_t node)
 {
@@ -58,10 +20,9 @@ unsigned effects_of_losing(const struct action *action, uint32_t other)
     return is_needed ? EFFECT_UNFIT : EFFECT_NO_SWITCHOVER_TO;
 }
 
-static const struct compared_value *value_of(const struct action *action, uint32_t node,
-                                             enum compared setting)
+static const struct snapshot *snapshot_of(const struct action *action, uint32_t node)
 {
-    return &action->inspection->nodes[node].compared[setting];
+    return &action->inspection->nodes[node].snapshot;
 }
 
 static const char *name_of(const struct action *action, uint32_t node)
@@ -69,27 +30,18 @@ static const char *name_of(const struct action *action, uint32_t node)
     return action->record.nodes[node].spec.name;
 }
 
-static long number(const char *text)
-{
-    return strtol(text, NULL, 0);
-}
-
-/* Booleans in configuration files may be abbreviated. */
-static bool is_on(const char *text)
-{
-    return strcasecmp(text, "on") == 0 || (text[0] != '\0' && strchr("tTyY1", text[0]) != NULL);
-}
-
 /* --- Limits: PostgreSQL stops replay on a standby whose value is lower than its primary's. */
 
-static void compare_limit_with_primary(struct action *action, uint32_t node, enum compared setting)
+static const char *const limits[] = {"max_connections", "max_prepared_transactions",
+                                     "max_locks_per_transaction", "max_wal_senders", "max_worker_processes"};
+
+static void compare_limit_with_primary(struct action *action, uint32_t node, const char *name)
 {
     uint32_t primary = action->record.primary;
-    const char *name = compared_names[setting];
-    long running = number(value_of(action, node, setting)->running);
-    long configured = number(value_of(action, node, setting)->configured);
-    long needed = number(value_of(action, primary, setting)->running);
-    long needed_later = number(value_of(action, primary, setting)->configured);
+    long running = snapshot_running_number(snapshot_of(action, node), name);
+    long configured = snapshot_configured_number(snapshot_of(action, node), name);
+    long needed = snapshot_running_number(snapshot_of(action, primary), name);
+    long needed_later = snapshot_configured_number(snapshot_of(action, primary), name);
     struct finding *finding = NULL;
     if (running < needed) {
         finding =
@@ -114,16 +66,17 @@ static void compare_limit_with_primary(struct action *action, uint32_t node, enu
     }
 }
 
-static void compare_limit_as_primary(struct action *action, uint32_t node, enum compared setting)
+static void compare_limit_as_primary(struct action *action, uint32_t node, const char *name)
 {
-    long own = number(value_of(action, node, setting)->running);
+    long own = snapshot_running_number(snapshot_of(action, node), name);
     /* From PostgreSQL 14 on, such a standby pauses replay but still acknowledges commits, so a failover succeeds.
      * Before, it shuts down. */
     bool do_standbys_survive = action->inspection->nodes[node].version >= 140000;
     for (uint32_t other = 0; other < NODES_MAX; other++) {
         /* The old primary is restarted before it follows. */
-        const struct compared_value *value = value_of(action, other, setting);
-        long others = number(other == action->record.primary ? value->configured : value->running);
+        long others = other == action->record.primary
+                          ? snapshot_configured_number(snapshot_of(action, other), name)
+                          : snapshot_running_number(snapshot_of(action, other), name);
         if (action->inspection->nodes[other].is_read && other != node && others < own) {
             finding_set_fix(finding_add(action,
                                         FINDING(FINDING_WARNING,
@@ -133,35 +86,33 @@ static void compare_limit_as_primary(struct action *action, uint32_t node, enum 
                                         node,
                                         "%s is %ld here but %ld on %s, which could not replay this node's WAL"
                                         " after a promotion",
-                                        compared_names[setting], own, others, name_of(action, other)),
-                            "Set %s to %ld on %s%s, or lower it on %s and restart that node.",
-                            compared_names[setting], own, name_of(action, other),
-                            other == action->record.primary ? "" : " and restart it", name_of(action, node));
+                                        name, own, others, name_of(action, other)),
+                            "Set %s to %ld on %s%s, or lower it on %s and restart that node.", name, own,
+                            name_of(action, other), other == action->record.primary ? "" : " and restart it",
+                            name_of(action, node));
         }
     }
 }
 
 /* --- What a candidate would do differently as the primary */
 
-static void compare_equal(struct action *action, uint32_t node, enum compared setting)
+static void compare_equal(struct action *action, uint32_t node, const char *name)
 {
     uint32_t primary = action->record.primary;
-    const struct compared_value *own = value_of(action, node, setting),
-                                *wanted = value_of(action, primary, setting);
-    const char *name = compared_names[setting];
-    bool is_pending = setting == COMPARED_TRACK_COMMIT_TIMESTAMP
-                          ? is_on(own->configured) != is_on(wanted->configured)
-                          : strcasecmp(own->configured, wanted->configured) != 0;
-    bool is_reloaded = setting == COMPARED_SSL || setting == COMPARED_OUTPUT_PLUGIN_LIBRARIES;
+    const char *running = snapshot_row(snapshot_of(action, node), name).setting,
+               *wanted = snapshot_row(snapshot_of(action, primary), name).setting,
+               *later = snapshot_row(snapshot_of(action, node), name).configured,
+               *wanted_later = snapshot_row(snapshot_of(action, primary), name).configured;
+    bool is_reloaded = strcmp(name, "ssl") == 0 || strcmp(name, "output_plugin_libraries") == 0;
     struct finding *finding = NULL;
-    if (strcmp(own->running, wanted->running) != 0) {
+    if (strcmp(running, wanted) != 0) {
         finding = finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "setting_differs"), node,
-                              "%s is '%.70s' here but '%.70s' on primary %s", name, own->running,
-                              wanted->running, name_of(action, primary));
-    } else if (is_pending && !is_reloaded) {
+                              "%s is '%.70s' here but '%.70s' on primary %s", name, running, wanted,
+                              name_of(action, primary));
+    } else if (strcasecmp(later, wanted_later) != 0 && !is_reloaded) {
         finding = finding_add(action, FINDING(FINDING_WARNING, 0, .code = "setting_differs"), node,
                               "after a restart, %s will be '%.60s' here but '%.60s' on primary %s", name,
-                              own->configured, wanted->configured, name_of(action, primary));
+                              later, wanted_later, name_of(action, primary));
     }
     if (finding != NULL) {
         finding_set_fix(finding, "Set the same %s on both nodes%s.", name,
@@ -171,16 +122,24 @@ static void compare_equal(struct action *action, uint32_t node, enum compared se
 
 static bool archives(const struct action *action, uint32_t node)
 {
-    return strcmp(value_of(action, node, COMPARED_ARCHIVE_MODE)->running, "off") != 0 &&
-           (value_of(action, node, COMPARED_ARCHIVE_COMMAND)->configured[0] != '\0' ||
-            value_of(action, node, COMPARED_ARCHIVE_LIBRARY)->configured[0] != '\0');
+    const struct snapshot *snapshot = snapshot_of(action, node);
+    return strcmp(snapshot_row(snapshot, "archive_mode").setting, "off") != 0 &&
+           (*snapshot_row(snapshot, "archive_command").configured != '\0' ||
+            *snapshot_row(snapshot, "archive_library").configured != '\0');
+}
+
+/* pgregent's own value is in postgresql.auto.conf, and is removed at a promotion. */
+static bool stays_read_only(const struct action *action, uint32_t node)
+{
+    const struct snapshot *snapshot = snapshot_of(action, node);
+    const char *name = "default_transaction_read_only";
+    return value_is(row_value_with(snapshot_row(snapshot, name), snapshot_base_line(snapshot, name)), "on");
 }
 
 static void compare_as_primary(struct action *action, uint32_t node)
 {
-    static const enum compared equal[] = {COMPARED_WAL_LEVEL, COMPARED_TRACK_COMMIT_TIMESTAMP,
-                                          COMPARED_SHARED_PRELOAD_LIBRARIES, COMPARED_OUTPUT_PLUGIN_LIBRARIES,
-                                          COMPARED_SSL};
+    static const char *const equal[] = {"wal_level", "track_commit_timestamp", "shared_preload_libraries",
+                                        "output_plugin_libraries", "ssl"};
     uint32_t primary = action->record.primary;
     for (size_t i = 0; i < sizeof equal / sizeof equal[0]; i++) {
         compare_equal(action, node, equal[i]);
@@ -194,8 +153,7 @@ static void compare_as_primary(struct action *action, uint32_t node)
                         name_of(action, primary)),
             "Set archive_mode and archive_command as on the primary. archive_mode needs a restart.");
     }
-    if (is_on(value_of(action, node, COMPARED_READ_ONLY)->configured) &&
-        !is_on(value_of(action, primary, COMPARED_READ_ONLY)->configured)) {
+    if (stays_read_only(action, node) && !stays_read_only(action, primary)) {
         finding_set_fix(
             finding_add(action, FINDING(FINDING_WARNING, EFFECT_UNFIT, .code = "candidate_read_only"), node,
                         "default_transaction_read_only is on, so this node would refuse writes after"
@@ -215,7 +173,7 @@ static void judge_archive_gap(struct action *action)
                       hook_serves(&options->hooks[i], action->record.settings.cluster, HOOK_REJOIN);
     }
     if (!has_agents && archives(action, primary) &&
-        strcmp(value_of(action, primary, COMPARED_ARCHIVE_MODE)->running, "on") == 0) {
+        strcmp(snapshot_row(snapshot_of(action, primary), "archive_mode").setting, "on") == 0) {
         finding_set_fix(finding_add(action, FINDING(FINDING_WARNING, 0, .code = "archive_gap_possible"),
                                     NO_NODE,
                                     "archive_mode is on and the nodes have no agents, so a failover can leave"
@@ -264,10 +222,10 @@ void compare_nodes(struct action *action)
                                         it->nodes[node].version / 10000, primary->version / 10000),
                             "Install the primary's major version and clone this node with pg_basebackup.");
         }
-        for (enum compared setting = 0; setting <= COMPARED_MAX_WORKER_PROCESSES; setting++) {
-            compare_limit_with_primary(action, node, setting);
+        for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+            compare_limit_with_primary(action, node, limits[i]);
             if (is_candidate(action, node)) {
-                compare_limit_as_primary(action, node, setting);
+                compare_limit_as_primary(action, node, limits[i]);
             }
         }
         if (is_candidate(action, node)) {

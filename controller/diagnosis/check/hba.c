@@ -3,64 +3,51 @@
 #include <arpa/inet.h>
 #include <string.h>
 
-bool hba_address_parse(const char *text, struct hba_address *ret_address)
+#include "base/json_stream.h"
+#include "cluster/hba.h"
+
+static bool may_have_client(const json_t *rule, const struct hba_client *client)
 {
-    *ret_address = (struct hba_address){0};
-    if (inet_pton(AF_INET, text, ret_address->bytes) == 1) {
-        ret_address->length = 4;
-    } else if (inet_pton(AF_INET6, text, ret_address->bytes) == 1) {
-        ret_address->length = 16;
+    const char *type = json_text_at(rule, "type");
+    const bool is_range =
+        *json_text_at(rule, "netmask") != '\0' || strcmp(json_text_at(rule, "address"), "all") == 0;
+    if (strcmp(type, "local") == 0 || strcmp(type, client->has_tls ? "hostnossl" : "hostssl") == 0 ||
+        (hba_rejects(rule) && (!is_range || ends_with(type, "gssenc")))) {
+        return false;
     }
-    return ret_address->length != 0;
+    return !is_range || hba_has_address(rule, client);
 }
 
-void hba_add(struct hba *hba, enum hba_login login, const char *type, const char *address, const char *mask,
-             bool rejects)
+static bool may_have_names(const json_t *rule, const struct hba_login *login)
 {
-    struct hba_rule rule = {.login = login,
-                            .with_tls = strcmp(type, "hostnossl") != 0,
-                            .without_tls = strcmp(type, "hostssl") != 0,
-                            .rejects = rejects};
-    bool is_range = hba_address_parse(address, &rule.address) && hba_address_parse(mask, &rule.mask);
-    bool is_certain = (is_range || strcmp(address, "all") == 0) && strstr(type, "gssenc") == NULL;
-    if (!is_range) {
-        rule.address.length = 0;
-    }
-    if (rejects && !is_certain) {
-        return;
-    }
-    if (hba->n_rules == HBA_RULES_MAX) {
-        hba->is_known = false;
-    } else {
-        hba->rules[hba->n_rules++] = rule;
-    }
-}
-
-static bool covers(const struct hba_rule *rule, const struct hba_address *client)
-{
-    bool matches = rule->address.length == 0 || rule->address.length == client->length;
-    for (unsigned i = 0; matches && i < rule->address.length; i++) {
-        matches = ((rule->address.bytes[i] ^ client->bytes[i]) & rule->mask.bytes[i]) == 0;
-    }
-    return matches;
+    const bool admits = !hba_rejects(rule);
+    const bool has_database = login->database == NULL
+                                  ? hba_lists(rule, "database", "replication")
+                                  : hba_has_database(rule, login->database, login->role, login->groups) ||
+                                        (admits && hba_has_foreign_pattern(rule, "database"));
+    return has_database && (hba_has_role(rule, login->role, login->groups) ||
+                            (admits && hba_has_foreign_pattern(rule, "user_name")));
 }
 
 /* As in PostgreSQL, the first matching rule decides. */
-static bool admits(const struct hba *hba, enum hba_login login, const struct hba_address *client,
-                   bool uses_tls)
+static bool may_admit(const struct access_rules *rules, const struct hba_login *login, bool uses_tls)
 {
-    for (unsigned i = 0; i < hba->n_rules; i++) {
-        const struct hba_rule *rule = &hba->rules[i];
-        if (rule->login == login && (uses_tls ? rule->with_tls : rule->without_tls) && covers(rule, client)) {
-            return !rule->rejects;
+    const struct hba_client client = {.address = login->address, .has_tls = uses_tls};
+    for (size_t i = 0; i < rules->n; i++) {
+        json_t *rule = hba_parse(rules->list[i].text);
+        const bool applies = may_have_client(rule, &client) && may_have_names(rule, login);
+        const bool rejects = hba_rejects(rule);
+        json_decref(rule);
+        if (applies) {
+            return !rejects;
         }
     }
     return false;
 }
 
-bool hba_refuses(const struct hba *hba, enum hba_login login, const char *address, bool has_tls)
+bool hba_refuses(const struct access_rules *rules, struct hba_login login)
 {
-    struct hba_address client;
-    return hba->is_known && hba_address_parse(address, &client) && !admits(hba, login, &client, false) &&
-           !(has_tls && admits(hba, login, &client, true));
+    struct in6_addr bytes;
+    return inet_pton(strchr(login.address, ':') == NULL ? AF_INET : AF_INET6, login.address, &bytes) == 1 &&
+           !may_admit(rules, &login, false) && !(login.has_tls && may_admit(rules, &login, true));
 }

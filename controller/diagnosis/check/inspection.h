@@ -7,33 +7,7 @@
 #include "controller/act/steps/settings.h"
 #include "controller/act/steps/slot_view.h"
 #include "controller/diagnosis/check/check.h"
-#include "controller/diagnosis/check/hba.h"
-
-/* Settings that are compared across nodes. A standby needs at least the primary's value of the first five. */
-#define COMPARED_MAP(X)                                                                                      \
-    X(MAX_CONNECTIONS, "max_connections")                                                                    \
-    X(MAX_PREPARED_TRANSACTIONS, "max_prepared_transactions")                                                \
-    X(MAX_LOCKS_PER_TRANSACTION, "max_locks_per_transaction")                                                \
-    X(MAX_WAL_SENDERS, "max_wal_senders")                                                                    \
-    X(MAX_WORKER_PROCESSES, "max_worker_processes")                                                          \
-    X(WAL_LEVEL, "wal_level")                                                                                \
-    X(TRACK_COMMIT_TIMESTAMP, "track_commit_timestamp")                                                      \
-    X(SHARED_PRELOAD_LIBRARIES, "shared_preload_libraries")                                                  \
-    X(OUTPUT_PLUGIN_LIBRARIES, "output_plugin_libraries")                                                    \
-    X(ARCHIVE_MODE, "archive_mode")                                                                          \
-    X(ARCHIVE_COMMAND, "archive_command")                                                                    \
-    X(ARCHIVE_LIBRARY, "archive_library")                                                                    \
-    X(LISTEN_ADDRESSES, "listen_addresses")                                                                  \
-    X(SSL, "ssl")                                                                                            \
-    X(READ_ONLY, "default_transaction_read_only")
-#define X(name, text) COMPARED_##name,
-enum compared { COMPARED_MAP(X) COMPARED_NR };
-#undef X
-
-struct compared_value {
-    char running[TEXT_SIZE];
-    char configured[TEXT_SIZE]; /* What a restart would give it. */
-};
+#include "controller/diagnosis/snapshot/snapshot.h"
 
 struct facts {
     bool is_known;
@@ -50,10 +24,9 @@ struct facts {
     char sender_host[HOST_SIZE]; /* Where it streams from; empty: it does not. */
     uint32_t sender_port;
     struct setting_value settings[SETTING_NR];
-    struct compared_value compared[COMPARED_NR];
+    struct snapshot snapshot;
     struct slot_view slots; /* Version 0: not read. */
-    bool may_read_hba;
-    struct hba hba;
+    json_t *groups; /* For each role that pg_hba.conf has to admit: itself, and those that it is in. */
     struct trial_login login;
 };
 
@@ -102,16 +75,13 @@ void run_inspection(struct action *action, int step);
 
 /* --- access.c */
 
-/* Reads the node's pg_hba.conf, and tries a login as the replication role. Closes action->look. */
+/* Reads what the node's pg_hba.conf depends on, and tries a login as the replication role. Closes action->look. */
 void run_access(struct action *action, int step);
 
 /* Would each candidate admit the other nodes? Needs the primary. */
 void access_judge(struct action *action);
 
 /* --- compare.c */
-
-/* Fills in facts.compared. */
-void run_read_compared(struct action *action, int step);
 
 /* Compares the standbys with the primary and with each other. Needs the primary. */
 void compare_nodes(struct action *action);

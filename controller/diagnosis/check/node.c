@@ -10,12 +10,12 @@
 #include "controller/act/steps/conninfo.h"
 #include "controller/diagnosis/check/inspection.h"
 #include "controller/diagnosis/check/requirements.h"
+#include "controller/diagnosis/snapshot/reader.h"
 
 static const char facts_sql[] =
     "SELECT current_setting('server_version_num'), pg_is_in_recovery(), system_identifier,"
     " pg_postmaster_start_time(), coalesce(nullif(current_setting('pgregent.stamp', true), ''), 'none'),"
     " host(inet_server_addr()), host(inet_client_addr()), pg_conf_load_time(),"
-    " has_function_privilege('pg_hba_file_rules()', 'EXECUTE'),"
     " (SELECT setting FROM pg_settings WHERE name = 'primary_conninfo'), sender_host, sender_port"
     " FROM pg_control_system() LEFT JOIN pg_stat_wal_receiver ON true";
 
@@ -62,8 +62,8 @@ static unsigned count_nodes(const struct record *record)
     return n;
 }
 
-/* One row, with a column for each requirement. Each scan of @view costs a millisecond, so they share one. */
-static void ask(struct action *action, const struct requirement *table, const char *view, int next)
+/* One row, with a column for each requirement. Each scan of pg_settings costs a millisecond, so they share one. */
+static void ask(struct action *action, const struct requirement *table, int next)
 {
     const struct settings *settings = &action->record.settings;
     char sql[SQL_SIZE - 1024];
@@ -77,39 +77,58 @@ static void ask(struct action *action, const struct requirement *table, const ch
     }
     (void)pg_literal_format(facts_of(action)->replicator, replicator, sizeof replicator);
     (void)pg_literal_format(settings->rewind_user, rewinder, sizeof rewinder);
-    action_ask(action, action->look, next,
-               "WITH %s AS MATERIALIZED (TABLE pg_catalog.%s)"
-               " SELECT %s FROM (SELECT %u AS nodes, %" PRIu32
-               " AS acks, '%s' AS node, %s::name AS replicator,"
-               " %s::name AS rewinder, %s AS may_lead, %s AS may_sync,"
-               " current_setting('server_version_num')::int AS version) AS given",
-               view, view, sql, count_nodes(&action->record), settings->acks, action->spec->name, replicator,
-               rewinder, action->spec->promote == PROMOTE_NEVER ? "false" : "true",
-               action->spec->sync ? "true" : "false");
+    action_ask(
+        action, action->look, next,
+        "WITH pg_settings AS MATERIALIZED (TABLE pg_catalog.pg_settings)"
+        " SELECT %s FROM (SELECT %u AS nodes, %" PRIu32 " AS acks, '%s' AS node, %s::name AS replicator,"
+        " %s::name AS rewinder, %s AS may_lead, %s AS may_sync,"
+        " current_setting('server_version_num')::int AS version) AS given",
+        sql, count_nodes(&action->record), settings->acks, action->spec->name, replicator, rewinder,
+        action->spec->promote == PROMOTE_NEVER ? "false" : "true", action->spec->sync ? "true" : "false");
 }
 
 static void ask_for_replicator(struct action *action, int next)
 {
     char user[64], own[2 * sizeof user + 8], specified[2 * sizeof user + 8];
-    (void)pg_literal_format(conninfo_user(&action->record, action_text(action, 0, 9), user, sizeof user), own,
+    (void)pg_literal_format(conninfo_user(&action->record, action_text(action, 0, 8), user, sizeof user), own,
                             sizeof own);
     (void)pg_literal_format(action->record.settings.replication_user, specified, sizeof specified);
     action_ask(action, action->look, next, REPLICATOR_SQL, own, specified);
 }
 
+static void add_outcome(struct action *action, const struct requirement *it, enum outcome outcome)
+{
+    if (outcome == MET) {
+        finding_add(action, PASSED, action->command.node, "%s", it->passed);
+    } else if (outcome == UNMET) {
+        finding_add_script(finding_add(action, FINDING(it->level, it->effects, it->code),
+                                       action->command.node, "%s", it->failed),
+                           action, it->fix);
+    }
+}
+
 static void add_answers(struct action *action, const struct requirement *table)
 {
     for (int i = 0; table[i].condition != NULL; i++) {
-        const struct requirement *it = &table[i];
         bool applies = i >= PQnfields(action->answer) || PQntuples(action->answer) == 0 ||
                        !PQgetisnull(action->answer, 0, i);
-        if (action_true(action, 0, i)) {
-            finding_add(action, PASSED, action->command.node, "%s", it->passed);
-        } else if (applies) {
-            finding_add_script(finding_add(action, FINDING(it->level, it->effects, it->code),
-                                           action->command.node, "%s", it->failed),
-                               action, it->fix);
-        }
+        add_outcome(action, &table[i], action_true(action, 0, i) ? MET : applies ? UNMET : MOOT);
+    }
+}
+
+static void take_snapshot(struct action *action)
+{
+    struct facts *facts = facts_of(action);
+    facts->snapshot = reader_take_snapshot(action);
+    facts->is_read = true;
+    for (const struct requirement *it = required_files; it->judge != NULL; it++) {
+        add_outcome(action, it, it->judge((struct files){&facts->snapshot, action->spec, it->parameter}));
+    }
+    for (unsigned i = 0; i < SETTING_NR; i++) {
+        const struct file_line line = snapshot_line(&facts->snapshot, setting_names[i]);
+        facts->settings[i].is_set = *line.file != '\0';
+        facts->settings[i].is_ours = line_is_from_alter_system(line);
+        (void)text_format(facts->settings[i].value, CONNINFO_SIZE, "%s", line.value);
     }
 }
 
@@ -177,9 +196,8 @@ static void take_facts(struct action *action)
                    action_text(action, 0, 6));
     (void)snprintf(facts->login.node, sizeof facts->login.node, "%s", action->spec->name);
     (void)snprintf(facts->login.loaded, sizeof facts->login.loaded, "%s", action_text(action, 0, 7));
-    facts->may_read_hba = action_true(action, 0, 8);
-    (void)snprintf(facts->sender_host, sizeof facts->sender_host, "%s", action_text(action, 0, 10));
-    facts->sender_port = (uint32_t)strtoul(action_text(action, 0, 11), NULL, 10);
+    (void)snprintf(facts->sender_host, sizeof facts->sender_host, "%s", action_text(action, 0, 9));
+    facts->sender_port = (uint32_t)strtoul(action_text(action, 0, 10), NULL, 10);
     if (!stamp_parse(stamp, &facts->stamp) || is_foreign(action, &facts->stamp)) {
         finding_set_fix(finding_add(action, FINDING(FINDING_ERROR, EFFECT_UNUSABLE, .code = "foreign_stamp"),
                                     action->command.node,
@@ -250,21 +268,7 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum {
-        START,
-        ASK,
-        SEEN,
-        REPLICATOR,
-        RIGHTS,
-        SETTINGS,
-        ASK_FILES,
-        FILES,
-        READ,
-        SLOTS,
-        ACCESS,
-        DONE,
-        FAILED
-    };
+    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, ACCESS, DONE, FAILED };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {
@@ -276,11 +280,11 @@ void run_inspection(struct action *action, int step)
         return;
     case REPLICATOR:
         (void)snprintf(facts->replicator, sizeof facts->replicator, "%s", action_text(action, 0, 0));
-        ask(action, rights_for(facts), "pg_settings", RIGHTS);
+        ask(action, rights_for(facts), RIGHTS);
         return;
     case RIGHTS:
         add_answers(action, rights_for(facts));
-        ask(action, required_settings, "pg_settings", SETTINGS);
+        ask(action, required_settings, SETTINGS);
         return;
     case SETTINGS:
         add_answers(action, required_settings);
@@ -290,16 +294,11 @@ void run_inspection(struct action *action, int step)
             action_call(action, run_primary_questions, ASK_FILES);
         }
         return;
-    case ASK_FILES: ask(action, required_files, "pg_file_settings", FILES); return;
+    case ASK_FILES: action_call(action, run_read_snapshot, FILES); return;
     case FILES:
-        add_answers(action, required_files);
-        action_ask(action, action->look, READ, "%s", settings_sql);
+        take_snapshot(action);
+        action_call(action, run_read_slots, ACCESS);
         return;
-    case READ:
-        (void)settings_read(action, facts->settings);
-        action_call(action, run_read_compared, SLOTS);
-        return;
-    case SLOTS: action_call(action, run_read_slots, ACCESS); return;
     case ACCESS: action_call(action, run_access, DONE); return;
     case DONE: action_return(action); return;
     case FAILED:

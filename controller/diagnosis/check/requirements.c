@@ -1,9 +1,10 @@
 #include "controller/diagnosis/check/requirements.h"
 
-#include <stddef.h>
+#include <string.h>
 
 #include "cluster/reasons.h"
 #include "controller/act/steps/settings.h"
+#include "controller/diagnosis/snapshot/value.h"
 
 /* A cluster that fails a MUST is not adopted. */
 #define MUST   FINDING_ERROR
@@ -24,9 +25,6 @@
 
 /* @condition, for a requirement that applies only when @premise holds. */
 #define WHEN(premise, condition) "CASE WHEN " premise " THEN " condition " END"
-/* The value that the next reload puts in force, in lower case. */
-#define IN_FILES(name)                                                                                       \
-    "(SELECT lower(setting) FROM pg_file_settings WHERE lower(name) = '" name "' ORDER BY seqno DESC LIMIT 1)"
 #define RECOVERY_TARGETS                                                                                     \
     "('recovery_target', 'recovery_target_lsn', 'recovery_target_name', 'recovery_target_time',"             \
     " 'recovery_target_xid')"
@@ -299,46 +297,84 @@ const struct requirement required_settings[] = {
 
 #undef X
 
+/* --- The files */
+
+static enum outcome have_no_error(struct files files)
+{
+    return files.snapshot->has_applied_line ? MET : UNMET;
+}
+
+static enum outcome set_no_target(struct files files)
+{
+    for (const char *const *kind = ARGUMENTS("", "_lsn", "_name", "_time", "_xid"); *kind != NULL; kind++) {
+        const char *name = PHRASE("recovery_target%s", *kind);
+        if (*snapshot_line(files.snapshot, name).value != '\0' ||
+            *snapshot_base_line(files.snapshot, name).value != '\0') {
+            return UNMET;
+        }
+    }
+    return MET;
+}
+
+static bool is_on(const char *value)
+{
+    return value_is(value, "on") || value_is(value, "remote_apply");
+}
+
+static enum outcome keep_on(struct files files)
+{
+    const struct file_line line = snapshot_line(files.snapshot, files.parameter);
+    if (*line.file == '\0' || !is_on(snapshot_row(files.snapshot, files.parameter).setting)) {
+        return MOOT;
+    }
+    return is_on(line.value) ? MET : UNMET;
+}
+
+/* Only before the adoption. Later, these lines are pgregent's own. */
+static enum outcome lose_nothing(struct files files)
+{
+    if (strcmp(snapshot_line(files.snapshot, "pgregent.stamp").value, "none") != 0 ||
+        (files.node->promote == PROMOTE_NEVER && !files.node->sync)) {
+        return MOOT;
+    }
+    for (const char *const *name = ARGUMENTS("recovery_min_apply_delay", "max_standby_streaming_delay",
+                                             "restore_command", "session_preload_libraries",
+                                             "default_transaction_read_only", "wal_receiver_status_interval");
+         *name != NULL; name++) {
+        if (line_is_from_alter_system(snapshot_line(files.snapshot, *name))) {
+            return UNMET;
+        }
+    }
+    return MET;
+}
+
 const struct requirement required_files[] = {
     /* The probes see this too, so the core already counts it against readiness. */
-    {MUST, 0, "EXISTS (SELECT FROM pg_file_settings WHERE applied)", "the configuration files have no errors",
+    {MUST, 0, NULL, "the configuration files have no errors",
      "the configuration files have an error, so a reload changes nothing",
      "SELECT sourcefile, sourceline, error FROM pg_file_settings WHERE error IS NOT NULL;",
-     .code = REASON_SETTINGS_DAMAGED},
+     .code = REASON_SETTINGS_DAMAGED, .judge = have_no_error},
     /* As a standby it would stop there, and become a primary when its replay is resumed. Or never start. */
-    {MUST, 0,
-     "NOT EXISTS (SELECT FROM pg_file_settings WHERE setting <> '' AND name IN " RECOVERY_TARGETS ")",
-     "the configuration files set no recovery target",
+    {MUST, 0, NULL, "the configuration files set no recovery target",
      "the configuration files set a recovery_target, so this node would stop replay or fail to start as a standby",
      "ALTER SYSTEM RESET recovery_target_time; -- or whichever is set; or remove it from postgresql.conf",
-     .code = "recovery_target_set"},
+     .code = "recovery_target_set", .judge = set_no_target},
     /* A failover reloads the files. And a setting of the controllers' own role hides the server's. */
-    {SHOULD, EFFECT_NOT_DURABLE,
-     WHEN("current_setting('synchronous_commit') IN " DURABLE_VALUES,
-          IN_FILES("synchronous_commit") " IN " DURABLE_VALUES),
-     "the configuration files keep synchronous_commit on",
+    {SHOULD, EFFECT_NOT_DURABLE, NULL, "the configuration files keep synchronous_commit on",
      "the configuration files weaken synchronous_commit, so a failover can lose acknowledged commits",
-     "ALTER SYSTEM SET synchronous_commit = on;" RELOAD, .code = "weak_durability"},
-    {SHOULD, EFFECT_NOT_DURABLE,
-     WHEN("current_setting('fsync')::bool", IN_FILES("fsync") " !~ '^(of|[fn0])'"),
-     "the configuration files keep fsync on", "the configuration files turn fsync off at the next reload",
-     "ALTER SYSTEM SET fsync = on;" RELOAD, .code = "weak_durability"},
-    {SHOULD, EFFECT_UNUSABLE,
-     WHEN("current_setting('allow_alter_system', true)::bool",
-          IN_FILES("allow_alter_system") " !~ '^(of|[fn0])'"),
-     "the configuration files keep allow_alter_system on",
+     "ALTER SYSTEM SET synchronous_commit = on;" RELOAD, .code = "weak_durability", .judge = keep_on,
+     .parameter = "synchronous_commit"},
+    {SHOULD, EFFECT_NOT_DURABLE, NULL, "the configuration files keep fsync on",
+     "the configuration files turn fsync off at the next reload", "ALTER SYSTEM SET fsync = on;" RELOAD,
+     .code = "weak_durability", .judge = keep_on, .parameter = "fsync"},
+    {SHOULD, EFFECT_UNUSABLE, NULL, "the configuration files keep allow_alter_system on",
      "the configuration files turn allow_alter_system off at the next reload",
-     "Set allow_alter_system = on in postgresql.conf.", .code = "settings_not_changeable"},
-    {SHOULD, 0,
-     WHEN("current_setting('pgregent.stamp', true) = 'none' AND (may_lead OR may_sync)",
-          "NOT EXISTS (SELECT FROM pg_file_settings"
-          " WHERE sourcefile LIKE '%postgresql.auto.conf' AND name IN ('recovery_min_apply_delay',"
-          " 'max_standby_streaming_delay', 'restore_command', 'session_preload_libraries',"
-          " 'default_transaction_read_only', 'wal_receiver_status_interval'))"),
-     "postgresql.auto.conf has no setting that a failover would reset",
+     "Set allow_alter_system = on in postgresql.conf.", .code = "settings_not_changeable", .judge = keep_on,
+     .parameter = "allow_alter_system"},
+    {SHOULD, 0, NULL, "postgresql.auto.conf has no setting that a failover would reset",
      "postgresql.auto.conf has a setting that an adoption or failover resets",
      "Move recovery_min_apply_delay, max_standby_streaming_delay, restore_command, session_preload_libraries,"
      " default_transaction_read_only and wal_receiver_status_interval to postgresql.conf.",
-     .code = "setting_would_be_reset"},
+     .code = "setting_would_be_reset", .judge = lose_nothing},
     {0},
 };

@@ -3,11 +3,20 @@
 #define CHECK_REQUIREMENTS_H
 
 #include "controller/diagnosis/check/check.h"
+#include "controller/diagnosis/snapshot/snapshot.h"
 
 #define GRANT_HBA "GRANT EXECUTE ON FUNCTION pg_hba_file_rules() TO @;"
 
 /* The spellings of synchronous_commit that wait for a standby's flush. */
 #define DURABLE_VALUES "('on', 'true', 'yes', '1', 'remote_apply')"
+
+enum outcome { UNMET, MET, MOOT };
+
+struct files {
+    const struct snapshot *snapshot;
+    const struct node_spec *node;
+    const char *parameter; /* Of the requirement. */
+};
 
 struct requirement {
     enum finding_level level; /* When it is not met. */
@@ -19,13 +28,15 @@ struct requirement {
     const char *passed, *failed;
     const char *fix; /* '@' stands for the controllers' role, '#' for the settings that it has to change. */
     const char *code;
+    enum outcome (*judge)(struct files files); /* In place of @condition. */
+    const char *parameter;
 };
 
-/* Each ends with a row without a condition. */
+/* Each ends with a row of zeroes. */
 extern const struct requirement required_rights[];     /* From PostgreSQL 15 on. */
 extern const struct requirement required_old_rights[]; /* Before. */
 extern const struct requirement required_settings[];
-extern const struct requirement required_files[]; /* These need the rights. */
+extern const struct requirement required_files[]; /* These are judged by the snapshot. */
 
 /* Creates the role. */
 extern const char role_script[];

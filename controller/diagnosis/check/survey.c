@@ -40,6 +40,8 @@ void check_free(struct action *action)
     if (action->inspection != NULL) {
         for (uint32_t i = 0; i < NODES_MAX; i++) {
             slot_view_release(&action->inspection->nodes[i].slots);
+            snapshot_clear(&action->inspection->nodes[i].snapshot);
+            json_decref(action->inspection->nodes[i].groups);
         }
         free(action->inspection->findings);
         free(action->inspection);

@@ -10,7 +10,7 @@
 #include "cluster/permission.h"
 #include "controller/reconcilers/drift/compare.h"
 #include "controller/reconcilers/drift/exemptions.h"
-#include "controller/reconcilers/drift/value.h"
+#include "controller/diagnosis/snapshot/value.h"
 
 #define NOT_UTF8 "It is not in UTF-8."
 
@@ -57,7 +57,7 @@ static bool is_declared_as(const json_t *scope, const char *name, const struct p
 static const char *find_node_apart(const struct cluster_snapshot *cluster, const char *name)
 {
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        if (cluster->nodes[i].is_read && drift_is_ignored(&cluster->nodes[i], name) &&
+        if (cluster->is_read[i] && drift_is_ignored(&cluster->nodes[i], name) &&
             json_object_get(json_object_get(declared_for_node(cluster, i), "parameters"), name) == NULL) {
             return cluster->record->nodes[i].spec.name;
         }

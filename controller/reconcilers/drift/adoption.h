@@ -2,7 +2,7 @@
 #ifndef DRIFT_ADOPTION_H
 #define DRIFT_ADOPTION_H
 
-#include "controller/reconcilers/drift/snapshot.h"
+#include "controller/reconcilers/drift/parameters.h"
 
 /* A new object: the whole "declaration" with the @differences of drift_compare() adopted, and what is "left_out", each
  * with "name", "rule" and "reason". */

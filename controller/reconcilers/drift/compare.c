@@ -7,7 +7,7 @@
 #include "base/memory.h"
 #include "cluster/declaration.h"
 #include "controller/reconcilers/drift/exemptions.h"
-#include "controller/reconcilers/drift/value.h"
+#include "controller/diagnosis/snapshot/value.h"
 
 struct difference {
     const char *kind, *name, *text;
@@ -110,11 +110,22 @@ static void find_overridden(const struct cluster_snapshot *cluster, uint32_t nod
     json_decref(settings);
 }
 
+static void add_names(const struct snapshot *snapshot, json_t *names)
+{
+    for (size_t i = 0; i < snapshot->n_rows + snapshot->n_lines; i++) {
+        const char *name =
+            i < snapshot->n_rows ? snapshot->rows[i].name : snapshot->lines[i - snapshot->n_rows].name;
+        if (*name != '\0' && snapshot_sets(snapshot, name)) {
+            (void)json_object_set_new(names, name, json_true());
+        }
+    }
+}
+
 json_t *drift_list_parameters(const struct snapshot *a, const struct snapshot *b)
 {
     json_t *names = json_object();
-    (void)json_object_update(names, a->parameters);
-    (void)json_object_update(names, b->parameters);
+    add_names(a, names);
+    add_names(b, names);
     return names;
 }
 
@@ -214,7 +225,7 @@ bool drift_is_compared(const struct cluster_snapshot *cluster, uint32_t node)
 {
     const struct record *record = cluster->record;
     return node != record->primary && record->nodes[node].spec.promote != PROMOTE_NEVER &&
-           cluster->nodes[node].is_read && cluster->nodes[record->primary].is_read;
+           cluster->is_read[node] && cluster->is_read[record->primary];
 }
 
 static bool takes_part(const struct snapshot *snapshot, enum rule_file file)
@@ -242,8 +253,8 @@ json_t *drift_compare(const struct cluster_snapshot *cluster)
     for (uint32_t node = 0; node < NODES_MAX; node++) {
         const struct snapshot *snapshot = &cluster->nodes[node];
         json_t *overridden = json_object();
-        add_gap(gaps, name_of(cluster, node), NULL, snapshot->failure);
-        if (snapshot->is_read) {
+        add_gap(gaps, name_of(cluster, node), NULL, cluster->failures[node]);
+        if (cluster->is_read[node]) {
             find_overridden(cluster, node, overridden, list);
         }
         if (drift_is_compared(cluster, node)) {

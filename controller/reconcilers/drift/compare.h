@@ -2,7 +2,7 @@
 #ifndef DRIFT_COMPARE_H
 #define DRIFT_COMPARE_H
 
-#include "controller/reconcilers/drift/snapshot.h"
+#include "controller/reconcilers/drift/parameters.h"
 
 /* A new object, as the schema Drift of openapi.yaml describes it: "primary", "compared", "differences" and
  * "not_compared". */

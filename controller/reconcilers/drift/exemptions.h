@@ -2,7 +2,7 @@
 #ifndef DRIFT_EXEMPTIONS_H
 #define DRIFT_EXEMPTIONS_H
 
-#include "controller/reconcilers/drift/snapshot.h"
+#include "controller/reconcilers/drift/parameters.h"
 
 /* In postgresql.conf: the parameters and files in which that node differs on purpose. */
 #define IGNORE_PARAMETER "pgregent.ignore_drift"

@@ -3,7 +3,7 @@
 #define DRIFT_LOOK_H
 
 #include "controller/core/core.h"
-#include "controller/reconcilers/drift/snapshot.h"
+#include "controller/reconcilers/drift/parameters.h"
 
 struct executor;
 

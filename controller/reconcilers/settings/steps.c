@@ -2,24 +2,12 @@
 #include <string.h>
 
 #include "base/failpoint.h"
+#include "controller/diagnosis/snapshot/reader.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/settings/state.h"
 
 enum { PROOF_PATIENCE_MS = 15000, LOOK_AGAIN_MS = 200 };
-
-/* The last line of the files for each parameter, and what is wrong with it. The first statement updates the flags
- * pending_restart, without which a value that waits for a restart looks like an invalid one. */
-static const char values_sql[] =
-    "SELECT count(*) FROM pg_file_settings;"
-    "SELECT DISTINCT ON (1) lower(f.name), f.setting, CASE"
-    " WHEN s.source = 'command line' THEN 'the command line of the server overrides it'"
-    " WHEN s.pending_restart THEN NULL"
-    " WHEN s.name IS NULL AND f.error IS NOT NULL THEN 'the server and its extensions have no such parameter'"
-    " WHEN NOT f.applied THEN coalesce(f.error, 'the configuration files have an error')"
-    " WHEN s.source = 'default' AND s.context <> 'postmaster' THEN 'the server has not read it' END, f.sourcefile"
-    " FROM pg_file_settings AS f LEFT JOIN pg_settings AS s ON lower(s.name) = lower(f.name) ORDER BY 1, seqno DESC";
-enum { NAME, VALUE, FAULT, FILE_NAME };
 
 void run_check_settings(struct action *action, int step)
 {
@@ -34,23 +22,39 @@ void run_check_settings(struct action *action, int step)
     }
 }
 
+/* Why the line that wins is not in force; NULL: it is, or only waits for a restart. */
+static const char *explain_line(struct parameter_row row, struct file_line line)
+{
+    if (strcmp(row.source, "command line") == 0) {
+        return "the command line of the server overrides it";
+    }
+    if (row.is_pending) {
+        return NULL;
+    }
+    if (*row.type == '\0' && *line.error != '\0') {
+        return "the server and its extensions have no such parameter";
+    }
+    if (!line.is_applied) {
+        return *line.error != '\0' ? line.error : "the configuration files have an error";
+    }
+    const bool is_unread = strcmp(row.source, "default") == 0 && strcmp(row.context, "postmaster") != 0;
+    return is_unread ? "the server has not read it" : NULL;
+}
+
 /* Returns false if all of @parameters are in force. */
-static bool find_fault(const struct action *action, json_t *parameters, char *ret_text, size_t size)
+static bool find_fault(const struct snapshot *snapshot, json_t *parameters, char *ret_text, size_t size)
 {
     const char *name;
     json_t *value;
     json_object_foreach(parameters, name, value)
     {
-        int row = 0;
-        while (row < PQntuples(action->answer) && strcmp(action_text(action, row, NAME), name) != 0) {
-            row++;
-        }
-        const char *fault = action_text(action, row, FAULT);
-        if (row == PQntuples(action->answer)) {
+        const struct file_line line = snapshot_line(snapshot, name);
+        const char *fault = explain_line(snapshot_row(snapshot, name), line);
+        if (*line.file == '\0') {
             (void)text_format(ret_text, size, "%s is in none of its files", name);
-        } else if (strcmp(action_text(action, row, VALUE), json_string_value(value)) != 0) {
-            (void)text_format(ret_text, size, "%s overrides %s", action_text(action, row, FILE_NAME), name);
-        } else if (*fault != '\0') {
+        } else if (strcmp(line.value, json_string_value(value)) != 0) {
+            (void)text_format(ret_text, size, "%s overrides %s", line.file, name);
+        } else if (fault != NULL) {
             (void)text_format(ret_text, size, "%s: %s", name, fault);
         } else {
             continue;
@@ -83,9 +87,9 @@ void run_prove_settings(struct action *action, int step)
         action->since = uv_now(action->executor->options.loop);
         action_go(action, work->parameters == NULL ? DONE : READ);
         return;
-    case READ: action_ask(action, action->look, VALUES, "%s", values_sql); return;
+    case READ: action_call(action, run_read_parameters, VALUES); return;
     case VALUES:
-        if (find_fault(action, work->parameters, fault, sizeof fault)) {
+        if (find_fault(action->snapshot, work->parameters, fault, sizeof fault)) {
             doubt(action, READ, fault);
         } else {
             action_go(action, work->must_stream ? LOOK : CONFIRM);

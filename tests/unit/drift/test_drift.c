@@ -12,7 +12,7 @@
 #include "controller/reconcilers/drift/adoption.h"
 #include "controller/reconcilers/drift/compare.h"
 #include "controller/reconcilers/drift/status.h"
-#include "controller/reconcilers/drift/value.h"
+#include "controller/diagnosis/snapshot/value.h"
 
 #define CONF "/etc/postgresql/postgresql.conf"
 #define AUTO "/data/postgresql.auto.conf"
@@ -32,7 +32,7 @@ static int set_up(void **state)
     for (unsigned i = 0; i < NODE_NR; i++) {
         (void)text_format(record.nodes[i].spec.name, NAME_SIZE, "db%u", i + 1);
         (void)text_format(record.nodes[i].spec.host, HOST_SIZE, "10.0.0.%u", i + 11);
-        cluster.nodes[i].is_read = i != DB3;
+        cluster.is_read[i] = i != DB3;
     }
     declaration = drift = NULL;
     return 0;
@@ -66,7 +66,12 @@ static void declare(const char *text)
     cluster.declaration = declaration = parse(text);
 }
 
-static void add_row(unsigned node, struct parameter_row row)
+/* A row of pg_settings, with the line that sets it. */
+struct row {
+    const char *name, *type, *unit, *context, *boot_value, *setting, *source, *file_value, *file;
+};
+
+static void add_row(unsigned node, struct row row)
 {
     const char **columns[] = {&row.type,       &row.unit,    &row.context,
                               &row.boot_value, &row.setting, &row.file_value};
@@ -75,9 +80,15 @@ static void add_row(unsigned node, struct parameter_row row)
     }
     row.source = row.source != NULL ? row.source : "configuration file";
     row.file = row.file != NULL ? row.file : CONF;
-    snapshot_add_parameter(&cluster.nodes[node], &row);
+    if (*row.file != '\0') {
+        snapshot_add_line(&cluster.nodes[node],
+                          (struct file_line){row.name, row.file_value, row.file, "1", "", true});
+    }
+    snapshot_add_parameter(&cluster.nodes[node],
+                           (struct parameter_row){row.name, row.type, row.unit, row.context, row.boot_value,
+                                                  row.setting, row.source, false, false, NULL});
 }
-#define ROW(node, ...) add_row(node, (struct parameter_row){__VA_ARGS__})
+#define ROW(node, ...) add_row(node, (struct row){__VA_ARGS__})
 #define WORK_MEM       .name = "work_mem", .type = "integer", .unit = "kB", .boot_value = "4096"
 #define BUFFERS        .name = "shared_buffers", .type = "integer", .unit = "8kB", .context = "postmaster"
 #define TIMEOUT                                                                                              \
@@ -192,7 +203,7 @@ static void test_an_adoption_overrides_no_value_that_a_node_keeps(void **state)
     (void)state;
     ROW(DB1, WORK_MEM, .setting = "65536", .file_value = "64MB");
     ROW(DB3, .name = "pgregent.ignore_drift", .file_value = "work_mem");
-    cluster.nodes[DB3].is_read = true;
+    cluster.is_read[DB3] = true;
     expect_adoption("{}", "name", "work_mem");
     declare("{'nodes': {'db3': {'parameters': {'work_mem': '1MB'}}}}");
     expect_adoption(
@@ -267,7 +278,7 @@ static void test_only_candidates_that_were_read_are_compared(void **state)
 static void test_one_problem_names_all_but_what_the_checks_report(void **state)
 {
     (void)state;
-    cluster.nodes[DB3].is_read = true;
+    cluster.is_read[DB3] = true;
     set_text(DB1, "shared_preload_libraries", "pg_stat_statements");
     set_text(DB1, "archive_mode", "on");
     set_text(DB1, "archive_command", "true");

@@ -1,4 +1,4 @@
-#include "controller/reconcilers/drift/rules.h"
+#include "controller/diagnosis/snapshot/rules.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,8 +1,7 @@
-#include "controller/reconcilers/drift/value.h"
+#include "controller/diagnosis/snapshot/value.h"
 
 #include <ctype.h>
 #include <math.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -88,6 +87,14 @@ static char *normalize_word(const char *text)
         *c = (char)tolower((unsigned char)*c);
     }
     return word;
+}
+
+bool value_is(const char *text, const char *word)
+{
+    char *normalized = normalize_word(text);
+    const bool is = strcmp(normalized, word) == 0;
+    free(normalized);
+    return is;
 }
 
 char *value_normalize(const char *type, const char *unit, const char *text)

@@ -1,6 +1,6 @@
 /* The rules of a pg_hba.conf or pg_ident.conf, each in one spelling. Pure. */
-#ifndef DRIFT_RULES_H
-#define DRIFT_RULES_H
+#ifndef SNAPSHOT_RULES_H
+#define SNAPSHOT_RULES_H
 
 #include <jansson.h>
 
