@@ -53,6 +53,11 @@ enum {
 
 static void on_tick(uv_timer_t *timer);
 
+static void stir(struct cluster *cluster)
+{
+    cluster->stirred_ms = uv_now(cluster->health->loop);
+}
+
 static void raise_alert(struct cluster *cluster)
 {
     struct health *health = cluster->health;
@@ -153,6 +158,7 @@ static void judge(struct watched *node, bool answered)
             observation->cluster, observation->node, verdict_names[verdict], *code == '\0' ? "-" : code,
             observation->message, observation->node, verdict_names[verdict]);
         observation->verdict = verdict;
+        stir(node->cluster);
         raise_alert(node->cluster);
         answered = true;
     }
@@ -317,6 +323,19 @@ static void measure_lag(struct watched *node, const struct link *link)
     }
 }
 
+/* A restart changes the time of the last reload too. */
+static void note_changes(struct watched *node, const struct probe_memory *memory)
+{
+    const struct observation *seen = &node->observation;
+    const char *state =
+        PHRASE("%" PRIu64 " %s %d%d%d %s", seen->position.lsn, memory->last_loaded, seen->in_recovery,
+               seen->replay_paused, seen->settings_damaged, seen->pending_restart);
+    if (strcmp(state, node->state) != 0) {
+        (void)text_format(node->state, sizeof node->state, "%s", state);
+        stir(node->cluster);
+    }
+}
+
 static void on_read(struct pg_query *query, const struct error *err)
 {
     struct link *link = query->data;
@@ -347,6 +366,7 @@ static void on_read(struct pg_query *query, const struct error *err)
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = node->answered_clock_ms - link->asked_clock_ms;
         measure_lag(node, link);
+        note_changes(node, &link->memory);
     } else {
         link->memory = (struct probe_memory){.prepared = false};
     }
@@ -417,6 +437,9 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         return;
     }
     node->stopped_ms = 0;
+    if (err != NULL) {
+        stir(node->cluster);
+    }
     watch_transport(node, link);
     if (pg_session_heard(session)) {
         log_if_slow(node, QUESTION_LOGIN, 0);
@@ -766,6 +789,7 @@ void health_watch(struct health *health, const struct settings *settings, const 
     for (unsigned i = 0; i < n_nodes; i++) {
         if ((known & (1U << i)) == 0) {
             add_node(cluster, &nodes[i]);
+            stir(cluster);
             raise_alert(cluster);
         }
     }
@@ -801,6 +825,23 @@ void health_expect_stop(struct health *health, const char *cluster_name, const c
 void health_set_follower(struct health *health, bool is_follower)
 {
     health->is_follower = is_follower;
+    for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
+        stir(cluster);
+    }
+}
+
+uint64_t health_quiet_ms(const struct health *health, const char *cluster_name)
+{
+    const struct cluster *cluster = find_cluster(health, cluster_name);
+    return cluster == NULL ? 0 : uv_now(health->loop) - cluster->stirred_ms;
+}
+
+void health_stir(struct health *health, const char *cluster_name)
+{
+    struct cluster *cluster = find_cluster(health, cluster_name);
+    if (cluster != NULL) {
+        stir(cluster);
+    }
 }
 
 void health_forget(struct health *health, const char *name)

@@ -220,6 +220,7 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);
     ret->synced_slots = (uint32_t)number(result, 0, SYNCED_SLOTS);
     read_settings(memory, result, ret);
+    (void)snprintf(memory->last_loaded, sizeof memory->last_loaded, "%s", text(result, 0, LOADED));
     memory->clock_ms = number(result, 0, CLOCK_MS);
     memory->flush_lsn = lsn(result, 0, FLUSH_LSN);
     memory->is_loaded = truth(result, 0, IS_LOADED);

@@ -18,6 +18,7 @@ struct probe_memory {
     bool prepared;
     char loaded[40]; /* When the server last read its files, in its words. Clear it, and they are looked at
                         again. */
+    char last_loaded[40];       /* The same, and never cleared. */
     char file_names[LIST_SIZE]; /* synchronous_standby_names there. */
     bool disagreed;             /* With what is in force, last time. */
     uint64_t flush_lsn;         /* Of a primary. */

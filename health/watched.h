@@ -3,6 +3,7 @@
 #define HEALTH_WATCHED_H
 
 #include "base/pg_session.h"
+#include "base/text.h"
 #include "health/detector.h"
 #include "health/health.h"
 #include "health/lag.h"
@@ -42,6 +43,7 @@ struct watched {
     uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
     uint64_t reported_ms; /* When another controller last found fault with it; 0: none has. */
     uint64_t full_ms;     /* When it last had no connection left. */
+    char state[PHRASE_SIZE]; /* What a change of it would show in. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
     struct observation observation;
@@ -53,6 +55,7 @@ struct cluster {
     bool dropped;
     struct settings settings;
     uint64_t alert_until_ms;
+    uint64_t stirred_ms; /* See health_quiet_ms(). */
     struct lag_history history;
     struct watched *nodes;
 };

@@ -16,6 +16,7 @@
 
 enum {
     EVERY_MS = 15000,
+    REST_MS = 60000,     /* Only an edit that is not reloaded goes unseen by the probes. */
     LEAST_GAP_MS = 1000, /* Between two periodic looks, over all clusters. */
     SETTLE_MS = 2000,    /* After a promotion, the clients log in first. */
 };
@@ -31,7 +32,7 @@ struct watch {
     const struct reconciler_host *host;
     const char *cluster;
     uint64_t *started_ms; /* Of the last periodic look at any cluster. */
-    uint64_t due_ms;
+    uint64_t looked_ms, due_ms;
     uint32_t epoch;
     json_t *memo;  /* Of the settings. The reference keeps a later one from having its address. */
     json_t *drift; /* NULL: not known. */
@@ -120,11 +121,19 @@ static void look(struct watch *watch, const struct core *core)
 {
     watch->is_looking = true;
     watch->is_outdated = false;
-    watch->due_ms = uv_now(watch->host->loop) + EVERY_MS;
+    watch->looked_ms = uv_now(watch->host->loop);
+    watch->due_ms = watch->looked_ms + EVERY_MS;
     watch->served = watch->waiting;
     watch->waiting = NULL;
     drift_look(watch->host->executor, core, json_object_size(settings_declaration(watch->memo)) > 0,
                on_looked, watch);
+}
+
+static bool rests(const struct watch *watch, uint64_t now)
+{
+    const uint64_t age_ms = now - watch->looked_ms;
+    return watch->drift != NULL && json_array_size(json_object_get(watch->drift, "not_compared")) == 0 &&
+           age_ms < REST_MS && age_ms < watch->host->quiet_ms(watch->host->data, watch->cluster);
 }
 
 static void tick(void *self, const struct core *core)
@@ -136,7 +145,8 @@ static void tick(void *self, const struct core *core)
         answer(&watch->waiting, NULL);
     } else if (!watch->is_looking && watch->waiting != NULL) {
         look(watch, core);
-    } else if (!watch->is_looking && now >= watch->due_ms && now >= *watch->started_ms + LEAST_GAP_MS) {
+    } else if (!watch->is_looking && now >= watch->due_ms && now >= *watch->started_ms + LEAST_GAP_MS &&
+               !rests(watch, now)) {
         /* Without the primary a failover may be about to begin. */
         if ((recheck_nodes(core) & NODE_BIT(core->record.primary)) == 0 || is_change_spreading(watch) ||
             watch->host->is_other_recovering(watch->host->data, core)) {

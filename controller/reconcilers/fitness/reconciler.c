@@ -252,7 +252,7 @@ static void attend(const struct reconciler_host *host, struct watch *watch, cons
         judge_node(host, core, node, &status, standby, &fitness);
     }
     if (name[0] != '\0' && may_rehearse(core, node, &status)) {
-        rehearsal_tick(rehearsal, host->executor, core, node);
+        rehearsal_tick(rehearsal, host->executor, core, node, host->quiet_ms(host->data, core->cluster));
     } else if (!rehearsal->is_running && (name[0] == '\0' || !core->leads)) {
         *rehearsal = (struct rehearsal){0};
     }

@@ -11,6 +11,7 @@
 enum {
     EVERY_MS = 5000,
     LOGGED_EVERY_MS = 30000,
+    REST_MS = 25000, /* So much later in a cluster that is at rest. */
     CONFIRM_EVERY_MS = 1000,
     DEADLINE_MS = 3000,
     FAILURES_LEAST = 2,
@@ -63,10 +64,12 @@ static void conclude(struct action *action, int code)
 }
 
 void rehearsal_tick(struct rehearsal *rehearsal, struct executor *executor, const struct core *core,
-                    uint32_t node)
+                    uint32_t node, uint64_t quiet_ms)
 {
     const struct record *record = &core->record;
-    if (rehearsal->is_running || uv_now(executor->options.loop) < rehearsal->due_ms) {
+    const bool rests =
+        rehearsal->has_passed && !rehearsal->is_logged && rehearsal->due_ms != 0 && quiet_ms > EVERY_MS;
+    if (rehearsal->is_running || uv_now(executor->options.loop) < rehearsal->due_ms + (rests ? REST_MS : 0)) {
         return;
     }
     const struct command command = {

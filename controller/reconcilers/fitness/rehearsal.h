@@ -19,7 +19,7 @@ struct rehearsal {
 
 /* Starts one if it is due. Only at the leader. */
 void rehearsal_tick(struct rehearsal *rehearsal, struct executor *executor, const struct core *core,
-                    uint32_t node);
+                    uint32_t node, uint64_t quiet_ms);
 
 /* Has it failed often enough to be believed? */
 bool rehearsal_has_failed(const struct rehearsal *rehearsal);

@@ -9,6 +9,7 @@
 #include "controller/service/daemon/gate.h"
 #include "controller/service/daemon/memos.h"
 #include "controller/service/daemon/revocations.h"
+#include "health/health.h"
 
 /* The daemon as the API sees it. The API is closed last: while the daemon stops, most
  * of what it could ask is gone. */
@@ -437,6 +438,16 @@ void reconciler_host_hear(struct api_parts *parts, uint32_t from_id, const json_
     }
 }
 
+static uint64_t quiet_ms(void *data, const char *cluster)
+{
+    return health_quiet_ms(((const struct api_parts *)data)->health, cluster);
+}
+
+static void stir(void *data, const char *cluster)
+{
+    health_stir(((const struct api_parts *)data)->health, cluster);
+}
+
 struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop)
 {
     return (struct reconciler_host){.loop = loop,
@@ -456,5 +467,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .placement = get_placement,
                                     .tell_controllers = tell_controllers,
                                     .is_other_recovering = is_other_recovering,
+                                    .quiet_ms = quiet_ms,
+                                    .stir = stir,
                                     .has_leader = has_leader};
 }

@@ -19,6 +19,7 @@ struct api_parts {
     struct peers *peers;
     const struct placements *placements;
     struct preflights *preflights;
+    struct health *health;
     struct monitor *monitor;
     struct reconcilers *reconcilers;
 };

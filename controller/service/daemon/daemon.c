@@ -536,6 +536,7 @@ int daemon_open_parts(struct daemon *daemon)
                                                             .config = config,
                                                             .clusters = clusters,
                                                             .peers = peers,
+                                                            .health = daemon->health,
                                                             .executor = executor});
     daemon->everywhere = everywhere_new(&(struct everywhere_options){.loop = daemon->loop,
                                                                      .membership = membership,
@@ -552,6 +553,7 @@ int daemon_open_parts(struct daemon *daemon)
                                            .peers = peers,
                                            .placements = &daemon->placements,
                                            .preflights = &daemon->preflights,
+                                           .health = daemon->health,
                                            .monitor = daemon->monitor};
     const struct reconciler_host host = reconciler_host_of(&daemon->api_parts, daemon->loop);
     daemon->reconcilers = reconcilers_new(&host);

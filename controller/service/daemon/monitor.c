@@ -11,12 +11,18 @@
 #include "base/memory.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
+#include "controller/act/action/engine.h"
 #include "controller/act/executor/executor.h"
+#include "health/health.h"
 
 enum {
     NODES_EVERY_MS = 10000,
     NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
     HOOKS_EVERY_MS = 15000,
+    /* While the cluster is at rest. The leader's result is the one in use, and a new leader checks at once. */
+    NODES_REST_MS = 60000,
+    FOLLOWER_REST_MS = 180000,
+    HOOKS_REST_MS = 300000,
     RETRY_MS = 3000, /* While something is wrong, so that a fix is noticed soon. */
     /* Between two checks of one kind, over all clusters. An overload makes verdicts change, and each change
      * asks for a check, which must not add to the overload. */
@@ -35,8 +41,9 @@ enum {
 struct job {
     bool is_running;
     uint64_t started_ms, due_ms;
-    uint64_t ended_ms; /* 0: there is no result. */
-    uint32_t epoch;    /* In which it was started. */
+    bool may_rest;       /* Nothing has changed since it was started, and nothing needs watching. */
+    uint64_t current_ms; /* When it ended, or last rested; 0: there is no result. */
+    uint32_t epoch;      /* In which it was started. */
     struct problems problems;
 };
 
@@ -218,6 +225,7 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
     job->is_running = false;
     if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
         job->due_ms = 0;
+        job->may_rest = false;
         return NULL;
     }
     return core;
@@ -227,6 +235,9 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
 static void keep_result(struct watch *watch, struct job *job, struct problems problems)
 {
     for (unsigned i = 0; i < problems.n; i++) {
+        /* A hook's warning may be about a route that it has just corrected. */
+        job->may_rest &=
+            job == &watch->hooks ? problems.list[i].level == FINDING_OK : !is_serious(&problems.list[i]);
         if (is_serious(&problems.list[i]) && job->due_ms > job->started_ms + RETRY_MS) {
             job->due_ms = job->started_ms + RETRY_MS;
         }
@@ -236,7 +247,7 @@ static void keep_result(struct watch *watch, struct job *job, struct problems pr
     }
     free(job->problems.list);
     job->problems = problems;
-    job->ended_ms = clock_now_ms();
+    job->current_ms = clock_now_ms();
     tell_peers(watch);
 }
 
@@ -258,6 +269,7 @@ static void on_nodes_checked(void *data, const struct finding *findings, unsigne
             problems.list[problems.n++] = findings[i];
         } else {
             watch->nodes.due_ms = clock_now_ms() + RETRY_MS;
+            watch->nodes.may_rest = false;
         }
     }
     watch->silent = silent;
@@ -276,16 +288,38 @@ static void on_hooks_checked(void *data, const struct finding *findings, unsigne
 
 /* --- Schedule */
 
+/* @rest_ms: for how long after its start the job may rest. */
+static void rest(struct job *job, uint64_t quiet_ms, uint64_t rest_ms)
+{
+    const uint64_t now_ms = clock_now_ms(), age_ms = now_ms - job->started_ms;
+    job->may_rest &= age_ms < quiet_ms && age_ms < rest_ms;
+    if (job->may_rest && !job->is_running) {
+        job->current_ms = now_ms;
+    }
+}
+
+/* An agent watches a guarded pooler, and the test of the path stirs the cluster when one fails. Nothing but its hook
+ * watches any other frontend. */
+static bool are_frontends_watched(const struct executor *executor, const struct core *core)
+{
+    bool are = core->record.settings.n_frontends > 0;
+    for (unsigned i = 0; i < executor->options.n_hooks; i++) {
+        const struct hook_config *hook = &executor->options.hooks[i];
+        are &= hook->guarded || !hook_serves(hook, core->cluster, HOOK_SWITCH);
+    }
+    return are;
+}
+
 static bool start_job(struct job *job, struct lane *lane, const struct core *core, bool has_changed,
                       uint64_t every_ms)
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t gap_ms = lane->running != NULL ? SLOW_CHECK_MS : LEAST_GAP_MS;
     if (job->is_running || now_ms < lane->started_ms + gap_ms || now_ms < lane->rested_ms ||
-        (now_ms < job->due_ms && !has_changed)) {
+        ((now_ms < job->due_ms || job->may_rest) && !has_changed)) {
         return false;
     }
-    job->is_running = true;
+    job->is_running = job->may_rest = true;
     job->started_ms = lane->started_ms = now_ms;
     lane->running = job;
     job->due_ms = now_ms + every_ms;
@@ -308,7 +342,7 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
 
 static bool is_result_older(const struct watch *watch, uint64_t age_ms)
 {
-    return watch->nodes.ended_ms == 0 || clock_now_ms() - watch->nodes.ended_ms > age_ms;
+    return watch->nodes.current_ms == 0 || clock_now_ms() - watch->nodes.current_ms > age_ms;
 }
 
 static void attend(struct watch *watch, const struct core *core)
@@ -320,6 +354,9 @@ static void attend(struct watch *watch, const struct core *core)
     bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
     bool has_changed =
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
+    const uint64_t quiet_ms = has_changed ? 0 : health_quiet_ms(options->health, core->cluster);
+    rest(&watch->nodes, quiet_ms, core->leads ? NODES_REST_MS : FOLLOWER_REST_MS);
+    rest(&watch->hooks, quiet_ms, are_frontends_watched(options->executor, core) ? HOOKS_REST_MS : 0);
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
     every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
     if ((is_primary_up || (is_result_older(watch, STALE_MS / 2) && nodes != 0)) &&
@@ -385,6 +422,7 @@ void monitor_hurry(struct monitor *monitor, const char *cluster)
     struct watch *watch = find_watch(monitor, cluster);
     if (watch != NULL) {
         watch->nodes.due_ms = watch->hooks.due_ms = 0;
+        watch->nodes.may_rest = watch->hooks.may_rest = false;
     }
 }
 
@@ -447,7 +485,7 @@ void monitor_readiness(const struct monitor *monitor, const struct core *core,
     }
     if (watch != NULL) {
         uint64_t now_ms = clock_now_ms();
-        input.is_checked = watch->nodes.ended_ms != 0 && now_ms - watch->nodes.ended_ms < STALE_MS;
+        input.is_checked = watch->nodes.current_ms != 0 && now_ms - watch->nodes.current_ms < STALE_MS;
         input.nodes = watch->nodes.problems;
         input.hooks = watch->hooks.problems;
         for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {

@@ -9,6 +9,7 @@
 #include "controller/service/daemon/clusters.h"
 #include "controller/service/daemon/peers.h"
 
+struct health;
 struct monitor;
 
 struct monitor_options {
@@ -16,6 +17,7 @@ struct monitor_options {
     const struct config *config;
     const struct clusters *clusters;
     struct peers *peers;
+    struct health *health;
     struct executor *executor;
 };
 
