@@ -28,6 +28,7 @@ enum { STAMP, IN_RECOVERY, IS_READ_ONLY, COLUMN_NR };
 struct attempt {
     uv_loop_t *loop;
     struct pg_session *session; /* One callback is pending on it. */
+    struct pg_session **keeper; /* NULL: it is closed in the end. */
     struct pg_query query;
     struct stamp primary; /* Only the names. */
     struct frontend_login login;
@@ -45,7 +46,11 @@ struct attempt {
 static void finish(struct attempt *attempt, const struct path_outcome *outcome)
 {
     if (attempt->cb != NULL) {
-        pg_session_close(attempt->session);
+        if (attempt->keeper != NULL && outcome != NULL && outcome->state == PATH_WORKING) {
+            *attempt->keeper = attempt->session;
+        } else {
+            pg_session_close(attempt->session);
+        }
         attempt->cb(attempt->data, outcome);
     }
     free(attempt);
@@ -203,6 +208,35 @@ struct attempt *attempt_start(const struct executor_options *options, const stru
     COPY(ret_outcome->detail, code == ERR_INVALID
                                   ? "its dsn is invalid or contains a password, which belongs in the passfile"
                                   : error_text(code));
+    free(attempt);
+    return NULL;
+}
+
+void attempt_keep_session(struct attempt *attempt, struct pg_session **ret_session)
+{
+    attempt->keeper = ret_session;
+}
+
+static void on_repeated(struct pg_query *query, const struct error *err)
+{
+    struct attempt *attempt = query->data;
+    if (err == NULL) {
+        judge_answer(&attempt->primary, query->result, &attempt->outcome);
+    }
+    finish(attempt, attempt->outcome.state == PATH_WORKING ? &attempt->outcome : NULL);
+}
+
+struct attempt *attempt_repeat(const struct executor_options *options, const struct record *record,
+                               struct pg_session **session, attempt_cb cb, void *data)
+{
+    struct attempt *attempt = prepare(options, record, cb, data);
+    attempt->session = *session;
+    attempt->keeper = session;
+    *session = NULL;
+    if (pg_session_query(attempt->session, &attempt->query, question, TIMEOUT_MS, on_repeated) == ERR_OK) {
+        return attempt;
+    }
+    pg_session_close(attempt->session);
     free(attempt);
     return NULL;
 }

@@ -9,6 +9,7 @@
 #include "controller/reconcilers/path/verdict.h"
 
 struct attempt;
+struct pg_session;
 
 /* @outcome is borrowed. NULL: the primary itself refuses the password of the probe role, so the attempt says nothing
  * about the frontend. The attempt is gone afterwards. */
@@ -25,6 +26,14 @@ struct attempt *attempt_start(const struct executor_options *options, const stru
  * the outcome is PATH_UNTESTABLE, and never NULL. */
 struct attempt *attempt_start_direct(const struct executor_options *options, const struct record *record,
                                      attempt_cb cb, void *data, struct path_outcome *ret_outcome);
+
+/* If the frontend works, the session stays open and goes to @ret_session before the callback. */
+void attempt_keep_session(struct attempt *attempt, struct pg_session **ret_session);
+
+/* Only the query, on a session that was kept. It takes *@session, and puts it back if the frontend still works.
+ * Otherwise the outcome is NULL, and a login has to tell why. Returns NULL if the session has ended. */
+struct attempt *attempt_repeat(const struct executor_options *options, const struct record *record,
+                               struct pg_session **session, attempt_cb cb, void *data);
 
 /* The callback is not called. */
 void attempt_cancel(struct attempt *attempt);

@@ -1,5 +1,8 @@
 /* Schedules the attempts. The leader tests, since the others pass `status` on to it. A controller without a leader
- * answers for itself, so it tests too. Verdicts hold for one primary in one epoch, and are dropped with it. */
+ * answers for itself, so it tests too. Verdicts hold for one primary in one epoch, and are dropped with it.
+ *
+ * While the cluster is at rest, a pooler from `init` is asked over a standing session, and logins are rare. Any other may
+ * pool by session, and would have to spare a server connection for that. */
 #include "controller/reconcilers/path/reconciler.h"
 
 #include <stdio.h>
@@ -8,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/pg_session.h"
 #include "cluster/probe_role.h"
 #include "controller/act/action/engine.h"
 #include "controller/reconcilers/path/attempt.h"
@@ -17,6 +21,7 @@ enum {
     EVERY_MS = 5000,       /* PgBouncer logs two lines for each login. */
     PER_FRONTEND_MS = 200, /* A group with more than 25 frontends tests each less often. */
     DIRECT_FACTOR = 3,     /* Less often by this, because each direct login starts a backend. */
+    REST_MS = 60000,       /* Between two logins while the cluster is at rest. */
     CONFIRM_EVERY_MS = 1000,
     PER_TICK_MAX = 4,
     PATIENCE_MS = 2000,
@@ -33,9 +38,11 @@ struct door {
     bool is_direct; /* The primary's own port, which has no @spec. */
     struct frontend_spec spec;
     struct path_verdict *verdict;
-    struct attempt *attempt; /* NULL: none is under way. */
-    uint64_t began_ms;       /* Of the newest attempt; 0: the next is due at once. */
-    uint64_t taken_ms;       /* When the attempt began that the verdict took last. */
+    struct attempt *attempt;     /* NULL: none is under way. */
+    struct pg_session *standing; /* NULL: there is none, or @attempt has it. */
+    uint64_t repeated_ms;        /* When that was last asked. */
+    uint64_t began_ms;           /* Of the newest login; 0: the next is due at once. */
+    uint64_t taken_ms;           /* When the attempt began that the verdict took last. */
     bool is_role_refused, tries_role;
     uint64_t role_due_ms;
 };
@@ -62,7 +69,7 @@ struct watch {
     bool is_active; /* The cluster is being tested. Otherwise the rest says nothing. */
     uint32_t epoch;
     uint64_t since_ms; /* Of that epoch's primary. */
-    bool leads, is_recovering;
+    bool leads, is_recovering, is_at_rest;
     uint64_t patience_ms;
     unsigned n_frontends, n_doors; /* The direct route comes after the frontends. */
     struct door doors[FRONTENDS_MAX + 1];
@@ -97,6 +104,30 @@ static void on_direct_outcome(void *data, const struct path_outcome *outcome)
     }
 }
 
+/* The hook on the pooler's host may have to correct its route. */
+static void stir_controllers(const struct watch *watch)
+{
+    const struct reconciler_host *host = watch->host;
+    host->stir(host->data, watch->cluster);
+    host->tell_controllers(host->data, watch->cluster, json_pack("{s:s}", "path", "failing"));
+}
+
+static void hear(void *self, const struct core *core, const char *controller, const json_t *message)
+{
+    const struct reconciler_host *host = ((const struct watch *)self)->host;
+    (void)controller;
+    if (json_object_get(message, "path") != NULL) {
+        host->stir(host->data, core->cluster);
+    }
+}
+
+static void on_repeated(void *data, const struct path_outcome *outcome)
+{
+    struct door *door = data;
+    door->attempt = NULL;
+    door->began_ms = outcome == NULL ? 0 : door->began_ms;
+}
+
 static void on_outcome(void *data, const struct path_outcome *outcome)
 {
     struct door *door = data;
@@ -108,6 +139,9 @@ static void on_outcome(void *data, const struct path_outcome *outcome)
         door->role_due_ms = now + ROLE_RETRY_MS;
         door->began_ms = 0;
         return;
+    }
+    if (outcome->state != PATH_WORKING) {
+        stir_controllers(watch);
     }
     door->is_role_refused &= !door->tries_role;
     door->taken_ms = door->began_ms;
@@ -127,8 +161,17 @@ static void on_outcome(void *data, const struct path_outcome *outcome)
     }
 }
 
+static void close_standing(struct door *door)
+{
+    if (door->standing != NULL) {
+        pg_session_close(door->standing);
+        door->standing = NULL;
+    }
+}
+
 static void hang_up(struct door *door)
 {
+    close_standing(door);
     if (door->attempt != NULL) {
         attempt_cancel(door->attempt);
     }
@@ -155,10 +198,26 @@ static bool is_due(const struct paths *paths, const struct door *door, uint64_t 
         every_ms = ROLE_RETRY_MS;
     } else if (door->verdict->outcome.state != PATH_WORKING) {
         every_ms /= 2; /* So that a fix is noticed soon. */
+    } else if (door->standing != NULL || (door->is_direct && door->watch->is_at_rest)) {
+        every_ms = every_ms < REST_MS ? REST_MS : every_ms;
     } else if (door->is_direct && !is_pooled_route_failing(door->watch)) {
         every_ms *= DIRECT_FACTOR;
     }
     return door->attempt == NULL && (door->began_ms == 0 || now - door->began_ms >= every_ms);
+}
+
+static void attend_standing(struct door *door, const struct record *record)
+{
+    const struct watch *watch = door->watch;
+    const uint64_t now = uv_now(watch->loop);
+    if (!watch->is_at_rest || is_due(watch->paths, door, now)) {
+        close_standing(door);
+    } else if (door->standing != NULL && now - door->repeated_ms >= EVERY_MS) {
+        door->repeated_ms = now;
+        door->attempt =
+            attempt_repeat(&watch->host->executor->options, record, &door->standing, on_repeated, door);
+        door->began_ms = door->attempt == NULL ? 0 : door->began_ms;
+    }
 }
 
 /* A few of one cluster in each tick: a TLS login takes milliseconds of the loop, which also sends Raft's heartbeats. */
@@ -175,7 +234,7 @@ static void start_attempts(struct watch *watch, const struct record *record)
         if (!is_due(paths, door, now) || ++n_started > PER_TICK_MAX) {
             continue;
         }
-        door->began_ms = paths->started_ms = now;
+        door->began_ms = door->repeated_ms = paths->started_ms = now;
         door->tries_role = now >= door->role_due_ms;
         const struct executor_options *options = &watch->host->executor->options;
         attempt_cb cb = door->is_direct ? on_direct_outcome : on_outcome;
@@ -184,6 +243,9 @@ static void start_attempts(struct watch *watch, const struct record *record)
                                                         door, &failure);
         if (door->attempt == NULL) {
             cb(door, &failure);
+        } else if (watch->is_at_rest && !door->is_direct &&
+                   strcmp(door->verdict->outcome.user, PROBE_ROLE) == 0) {
+            attempt_keep_session(door->attempt, &door->standing);
         }
     }
 }
@@ -323,6 +385,8 @@ static void follow_cluster(struct watch *watch, const struct core *core, const s
             watch->verdicts[i] = (struct path_verdict){0};
         }
     }
+    watch->is_at_rest = !is_recovering && core->waiting.id == 0 && core->stopping == 0 &&
+                        watch->host->quiet_ms(watch->host->data, watch->cluster) > EVERY_MS;
     watch->leads = core->leads;
     watch->is_recovering = is_recovering;
     watch->patience_ms = is_recovering || primary->verdict != VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS;
@@ -341,6 +405,9 @@ static void tick(void *self, const struct core *core)
         activate(watch, core);
     }
     follow_cluster(watch, core, &primary);
+    for (unsigned i = 0; i < watch->n_frontends; i++) {
+        attend_standing(&watch->doors[i], &core->record);
+    }
     if (!watch->is_recovering || uv_now(watch->loop) - watch->since_ms >= HOOKS_FIRST_MS) {
         start_attempts(watch, &core->record);
     }
@@ -382,6 +449,7 @@ const struct reconciler path_reconciler = {.state_size = sizeof(struct watch),
                                            .shared_size = sizeof(struct paths),
                                            .open = open_paths,
                                            .tick = tick,
+                                           .hear = hear,
                                            .report = report,
                                            .recheck = recheck,
                                            .forget = forget,
