@@ -49,6 +49,10 @@ enum {
     "SET LOCAL lock_timeout = 1000; SET LOCAL synchronous_commit = local; "                                  \
     "SELECT pg_logical_emit_message(true, 'pgregent-probe', '')"
 
+/* From PostgreSQL 17 on, a flush needs no transaction id. */
+#define FLUSH_SQL                                                                                            \
+    "SET LOCAL lock_timeout = 1000; SELECT pg_logical_emit_message(false, 'pgregent-probe', '', true)"
+
 /* --- The verdict */
 
 static void on_tick(uv_timer_t *timer);
@@ -565,7 +569,9 @@ static void ask_write(struct watched *node)
         return;
     }
     detector_asked(&node->detector, QUESTION_WRITE, loop_ms(node));
-    ask(node->writer, WRITE_SQL, on_written);
+    const bool only_flushes = node->cluster->settings.write_probe == WRITE_PROBE_ON_DEMAND &&
+                              node->observation.server_version >= 170000;
+    ask(node->writer, only_flushes ? FLUSH_SQL : WRITE_SQL, on_written);
 }
 
 static void on_writer_open(struct pg_session *session, void *data, const struct error *err)

@@ -40,7 +40,7 @@ const char *first_specification(const struct setup *setup)
     const char *name = setup->bundle.name, *frontend = frontend_members(setup);
     const char *spec =
         text_printf("cluster: %s\nreplication: {user: " REPLICATION_ROLE ", passfile: " REPLICATION_PASSFILE
-                    "}\ndurability: {degrade_after: 10s%s%s}\n%s",
+                    "}\ndetection: {write_probe: on_demand}\ndurability: {degrade_after: 10s%s%s}\n%s",
                     quote_yaml(setup->bundle.cluster), setup->host.commits_elsewhere ? ", site: other" : "",
                     patroni_members(&setup->host, "durability"), patroni_sections(&setup->host));
     spec = spec_add(spec, "nodes", name, node_members(setup));
