@@ -327,19 +327,6 @@ static void measure_lag(struct watched *node, const struct link *link)
     }
 }
 
-/* A restart changes the time of the last reload too. */
-static void note_changes(struct watched *node, const struct probe_memory *memory)
-{
-    const struct observation *seen = &node->observation;
-    const char *state =
-        PHRASE("%" PRIu64 " %s %d%d%d %s", seen->position.lsn, memory->last_loaded, seen->in_recovery,
-               seen->replay_paused, seen->settings_damaged, seen->pending_restart);
-    if (strcmp(state, node->state) != 0) {
-        (void)text_format(node->state, sizeof node->state, "%s", state);
-        stir(node->cluster);
-    }
-}
-
 static void on_read(struct pg_query *query, const struct error *err)
 {
     struct link *link = query->data;
@@ -370,7 +357,10 @@ static void on_read(struct pg_query *query, const struct error *err)
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = node->answered_clock_ms - link->asked_clock_ms;
         measure_lag(node, link);
-        note_changes(node, &link->memory);
+        if (strcmp(link->memory.state, node->state) != 0) {
+            (void)memcpy(node->state, link->memory.state, sizeof node->state);
+            stir(node->cluster);
+        }
     } else {
         link->memory = (struct probe_memory){.prepared = false};
     }
@@ -479,8 +469,11 @@ static void on_login(struct pg_session *session, void *data, const struct error 
 static void log_in(struct watched *node)
 {
     node->login_ms = loop_ms(node);
-    if (node->kept != NULL) {
-        node->kept->memory.loaded[0] = '\0'; /* About as often the server's files are read again, too. */
+    /* About as often the server's files are read again, too; at rest, only as often as a standby's. */
+    if (node->kept != NULL && (node->cluster->stirred_ms >= node->reread_ms ||
+                               node->login_ms - node->reread_ms >= node->cluster->health->login_every_ms)) {
+        node->reread_ms = node->login_ms;
+        node->kept->memory.loaded[0] = '\0';
     }
     detector_asked(&node->detector, QUESTION_LOGIN, node->login_ms);
     open_link(node, &node->fresh, on_login);

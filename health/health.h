@@ -45,9 +45,9 @@ void health_expect_stop(struct health *health, const char *cluster_name, const c
 /* While another controller leads, an alert makes this one read from the nodes less often than that one. */
 void health_set_follower(struct health *health, bool is_follower);
 
-/* For how long the cluster has been at rest: no node has written or replayed WAL, reloaded, restarted, failed a login or
- * changed its verdict, and this controller has kept its role. A change of the catalogs writes WAL, so most of what a
- * periodic look has found within that time still holds. */
+/* For how long the cluster has been at rest: no node has committed a write, reloaded, restarted, failed a login or changed
+ * its verdict, and this controller has kept its role. Most of what a periodic look has found within that time still
+ * holds, since it takes one of those to change the settings or the catalogs. */
 uint64_t health_quiet_ms(const struct health *health, const char *cluster_name);
 /* Ends the rest, for a change that the probes cannot see. */
 void health_stir(struct health *health, const char *cluster_name);

@@ -61,7 +61,8 @@ static const char question[] =
     "  JOIN (VALUES (1260, 'pg_authid'), (1261, 'pg_auth_members'), (1262, 'pg_database'),"
     "   (2964, 'pg_db_role_setting')) AS catalog (relation, name) USING (relation)"
     "  WHERE mode = 'AccessExclusiveLock' AND granted) END,"
-    " (SELECT max(application_name) FROM activity WHERE " IS_BUSY_AGENT_SQL ") "
+    " (SELECT max(application_name) FROM activity WHERE " IS_BUSY_AGENT_SQL "),"
+    " hashtext(pg_current_snapshot()::text) "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     /* R2: any session or role may override a setting of its own; the file's last line is what was written. */
@@ -116,6 +117,7 @@ enum column {
     REPLAY_WAIT,
     LOCKED_CATALOG,
     AGENT_NAME,
+    SNAPSHOT,
     COLUMN_NR
 };
 
@@ -220,7 +222,10 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);
     ret->synced_slots = (uint32_t)number(result, 0, SYNCED_SLOTS);
     read_settings(memory, result, ret);
-    (void)snprintf(memory->last_loaded, sizeof memory->last_loaded, "%s", text(result, 0, LOADED));
+    /* A restart changes the time of the last reload too. WAL is no sign of a change: mere reads write some. */
+    (void)snprintf(memory->state, sizeof memory->state, "%s %s %d%d%d %s", text(result, 0, SNAPSHOT),
+                   text(result, 0, LOADED), ret->in_recovery, ret->replay_paused, ret->settings_damaged,
+                   ret->pending_restart);
     memory->clock_ms = number(result, 0, CLOCK_MS);
     memory->flush_lsn = lsn(result, 0, FLUSH_LSN);
     memory->is_loaded = truth(result, 0, IS_LOADED);

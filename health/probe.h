@@ -11,14 +11,14 @@
 #include "base/error.h"
 #include "cluster/observation.h"
 
-enum { PROBE_SQL_SIZE = 6144 };
+enum { PROBE_SQL_SIZE = 6144, PROBE_STATE_SIZE = 64 + TEXT_SIZE };
 
 /* What is remembered from one answer of a connection to the next. Zeroed with the connection. */
 struct probe_memory {
     bool prepared;
     char loaded[40]; /* When the server last read its files, in its words. Clear it, and they are looked at
                         again. */
-    char last_loaded[40];       /* The same, and never cleared. */
+    char state[PROBE_STATE_SIZE]; /* Another one after each transaction that writes, and each reload. */
     char file_names[LIST_SIZE]; /* synchronous_standby_names there. */
     bool disagreed;             /* With what is in force, last time. */
     uint64_t flush_lsn;         /* Of a primary. */

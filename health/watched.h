@@ -3,7 +3,6 @@
 #define HEALTH_WATCHED_H
 
 #include "base/pg_session.h"
-#include "base/text.h"
 #include "health/detector.h"
 #include "health/health.h"
 #include "health/lag.h"
@@ -43,7 +42,8 @@ struct watched {
     uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
     uint64_t reported_ms; /* When another controller last found fault with it; 0: none has. */
     uint64_t full_ms;     /* When it last had no connection left. */
-    char state[PHRASE_SIZE]; /* What a change of it would show in. */
+    char state[PROBE_STATE_SIZE]; /* Of the last answer, on whichever connection. */
+    uint64_t reread_ms;           /* When a login last had its files read again. */
     uint64_t told_ms;
     uint64_t answered_clock_ms;
     struct observation observation;
