@@ -260,6 +260,19 @@ static bool knows_no_leader(const struct reply *reply)
            *text_of(view, "leader") == '\0';
 }
 
+/* Only the leader knows how far the others are behind. Another controller answers by itself if the leader is slow. */
+static bool is_view_of_follower(const struct reply *reply)
+{
+    const json_t *view = json_is_array(reply->json) ? json_array_get(reply->json, 0) : reply->json, *item;
+    bool is = reply->exit_code == EXIT_DONE && json_array_size(json_object_get(view, "controllers")) > 1;
+    size_t i;
+    json_array_foreach(json_object_get(view, "controllers"), i, item)
+    {
+        is &= json_is_null(json_object_get(item, "behind"));
+    }
+    return is;
+}
+
 /* A controller that is cut off from the leader may reach one that is not. That one is asked next. */
 static void learn_endpoints(struct cli *cli, const json_t *answer)
 {
@@ -300,14 +313,19 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
         reply_release(ret_reply);
         *ret_reply = (struct reply){0};
         if (!call_endpoint(cli, target, body, pass_on, data, ret_reply)) {
-            if (body != NULL || !knows_no_leader(ret_reply)) {
+            /* Among the views of followers the first counts. A later one may be from the host whose network fails. */
+            const bool has_view = old.json != NULL && old.exit_code == EXIT_DONE;
+            if (body != NULL ||
+                !(knows_no_leader(ret_reply) || (has_view && is_view_of_follower(ret_reply)))) {
                 reply_release(&old);
                 return;
             }
             learn_endpoints(cli, ret_reply->json);
-            reply_release(&old);
-            old = *ret_reply;
-            *ret_reply = (struct reply){0};
+            if (!has_view) {
+                reply_release(&old);
+                old = *ret_reply;
+                *ret_reply = (struct reply){0};
+            }
         } else if (ret_reply->json != NULL &&
                    old.json == NULL) { /* "No leader" says more than a closed port. */
             old = *ret_reply;
