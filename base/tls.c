@@ -312,6 +312,16 @@ size_t tls_stream_queued(const struct tls_stream *stream)
     return uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
 }
 
+uint32_t tls_stream_retransmissions(const struct tls_stream *stream)
+{
+    struct tcp_info info = {0};
+    uv_os_fd_t fd;
+    if (uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0) {
+        (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info});
+    }
+    return info.tcpi_total_retrans;
+}
+
 /* Reading */
 
 static void drive(struct tls_stream *stream)

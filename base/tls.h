@@ -102,6 +102,9 @@ int tls_stream_connect(struct tls_stream *stream, uv_loop_t *loop, struct tls_co
                        const char *address, const char *protocol, const struct tls_stream_options *options,
                        const struct tls_callbacks *callbacks);
 
+/* How many TCP segments it has sent again, because they or their acknowledgements were lost. */
+uint32_t tls_stream_retransmissions(const struct tls_stream *stream);
+
 /* Take the next connection of @listener. */
 void tls_stream_accept(struct tls_stream *stream, struct tls_context *context, uv_stream_t *listener,
                        const struct tls_stream_options *options, const struct tls_callbacks *callbacks);

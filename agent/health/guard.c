@@ -11,7 +11,7 @@ enum {
     MINORITY_MS = 1000,      /* After the evidence has expired. */
     UNREACHABLE_MS = 2000,   /* By then the others have noticed if the primary is down for them too. */
     FIRST_CONTACT_MS = 4000, /* An agent that has just started has heard nobody yet. */
-    AVOIDED_MS = 30000,      /* The leader's word seldom gets through a network that fails. */
+    AVOIDED_MS = 30000,      /* How long the leader's word on this host's network counts. */
 };
 
 /* The node that a route leads to. */
@@ -95,6 +95,15 @@ static bool serves_no_commit(const struct routing *routing, struct target target
                               !was_promoted_by_hand(routing, target, now_ms));
 }
 
+/* The leader knows whether other hosts do better. But its word may not get through a network that fails. */
+static bool is_to_be_avoided(const struct routing *routing, struct target target, uint64_t now_ms)
+{
+    if (routing->loses_packets && !routing_is_fresh(routing->leader_ms, now_ms)) {
+        return target.peer != NULL || serves_no_commit(routing, target, false, now_ms);
+    }
+    return routing->is_avoided && target.peer != NULL && now_ms - routing->leader_ms < AVOIDED_MS;
+}
+
 /* If the primary is down for everybody, no other pooler is better, and this one still serves reads. */
 static bool works_for_others(const struct routing *routing, struct target target, uint64_t now_ms)
 {
@@ -135,6 +144,11 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
     if (target.name == NULL || is_released) {
         return GUARD_OPEN;
     }
+    if (is_to_be_avoided(routing, target, now_ms)) {
+        *ret_patience_ms = routing->is_avoided ? 0 : MINORITY_MS;
+        (void)text_format(ret_reason, GUARD_REASON_SIZE, "the network of this host loses or delays packets");
+        return GUARD_CUT_OFF;
+    }
     if (guard_is_misrouted(routing, facts->route, now_ms)) {
         *ret_patience_ms = facts->is_hook_running   ? HOOK_MS
                            : facts->holds_no_client ? HOOK_START_MS
@@ -142,10 +156,6 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
         (void)text_format(ret_reason, GUARD_REASON_SIZE, "it leads to %s, but the primary is %s", target.name,
                           find_primary(routing, now_ms));
         return GUARD_MISROUTED;
-    }
-    if (routing->is_avoided && target.peer != NULL && now_ms - routing->leader_ms < AVOIDED_MS) {
-        (void)text_format(ret_reason, GUARD_REASON_SIZE, "the network of this host loses or delays packets");
-        return GUARD_CUT_OFF;
     }
     if (is_in_minority(routing, now_ms) && serves_no_commit(routing, target, is_unreachable, now_ms)) {
         *ret_patience_ms = MINORITY_MS;

@@ -221,6 +221,7 @@ void health_tick(bool is_guarded)
 {
     (void)is_deaf();
     health.ticked_ms = clock_now_ms();
+    health.routing.loses_packets = peers_lose_packets();
     if (serves_checks()) {
         health_server_open(health.agent, on_request);
     }

@@ -24,6 +24,7 @@ struct link {
 
 static struct link *links;
 static struct listener *listeners;
+static double least_loss; /* Of all listeners. It outlasts their connections, which the losses break. */
 
 static void on_opened(struct tls_stream *stream)
 {
@@ -133,7 +134,7 @@ void peers_disconnect_all(void)
 
 void peers_add_listener(struct listener *listener, struct tls_stream *stream)
 {
-    *listener = (struct listener){.next = listeners, .stream = stream};
+    *listener = (struct listener){.next = listeners, .stream = stream, .loss = least_loss};
     listeners = listener;
 }
 
@@ -157,4 +158,19 @@ void peers_tell(const json_t *report)
     for (const struct listener *listener = listeners; listener != NULL; listener = listener->next) {
         json_stream_write(listener->stream, report);
     }
+}
+
+bool peers_lose_packets(void)
+{
+    /* If half of the packets are lost, each report is sent again once on average, and the sum settles at 8. */
+    static const double kept = 7.0 / 8, limit = 2.5;
+    least_loss *= kept;
+    for (struct listener *listener = listeners; listener != NULL; listener = listener->next) {
+        const uint32_t n = tls_stream_retransmissions(listener->stream);
+        listener->loss =
+            listener->loss * kept + (n > listener->n_retransmissions ? n - listener->n_retransmissions : 0);
+        listener->n_retransmissions = n;
+        least_loss = listener == listeners || listener->loss < least_loss ? listener->loss : least_loss;
+    }
+    return least_loss >= limit;
 }

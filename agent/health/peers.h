@@ -16,11 +16,16 @@ void peers_disconnect_all(void);
 struct listener {
     struct listener *next;
     struct tls_stream *stream;
+    uint32_t n_retransmissions;
+    double loss; /* Those of about the last eight seconds. */
 };
 
 void peers_add_listener(struct listener *listener, struct tls_stream *stream);
 void peers_remove_listener(const struct listener *listener); /* It need not have been added. */
 bool peers_are_listening(void);
 void peers_tell(const json_t *report);
+
+/* Do the reports to every other agent keep getting lost? Then the fault is on this host's side. Call it every second. */
+bool peers_lose_packets(void);
 
 #endif

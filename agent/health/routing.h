@@ -97,7 +97,8 @@ struct leader_notes {
 struct routing {
     const struct agent_config *config;
     struct sample local;
-    bool lacks_data; /* By the agent's own look at the files. */
+    bool lacks_data;    /* By the agent's own look at the files. */
+    bool loses_packets; /* On its connections to all other agents. */
     struct vip_standing vip;
 
     /* These survive a restart (routing_save()). */

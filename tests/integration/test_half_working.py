@@ -79,6 +79,29 @@ def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(lab):
 
 
 @pytest.mark.on_request
+def test_clients_leave_a_former_primary_that_loses_packets_and_the_leaders_word(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    db1.run("pgregent controller transfer db3")
+    client = site.client()
+    with site.losing_packets(db1), lab.wires.dropping('iifname "db3" oifname "db1" tcp dport 7433'):
+        client.wait_write(other_than=db1.address)
+        wait_pooler_closed(db1)
+        assert [each.run("systemctl is-active pgbouncer").strip() for each in (db2, db3)] == ["active"] * 2
+    site.wait_healthy()
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_without_a_leader_each_host_shows_its_own_view(lab):
+    site = Installation(lab)
+    with lab.wires.dropping("tcp dport 7431"):
+        for machine in site.machines:
+            others = ", ".join(other.name for other in site.others(machine))
+            wait_status(machine, f"controllers: 1 of 3 up, no leader; down: {others}\n")
+
+
+@pytest.mark.on_request
 def test_every_host_names_a_broken_link(lab):
     site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines

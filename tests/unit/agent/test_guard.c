@@ -105,6 +105,31 @@ static void test_a_route_to_the_old_primary_closes_until_it_is_corrected(void **
     assert_int_equal(after(100), GUARD_OPEN);
 }
 
+static void test_a_host_that_loses_packets_needs_no_leader_to_close(void **state)
+{
+    (void)as_standby(state);
+    routing.loses_packets = true;
+    assert_int_equal(after(5000), GUARD_OPEN); /* The leader knows better. */
+    leader = NULL;
+    assert_int_equal(after(3800), GUARD_OPEN);
+    assert_int_equal(after(400), GUARD_CUT_OFF);
+    routing.loses_packets = false;
+    assert_int_equal(after(100), GUARD_OPEN);
+}
+
+static void test_a_primary_that_loses_packets_stays_open_while_it_commits(void **state)
+{
+    (void)state;
+    routing.loses_packets = true;
+    leader = NULL;
+    assert_int_equal(after(10000), GUARD_OPEN);
+    assert_int_equal(direct.state, GUARD_OPEN);
+    lose_standbys();
+    pg2 = pg3 = STANDBY(6); /* Frozen. */
+    assert_int_equal(after(1200), GUARD_CUT_OFF);
+    assert_int_equal(direct.state, GUARD_CUT_OFF);
+}
+
 static void test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start(void **state)
 {
     (void)state;
@@ -439,6 +464,8 @@ static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_host_that_loses_packets_needs_no_leader_to_close, as_primary),
+        cmocka_unit_test_setup(test_a_primary_that_loses_packets_stays_open_while_it_commits, as_primary),
         cmocka_unit_test_setup(test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start,
                                as_primary),
         cmocka_unit_test_setup(test_a_route_to_the_old_primary_closes_until_it_is_corrected, as_primary),
