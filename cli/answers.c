@@ -11,10 +11,7 @@ bool controller_is_up(const json_t *controller)
 
 bool primary_is_up(const json_t *cluster)
 {
-    const json_t *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         if (strcmp(text_of(node, "role"), "primary") == 0 && strcmp(text_of(node, "health"), "up") == 0) {
             return true;
         }
@@ -57,10 +54,7 @@ void show_problem(FILE *out, const json_t *problem)
 
 void show_impact(FILE *out, const json_t *dry_run)
 {
-    const json_t *problem;
-    size_t i;
-    json_array_foreach(json_object_get(dry_run, "problems"), i, problem)
-    {
+    JSON_EACH (problem, json_object_get(dry_run, "problems")) {
         show_problem(out, problem);
     }
 }

@@ -38,10 +38,7 @@ static const char *value_or_default(const json_t *change, const char *value)
 
 static void show_changes(const json_t *changes)
 {
-    const json_t *change;
-    size_t i;
-    json_array_foreach(changes, i, change)
-    {
+    JSON_EACH (change, changes) {
         const char *key = text_of(change, "key"), *before = text_of(change, "before"),
                    *after = text_of(change, "after");
         if (json_is_null(json_object_get(change, "before"))) {
@@ -159,10 +156,7 @@ int run_apply(struct cli *cli)
 /* Only the record can tell a standby that has diverged on a timeline of the same number (R10), and that is gone now. */
 static void warn_of_strays(const json_t *cluster)
 {
-    const json_t *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *problem =
             strcmp(text_of(node, "duty"), "none") != 0          ? "was waiting for a rewind or re-clone"
             : !json_is_true(json_object_get(node, "streaming")) ? "was not streaming from the primary"
@@ -311,19 +305,16 @@ int run_node(struct cli *cli)
 
 static void show_group(const json_t *answer)
 {
-    const json_t *controllers = json_object_get(answer, "controllers"), *item;
+    const json_t *controllers = json_object_get(answer, "controllers");
     int64_t format = number_of(answer, "format"), newest = 0;
     bool has_sites = false;
-    size_t i;
-    json_array_foreach(controllers, i, item)
-    {
+    JSON_EACH (item, controllers) {
         has_sites |= *text_of(item, "site") != '\0' || is_set(item, "witness");
     }
     struct table *table =
         table_new(has_sites ? "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT SITE WITNESS"
                             : "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT");
-    json_array_foreach(controllers, i, item)
-    {
+    JSON_EACH (item, controllers) {
         const json_t *behind = json_object_get(item, "behind");
         newest = number_of(item, "format") > newest ? number_of(item, "format") : newest;
         table_add(table, "%s", text_of(item, "name"));

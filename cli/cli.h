@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/json_each.h"
 #include "base/problem.h"
 #include "cli/setup_options.h"
 

@@ -6,10 +6,7 @@
 
 static bool is_cluster(const json_t *clusters, const char *word)
 {
-    const json_t *cluster;
-    size_t i;
-    json_array_foreach(clusters, i, cluster)
-    {
+    JSON_EACH (cluster, clusters) {
         if (strcmp(text_of(cluster, "cluster"), word) == 0) {
             return true;
         }
@@ -20,10 +17,8 @@ static bool is_cluster(const json_t *clusters, const char *word)
 static int ask_for_name(const struct command *command, const json_t *clusters)
 {
     char names[2048] = ""; /* 32 of the longest. */
-    const json_t *cluster;
-    size_t i;
-    json_array_foreach(clusters, i, cluster)
-    {
+    for (size_t i = 0; i < json_array_size(clusters); i++) {
+        const json_t *cluster = json_array_get(clusters, i);
         size_t used = strlen(names);
         (void)snprintf(names + used, sizeof names - used, "%s%s", i == 0 ? "" : ", ",
                        text_of(cluster, "cluster"));

@@ -199,16 +199,14 @@ static void show_version(const json_t *entry)
 
 int run_config_history(struct cli *cli)
 {
-    json_t *answer, *entry;
-    size_t i;
+    json_t *answer;
     int exit_code = config_read(cli, &answer);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     const json_t *history = json_object_get(answer, "history");
     if (!print_answer(cli, history == NULL ? json_null() : history)) {
-        json_array_foreach(history, i, entry)
-        {
+        JSON_EACH (entry, history) {
             show_version(entry);
         }
         say("%s", json_array_size(history) == 0 ? "no settings have been declared\n" : "");
@@ -221,10 +219,8 @@ int run_config_history(struct cli *cli)
 static json_t *list_lagging_nodes(const struct cli *cli, const json_t *cluster, int64_t version)
 {
     const char *only = cli->options[OPTION_NODE];
-    json_t *lagging = json_array(), *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    json_t *lagging = json_array();
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         json_t *pending = json_object_get(node, "pending_restart");
         if ((only == NULL || strcmp(only, text_of(node, "name")) == 0) &&
             ((version > 0 && number_of(node, "settings_version") != version) ||
@@ -240,15 +236,11 @@ static json_t *list_lagging_nodes(const struct cli *cli, const json_t *cluster, 
 
 static void show_lagging_nodes(const json_t *lagging, int64_t version)
 {
-    const json_t *node, *name;
-    size_t i, j;
-    json_array_foreach(lagging, i, node)
-    {
+    JSON_EACH (node, lagging) {
         if (version > 0 && number_of(node, "version") != version) {
             say("%s has not confirmed version %lld\n", text_of(node, "node"), (long long)version);
         }
-        json_array_foreach(json_object_get(node, "pending_restart"), j, name)
-        {
+        JSON_EACH (name, json_object_get(node, "pending_restart")) {
             say("%s needs a restart for %s\n", text_of(node, "node"),
                 json_is_string(name) ? json_string_value(name) : "");
         }

@@ -25,8 +25,7 @@ static bool is_name(const char *text)
 
 static int check_node(struct cli *cli, const char *name)
 {
-    json_t *cluster, *node;
-    size_t i;
+    json_t *cluster;
     bool is_known = false;
     if (*name == '\0') {
         return complain(EXIT_USAGE, "--node needs a name"); /* An unset variable must not mean all nodes. */
@@ -35,8 +34,7 @@ static int check_node(struct cli *cli, const char *name)
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         is_known |= strcmp(text_of(node, "name"), name) == 0;
     }
     json_decref(cluster);

@@ -36,10 +36,8 @@ static bool is_news(const char *text, char *last, size_t size)
 
 static void report_progress(struct watch *watch, const json_t *cluster)
 {
-    const json_t *entry = json_object_get(cluster, "settings"), *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    const json_t *entry = json_object_get(cluster, "settings");
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *name = text_of(node, "name");
         if (number_of(node, "settings_version") == watch->version &&
             json_object_get(watch->told, name) == NULL) {
@@ -113,12 +111,10 @@ static int conclude(const struct watch *watch, const json_t *entry)
 static json_t *find_in_history(const struct watch *watch)
 {
     struct reply reply;
-    json_t *entry, *found = NULL;
-    size_t i;
+    json_t *found = NULL;
     client_call(watch->following.cli, PHRASE("/v1/clusters/%s/settings", watch->following.cluster), NULL,
                 &reply);
-    json_array_foreach(json_object_get(reply.json, "history"), i, entry)
-    {
+    JSON_EACH (entry, json_object_get(reply.json, "history")) {
         found = number_of(entry, "version") == watch->version ? entry : found;
     }
     found = found != NULL ? json_incref(found) : reply.exit_code == EXIT_DONE ? json_object() : NULL;

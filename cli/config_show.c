@@ -8,10 +8,7 @@ static const char *visible(const char *value)
 
 void config_show_differences(const char *indent, const json_t *differences)
 {
-    const json_t *it;
-    size_t i;
-    json_array_foreach(differences, i, it)
-    {
+    JSON_EACH (it, differences) {
         const char *node = text_of(it, "node"), *name = text_of(it, "name");
         bool had = json_is_string(json_object_get(it, "from")),
              has = json_is_string(json_object_get(it, "to"));
@@ -38,13 +35,9 @@ static void add_row(struct table *table, const json_t *node, const char *what, c
 void config_show_plan(const json_t *plan)
 {
     struct table *table = table_new("NODE SETTING FROM TO NEEDS");
-    const json_t *node, *it;
-    size_t i, j;
-    json_array_foreach(json_object_get(plan, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(plan, "nodes")) {
         const json_t *parameters = json_object_get(node, "parameters");
-        json_array_foreach(parameters, j, it)
-        {
+        JSON_EACH (it, parameters) {
             add_row(table, node, text_of(it, "name"), text_of(it, "from"), text_of(it, "to"),
                     is_set(it, "restart") ? "restart" : "reload");
             table_color(table, is_set(it, "restart") ? COLOR_YELLOW : COLOR_NONE);
@@ -60,8 +53,7 @@ void config_show_plan(const json_t *plan)
         }
     }
     table_print(table, "");
-    json_array_foreach(json_object_get(plan, "warnings"), i, it)
-    {
+    JSON_EACH (it, json_object_get(plan, "warnings")) {
         say_problem(stdout, "warning", PROBLEM(.message = json_is_string(it) ? json_string_value(it) : ""));
     }
     (void)fflush(stdout);

@@ -4,10 +4,7 @@
 static void show_relations(const json_t *report)
 {
     struct table *table = table_new("DATABASE RELATION COMMITS");
-    const json_t *relation;
-    size_t i;
-    json_array_foreach(json_object_get(report, "relations"), i, relation)
-    {
+    JSON_EACH (relation, json_object_get(report, "relations")) {
         if (*text_of(relation, "database") != '\0') {
             table_add(table, "%s", text_of(relation, "database"));
         } else {
@@ -42,10 +39,7 @@ static bool has_details(const json_t *report)
 
 void show_discarded_writes(const json_t *recovery, bool omits_empty)
 {
-    const json_t *report;
-    size_t i;
-    json_array_foreach(json_object_get(recovery, "discarded"), i, report)
-    {
+    JSON_EACH (report, json_object_get(recovery, "discarded")) {
         if (omits_empty && !has_details(report)) {
             continue;
         }

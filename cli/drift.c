@@ -20,17 +20,14 @@ static void keep_node(json_t *drift, const char *key, const char *node)
 
 static void show_differences(FILE *out, const json_t *differences)
 {
-    for (size_t i = 0; i < json_array_size(differences); i++) {
-        say_in(out, COLOR_NONE, "  %s\n", text_of(json_array_get(differences, i), "text"));
+    JSON_EACH (difference, differences) {
+        say_in(out, COLOR_NONE, "  %s\n", text_of(difference, "text"));
     }
 }
 
 static void warn_of_gaps(const json_t *drift)
 {
-    const json_t *gap;
-    size_t i;
-    json_array_foreach(json_object_get(drift, "not_compared"), i, gap)
-    {
+    JSON_EACH (gap, json_object_get(drift, "not_compared")) {
         const char *file = text_of(gap, "file");
         say_problem(
             stderr, "warning",
@@ -102,10 +99,7 @@ struct adoption {
 
 static void warn_of_left_out(const json_t *left_out)
 {
-    const json_t *item;
-    size_t i;
-    json_array_foreach(left_out, i, item)
-    {
+    JSON_EACH (item, left_out) {
         const char *rule = text_of(item, "rule");
         say_problem(stderr, "warning",
                     PROBLEM(.message = *rule == '\0'

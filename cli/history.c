@@ -22,10 +22,7 @@ static const char *kind_of(const json_t *recovery)
 static void show_hooks(const json_t *hooks, const char *before)
 {
     struct table *table = table_new("HOOK EVENT EPOCH NODE STATE ATTEMPTS EXIT TOOK TIME OUTPUT");
-    const json_t *hook;
-    size_t i;
-    json_array_foreach(hooks, i, hook)
-    {
+    JSON_EACH (hook, hooks) {
         const char *output = text_of(hook, "output");
         const char *last_line = strrchr(output, '\n');
         table_add(table, "%s", text_of(hook, "name"));
@@ -54,12 +51,10 @@ static void show_recovery(const json_t *recovery)
                  {"switch_lsn", "switch LSN"},
                  {"arithmetic", "safe because"},
                  {"skip_hooks", "skipped hooks"}};
-    const json_t *item;
-    size_t i;
     say("%s %lld, epoch %lld: %s%s\n", kind_of(recovery), (long long)number_of(recovery, "id"),
         (long long)number_of(recovery, "epoch"), text_of(recovery, "step"),
         json_is_true(json_object_get(recovery, "rolled_back")) ? ", rolled back" : "");
-    for (i = 0; i < sizeof lines / sizeof lines[0]; i++) {
+    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         if (*text_of(recovery, lines[i].member) != '\0') {
             bool is_rollback = strcmp(lines[i].member, "again") == 0 && is_set(recovery, "rolled_back");
             bool is_forced = strcmp(lines[i].member, "arithmetic") == 0 && *text_of(recovery, "loss") != '\0';
@@ -73,24 +68,21 @@ static void show_recovery(const json_t *recovery)
     }
     show_discarded_writes(recovery, false);
     struct table *evidence = table_new("CONTROLLER HEALTH MESSAGE");
-    json_array_foreach(json_object_get(recovery, "evidence"), i, item)
-    {
+    JSON_EACH (item, json_object_get(recovery, "evidence")) {
         table_add(evidence, "%s", text_of(item, "controller"));
         table_add(evidence, "%s", text_of(item, "health"));
         table_add(evidence, "%s", text_of(item, "message"));
     }
     table_print(evidence, "\nWhat the controllers saw of the old primary:\n");
     struct table *steps = table_new("STEP AFTER TIME");
-    json_array_foreach(json_object_get(recovery, "steps"), i, item)
-    {
+    JSON_EACH (item, json_object_get(recovery, "steps")) {
         table_add(steps, "%s", text_of(item, "step"));
         table_add(steps, "%lldms", (long long)number_of(item, "after_ms"));
         table_add(steps, "%s", text_of(item, "time"));
     }
     table_print(steps, "\n");
     struct table *positions = table_new("STANDBY EPOCH TIMELINE LSN");
-    json_array_foreach(json_object_get(recovery, "positions"), i, item)
-    {
+    JSON_EACH (item, json_object_get(recovery, "positions")) {
         table_add(positions, "%s", text_of(item, "node"));
         table_add(positions, "%lld", (long long)number_of(item, "epoch"));
         table_add(positions, "%lld", (long long)number_of(item, "timeline"));
@@ -103,8 +95,6 @@ static void show_recovery(const json_t *recovery)
 int run_history(struct cli *cli)
 {
     json_t *answer;
-    const json_t *item;
-    size_t i;
     int exit_code = ask(cli, &answer, NULL, "/v1/clusters/%s/history%s%s", cli->arguments[0],
                         cli->n_arguments == 1 ? "" : "/", cli->n_arguments == 1 ? "" : cli->arguments[1]);
     if (exit_code != EXIT_DONE) {
@@ -120,8 +110,7 @@ int run_history(struct cli *cli)
         say("there has been no failover or switchover\n");
     }
     struct table *table = table_new("ID KIND EPOCH FROM TO STEP TOOK TIME CAUSE");
-    json_array_foreach(answer, i, item)
-    {
+    JSON_EACH (item, answer) {
         table_add(table, "%lld", (long long)number_of(item, "id"));
         table_add(table, "%s", kind_of(item));
         table_add(table, "%lld", (long long)number_of(item, "epoch"));
@@ -134,8 +123,7 @@ int run_history(struct cli *cli)
         table_add(table, "%s", text_of(item, "cause"));
     }
     table_print(table, "");
-    json_array_foreach(answer, i, item)
-    {
+    JSON_EACH (item, answer) {
         show_discarded_writes(item, strcmp(text_of(item, "kind"), "failover") != 0);
     }
     json_decref(answer);
@@ -205,16 +193,12 @@ static void add_event(json_t *events, const json_t *time, const char *cluster, c
 static int collect_events(struct cli *cli, const char *cluster, json_t *events)
 {
     json_t *history, *hooks, *notices;
-    const json_t *item, *step;
-    size_t i, j;
     int exit_code = ask(cli, &history, NULL, "/v1/clusters/%s/history", cluster);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    json_array_foreach(history, i, item)
-    {
-        json_array_foreach(json_object_get(item, "steps"), j, step)
-        {
+    JSON_EACH (item, history) {
+        JSON_EACH (step, json_object_get(item, "steps")) {
             add_event(events, json_object_get(step, "time"), cluster, "%s %lld %s", kind_of(item),
                       (long long)number_of(item, "id"), text_of(step, "step"));
         }
@@ -224,8 +208,7 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    json_array_foreach(hooks, i, item)
-    {
+    JSON_EACH (item, hooks) {
         add_event(events, json_object_get(item, "time"), cluster, "hook %s %s %s, epoch %lld",
                   text_of(item, "name"), text_of(item, "event"), text_of(item, "state"),
                   (long long)number_of(item, "epoch"));
@@ -235,8 +218,7 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    json_array_foreach(notices, i, item)
-    {
+    JSON_EACH (item, notices) {
         add_event(events, json_object_get(item, "time"), cluster, "%s", text_of(item, "what"));
     }
     json_decref(notices);
@@ -273,12 +255,9 @@ int run_events(struct cli *cli)
         return follow_events(cli);
     }
     json_t *events = json_array(), *clusters = NULL;
-    const json_t *cluster;
-    size_t i;
     int exit_code = cli->n_arguments == 1 ? collect_events(cli, cli->arguments[0], events)
                                           : ask(cli, &clusters, NULL, "/v1/clusters");
-    json_array_foreach(clusters, i, cluster)
-    {
+    JSON_EACH (cluster, clusters) {
         exit_code =
             exit_code == EXIT_DONE ? collect_events(cli, text_of(cluster, "cluster"), events) : exit_code;
     }

@@ -112,10 +112,7 @@ static void warn_of_hooks(const struct watch *watch)
 {
     const char *cluster = watch->following.cli->arguments[0],
                *unfinished = text_of(watch->recovery, "unfinished");
-    const json_t *hook;
-    size_t i;
-    json_array_foreach(json_object_get(watch->recovery, "hooks"), i, hook)
-    {
+    JSON_EACH (hook, json_object_get(watch->recovery, "hooks")) {
         const char *name = text_of(hook, "name"), *event = text_of(hook, "event");
         bool routes_clients = strcmp(event, "switch") == 0 || strcmp(event, "resume") == 0;
         if (!routes_clients || number_of(hook, "epoch") != number_of(watch->recovery, "epoch")) {
@@ -154,15 +151,12 @@ static void report_aftermath(struct cli *cli)
 {
     char target[256];
     struct reply reply;
-    const json_t *item;
-    size_t i;
     (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
     client_call(cli, target, NULL, &reply);
     if (reply.exit_code == EXIT_DONE && !is_set(json_object_get(reply.json, "failover_ready"), "ready")) {
         show_readiness(reply.json, false);
     }
-    json_array_foreach(json_object_get(reply.json, "nodes"), i, item)
-    {
+    JSON_EACH (item, json_object_get(reply.json, "nodes")) {
         if (strcmp(text_of(item, "name"), text_of(reply.json, "primary")) != 0 &&
             !is_set(item, "streaming") && strcmp(text_of(item, "duty"), "none") != 0) {
             say("%s is not a standby yet; pgregent brings it back in the background\n",
@@ -266,14 +260,12 @@ static int move(struct cli *cli, const char *target)
 static int warn_of_losses(struct cli *cli)
 {
     char text[256];
-    json_t *cluster, *slot;
-    size_t i;
+    json_t *cluster;
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    json_array_foreach(json_object_get(cluster, "slots"), i, slot)
-    {
+    JSON_EACH (slot, json_object_get(cluster, "slots")) {
         if (strcmp(text_of(slot, "kind"), "logical") == 0 &&
             strcmp(text_of(slot, "state"), "not_ready") == 0) {
             (void)snprintf(text, sizeof text, "logical replication slot \"%s\" will be left behind",

@@ -9,11 +9,9 @@
 
 static void join_names(const json_t *names, char *ret_text, size_t size)
 {
-    const json_t *name;
-    size_t i;
     *ret_text = '\0';
-    json_array_foreach(names, i, name)
-    {
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const json_t *name = json_array_get(names, i);
         size_t used = strlen(ret_text);
         (void)snprintf(ret_text + used, size - used, "%s%s", i == 0 ? "" : ", ",
                        json_is_string(name) ? json_string_value(name) : "");
@@ -22,13 +20,12 @@ static void join_names(const json_t *names, char *ret_text, size_t size)
 
 static void show_plan(FILE *out, const char *cluster, const json_t *plan)
 {
-    const json_t *steps = json_object_get(plan, "steps"), *item;
-    size_t i;
+    const json_t *steps = json_object_get(plan, "steps");
     say_in(out, COLOR_BOLD,
            json_array_size(steps) == 0 ? "%s has no node to restart" : "rolling restart of %s:", cluster);
     say_in(out, COLOR_NONE, "\n");
-    json_array_foreach(steps, i, item)
-    {
+    for (size_t i = 0; i < json_array_size(steps); i++) {
+        const json_t *item = json_array_get(steps, i);
         char settings[512], holds[256];
         bool is_primary = strcmp(text_of(item, "role"), "primary") == 0;
         join_names(json_object_get(item, "settings"), settings, sizeof settings);
@@ -37,8 +34,7 @@ static void show_plan(FILE *out, const char *cluster, const json_t *plan)
                text_of(item, "node"), is_primary ? ", in place" : "", *settings == '\0' ? "" : ": applies ",
                settings, *holds == '\0' ? "" : "; keeps the old ", holds);
     }
-    json_array_foreach(json_object_get(plan, "warnings"), i, item)
-    {
+    JSON_EACH (item, json_object_get(plan, "warnings")) {
         say_problem(out, "warning", PROBLEM(.message = json_is_string(item) ? json_string_value(item) : ""));
     }
     (void)fflush(out);
@@ -55,10 +51,7 @@ struct watch {
 
 static const char *find_reason(const json_t *cluster)
 {
-    const json_t *problem;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "problems"), i, problem)
-    {
+    JSON_EACH (problem, json_object_get(cluster, "problems")) {
         if (strcmp(text_of(problem, "reason_code"), REASON_RESTART_RUNNING) == 0) {
             return text_of(problem, "detail");
         }
@@ -145,10 +138,7 @@ static int follow(struct cli *cli, int64_t id, int64_t n_done)
 
 static bool has_step(const json_t *restart, const char *node)
 {
-    const json_t *step;
-    size_t i;
-    json_array_foreach(json_object_get(restart, "steps"), i, step)
-    {
+    JSON_EACH (step, json_object_get(restart, "steps")) {
         if (json_is_string(step) && strcmp(json_string_value(step), node) == 0) {
             return true;
         }
@@ -159,11 +149,9 @@ static bool has_step(const json_t *restart, const char *node)
 /* Is the restart in progress the one that this command asks for? Then it was probably interrupted and typed again. */
 static bool is_under_way(const struct cli *cli, const json_t *cluster)
 {
-    const json_t *restart = json_object_get(cluster, "restart"), *node;
+    const json_t *restart = json_object_get(cluster, "restart");
     const char *only = cli->options[OPTION_NODE];
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         bool is_wanted = only != NULL
                              ? strcmp(text_of(node, "name"), only) == 0
                              : is_set(node, "reachable") && strcmp(text_of(node, "role"), "fenced") != 0;

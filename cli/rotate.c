@@ -49,16 +49,12 @@ static void tell_step(const char *step, struct progress *progress)
 
 static void show_outcome(const char *cluster, const json_t *passwords)
 {
-    const json_t *host;
-    size_t i;
     say("the passwords of %s are changed\n", cluster);
-    json_array_foreach(json_object_get(passwords, "absent"), i, host)
-    {
+    JSON_EACH (host, json_object_get(passwords, "absent")) {
         say("%s does not answer, and gets them when it is back\n",
             json_is_string(host) ? json_string_value(host) : "");
     }
-    json_array_foreach(json_object_get(passwords, "kept_consoles"), i, host)
-    {
+    JSON_EACH (host, json_object_get(passwords, "kept_consoles")) {
         say("the PgBouncer console on %s keeps its password, because no agent writes its auth_file\n",
             json_is_string(host) ? json_string_value(host) : "");
         say_hint(stdout, "Remove /etc/pgregent/console.pgpass there, and run \"pgregent init\" or "

@@ -26,11 +26,8 @@ int run_spec(struct cli *cli)
 
 static unsigned count_findings(const json_t *findings, const char *level)
 {
-    const json_t *item;
-    size_t i;
     unsigned n = 0;
-    json_array_foreach(findings, i, item)
-    {
+    JSON_EACH (item, findings) {
         n += strcmp(text_of(item, "level"), level) == 0;
     }
     return n;
@@ -57,12 +54,10 @@ static void show_finding(const json_t *finding)
 
 void show_findings(const struct cli *cli, const json_t *answer)
 {
-    const json_t *findings = json_object_get(answer, "findings"), *item;
+    const json_t *findings = json_object_get(answer, "findings");
     unsigned n_passed = count_findings(findings, "ok"), n_errors = count_findings(findings, "error"),
              n_warnings = count_findings(findings, "warning");
-    size_t i;
-    json_array_foreach(findings, i, item)
-    {
+    JSON_EACH (item, findings) {
         if (cli->options[OPTION_VERBOSE] != NULL || strcmp(text_of(item, "level"), "ok") != 0) {
             show_finding(item);
         }

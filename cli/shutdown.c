@@ -59,11 +59,9 @@ static int conclude_stop(const struct cli *cli, const json_t *cluster)
 
 static int conclude_start(const struct cli *cli, const json_t *cluster)
 {
-    const json_t *shutdown = json_object_get(cluster, "shutdown"), *pause = json_object_get(cluster, "pause"),
-                 *node;
+    const json_t *shutdown = json_object_get(cluster, "shutdown"), *pause = json_object_get(cluster, "pause");
     const char *name = cli->arguments[0];
     int exit_code = EXIT_DONE;
-    size_t i;
     if (!json_is_null(shutdown)) {
         return tell_failure(cli, shutdown, "start");
     }
@@ -74,8 +72,7 @@ static int conclude_start(const struct cli *cli, const json_t *cluster)
         say("it stays paused by %s: %s\n", text_of(pause, "operator"), text_of(pause, "reason"));
     }
     (void)fflush(stdout);
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         bool is_in_service = !is_set(node, "drained") && strcmp(text_of(node, "role"), "fenced") != 0 &&
                              strcmp(text_of(node, "duty"), "none") == 0;
         if (is_in_service && strcmp(text_of(node, "health"), "up") != 0) {

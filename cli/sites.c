@@ -36,10 +36,9 @@ static void show_site(const json_t *cluster, const json_t *site)
 
 static bool is_placed(const json_t *sites, const char *kind, const json_t *name)
 {
-    for (size_t i = 0; i < json_array_size(sites); i++) {
-        const json_t *names = json_object_get(json_array_get(sites, i), kind);
-        for (size_t j = 0; j < json_array_size(names); j++) {
-            if (json_equal(json_array_get(names, j), name)) {
+    JSON_EACH (site, sites) {
+        JSON_EACH (placed, json_object_get(site, kind)) {
+            if (json_equal(placed, name)) {
                 return true;
             }
         }
@@ -50,11 +49,9 @@ static bool is_placed(const json_t *sites, const char *kind, const json_t *name)
 /* The answers are too hopeful if one of these is in a site after all. */
 static void show_unplaced(const json_t *cluster, const char *kind)
 {
-    const json_t *items = json_object_get(cluster, kind);
     const char *heading = PHRASE("%s without a site, assumed to be elsewhere: ", kind);
     unsigned n = 0;
-    for (size_t i = 0; i < json_array_size(items); i++) {
-        const json_t *item = json_array_get(items, i);
+    JSON_EACH (item, json_object_get(cluster, kind)) {
         if (!is_placed(json_object_get(cluster, "sites"), kind, json_object_get(item, "name"))) {
             say("%s%s", n++ == 0 ? heading : ", ", text_of(item, "name"));
         }
@@ -69,8 +66,8 @@ void show_sites(const json_t *cluster)
         return;
     }
     say("\n");
-    for (size_t i = 0; i < json_array_size(sites); i++) {
-        show_site(cluster, json_array_get(sites, i));
+    JSON_EACH (site, sites) {
+        show_site(cluster, site);
     }
     show_unplaced(cluster, "nodes");
     show_unplaced(cluster, "controllers");

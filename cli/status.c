@@ -117,10 +117,7 @@ static void show_standby_names(const json_t *cluster)
 static void show_missing(const json_t *controllers, bool is_cut_off, const char *title)
 {
     const char *separator = title;
-    const json_t *item;
-    size_t i;
-    json_array_foreach(controllers, i, item)
-    {
+    JSON_EACH (item, controllers) {
         if (!controller_is_up(item) && is_set(item, "cut_off") == is_cut_off) {
             say("%s%s", separator, text_of(item, "name"));
             separator = ", ";
@@ -131,10 +128,8 @@ static void show_missing(const json_t *controllers, bool is_cut_off, const char 
 static void show_controller_health(const json_t *cluster, const json_t *controllers)
 {
     const char *leader = text_of(cluster, "leader");
-    const json_t *item;
-    size_t i, n_up = 0, n = json_array_size(controllers);
-    json_array_foreach(controllers, i, item)
-    {
+    size_t n_up = 0, n = json_array_size(controllers);
+    JSON_EACH (item, controllers) {
         n_up += controller_is_up(item);
     }
     say("controllers: ");
@@ -160,10 +155,7 @@ static void show_controller_health(const json_t *cluster, const json_t *controll
 static bool is_listed(const json_t *cluster, const json_t *object)
 {
     const struct problem wanted = problem_decode(json_object_get(object, "problem"));
-    const json_t *item;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "problems"), i, item)
-    {
+    JSON_EACH (item, json_object_get(cluster, "problems")) {
         const struct problem listed = problem_decode(item);
         if (*wanted.code != '\0' && strcmp(listed.code, wanted.code) == 0 &&
             strcmp(listed.subject, wanted.subject) == 0) {
@@ -206,11 +198,10 @@ static void show_consequence(const json_t *item, bool is_brief)
 static size_t show_problems(const json_t *cluster, bool is_brief)
 {
     bool has_problems = has(cluster, "problems"), follows_cause = false;
-    const json_t *list = json_object_get(cluster, has_problems ? "problems" : "warnings"), *item;
-    size_t i, n_notices = 0;
+    const json_t *list = json_object_get(cluster, has_problems ? "problems" : "warnings");
+    size_t n_notices = 0;
     say("%s", json_array_size(list) == 0 ? "" : "\n");
-    json_array_foreach(list, i, item)
-    {
+    JSON_EACH (item, list) {
         bool is_consequence = json_is_object(json_object_get(item, "cause"));
         if (is_consequence) {
             say("%s", follows_cause ? "  CONSEQUENCES:\n" : "");
@@ -268,10 +259,7 @@ static void show_nodes(const json_t *nodes, bool has_sites)
 {
     struct table *table = table_new(
         PHRASE("NODE ADDRESS%s ROLE TIMELINE REPLAYED LAG SYNC HEALTH STATE", has_sites ? " SITE" : ""));
-    const json_t *node;
-    size_t i;
-    json_array_foreach(nodes, i, node)
-    {
+    JSON_EACH (node, nodes) {
         char lag[32];
         const char *state = describe_state(node);
         /* An older controller reports no problems, so the cause of a repair has to stand here. */
@@ -296,13 +284,11 @@ static void show_nodes(const json_t *nodes, bool has_sites)
                   why);
     }
     table_print(table, "\n");
-    json_array_foreach(nodes, i, node)
-    {
+    JSON_EACH (node, nodes) {
         say("%s", json_is_object(json_object_get(node, "progress")) ? "\n" : "");
         show_progress(stdout, node);
     }
-    json_array_foreach(nodes, i, node)
-    {
+    JSON_EACH (node, nodes) {
         const json_t *vip = json_object_get(json_object_get(node, "agent"), "vip");
         if (strcmp(text_of(vip, "state"), "held") == 0) {
             say("\nthe virtual address %s is on %s\n", text_of(vip, "address"), text_of(node, "name"));
@@ -313,15 +299,13 @@ static void show_nodes(const json_t *nodes, bool has_sites)
 /* An older controller does not list these as problems. */
 static void show_unfinished_work(const json_t *cluster)
 {
-    const json_t *recovery = json_object_get(cluster, "recovery"), *item;
-    size_t i;
+    const json_t *recovery = json_object_get(cluster, "recovery");
     if (json_is_object(recovery) && strcmp(text_of(recovery, "step"), "closed") != 0) {
         say("\n%s %lld is in progress, at step \"%s\"\n", text_of(recovery, "kind"),
             (long long)number_of(recovery, "id"), text_of(recovery, "step"));
     }
     struct table *hooks = table_new("HOOK EVENT EPOCH STATE");
-    json_array_foreach(json_object_get(cluster, "hooks"), i, item)
-    {
+    JSON_EACH (item, json_object_get(cluster, "hooks")) {
         if (strcmp(text_of(item, "state"), "done") != 0) {
             table_add(hooks, "%s", text_of(item, "name"));
             table_add(hooks, "%s", text_of(item, "event"));
@@ -336,8 +320,7 @@ static void show_unfinished_work(const json_t *cluster)
 
 static int show_status(struct cli *cli)
 {
-    json_t *answer, *cluster;
-    size_t i;
+    json_t *answer;
     int exit_code = ask(cli, &answer, NULL, "/v1/clusters%s%s", cli->n_arguments == 0 ? "" : "/",
                         cli->n_arguments == 0 ? "" : cli->arguments[0]);
     if (exit_code != EXIT_DONE) {
@@ -345,8 +328,8 @@ static int show_status(struct cli *cli)
     }
     json_t *clusters = json_is_array(answer) ? json_incref(answer) : json_pack("[O]", answer);
     bool is_told = print_answer(cli, answer);
-    json_array_foreach(clusters, i, cluster)
-    {
+    for (size_t i = 0; i < json_array_size(clusters); i++) {
+        const json_t *cluster = json_array_get(clusters, i);
         if (!is_told) {
             say("%s", i == 0 ? "" : "\n");
             show_headlines(cli, cluster);
@@ -395,10 +378,7 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
 {
     const char *reason = text_of(explanation, "reason"), *returning = NULL;
     struct problem parts = problem_beside(explanation, "reason");
-    const json_t *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         returning = strcmp(text_of(node, "repair"), "running") == 0 ? text_of(node, "name") : returning;
     }
     parts = is_listed(cluster, explanation) ? PROBLEM(.message = parts.message) : parts;
@@ -429,8 +409,6 @@ static void show_activity(const json_t *cluster, const json_t *explanation, size
 int run_explain(struct cli *cli)
 {
     json_t *answer, *cluster;
-    const json_t *item;
-    size_t i;
     int exit_code = ask(cli, &answer, NULL, "/v1/clusters/%s/explain", cli->arguments[0]);
     if (exit_code != EXIT_DONE) {
         return exit_code;
@@ -444,8 +422,7 @@ int run_explain(struct cli *cli)
         say("epoch %lld, Raft term %lld\n", (long long)number_of(cluster, "epoch"),
             (long long)number_of(cluster, "term"));
         struct table *table = table_new("CONTROLLER NODE HEALTH SEEN MESSAGE");
-        json_array_foreach(json_object_get(answer, "evidence"), i, item)
-        {
+        JSON_EACH (item, json_object_get(answer, "evidence")) {
             table_add(table, "%s", text_of(item, "controller"));
             table_add(table, "%s", text_of(item, "node"));
             table_add(table, "%s", text_of(item, "health"));

@@ -43,15 +43,12 @@ static enum progress worse(enum progress a, enum progress b)
 static enum progress judge_repair(const json_t *cluster, const json_t *node)
 {
     const char *repair = text_of(node, "repair");
-    const json_t *hook;
-    size_t i;
     if (json_object_get(node, "repair") != NULL) {
         return strcmp(repair, "running") == 0  ? PROGRESS_RUNNING
                : strcmp(repair, "failed") == 0 ? PROGRESS_FAILED
                                                : PROGRESS_PENDING;
     }
-    json_array_foreach(json_object_get(cluster, "hooks"), i, hook) /* An older controller shows only these. */
-    {
+    JSON_EACH (hook, json_object_get(cluster, "hooks")) { /* An older controller shows only these. */
         if (strcmp(text_of(hook, "event"), "reclone") == 0 && strcmp(text_of(hook, "state"), "failed") == 0) {
             return PROGRESS_ERROR;
         }
@@ -97,11 +94,8 @@ static bool may_be_work(const char *code)
 /* Prints each error of the subject once, and each piece of work that can be waited for. Returns whether one of them is an error. */
 static bool tell_problems(const struct wait *wait, const json_t *cluster)
 {
-    const json_t *item;
-    size_t i;
     bool has_error = false;
-    json_array_foreach(json_object_get(cluster, "problems"), i, item)
-    {
+    JSON_EACH (item, json_object_get(cluster, "problems")) {
         const char *level = text_of(item, "level"), *message = text_of(item, "message");
         if (wait->subject != NULL && strcmp(text_of(item, "node"), wait->subject) != 0) {
             continue;
@@ -134,14 +128,12 @@ static void tell_progress(const struct wait *wait, const json_t *node)
 
 static enum progress judge_cluster(const struct wait *wait, const json_t *cluster)
 {
-    const json_t *recovery = json_object_get(cluster, "recovery"), *node;
+    const json_t *recovery = json_object_get(cluster, "recovery");
     bool is_busy = is_set(cluster, "busy") || number_of(json_object_get(cluster, "rule"), "in_force") != 1 ||
                    (json_is_object(recovery) && strcmp(text_of(recovery, "step"), "closed") != 0);
     enum progress progress =
         is_busy || *text_of(cluster, "leader") == '\0' ? PROGRESS_PENDING : PROGRESS_DONE;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         if (wait->subject == NULL || strcmp(text_of(node, "name"), wait->subject) == 0) {
             progress = worse(progress, judge_node(wait, cluster, node));
         }
@@ -149,8 +141,7 @@ static enum progress judge_cluster(const struct wait *wait, const json_t *cluste
     if (tell_problems(wait, cluster)) {
         progress = worse(progress, PROGRESS_ERROR);
     }
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         if (wait->subject == NULL || strcmp(text_of(node, "name"), wait->subject) == 0) {
             tell_progress(wait, node);
         }
@@ -179,10 +170,7 @@ static enum progress judge_hook(const struct wait *wait, const json_t *hooks)
 {
     enum progress progress = PROGRESS_PENDING;
     int64_t epoch = -1;
-    const json_t *hook;
-    size_t i;
-    json_array_foreach(hooks, i, hook)
-    {
+    JSON_EACH (hook, hooks) {
         const char *state = text_of(hook, "state");
         if (strcmp(text_of(hook, "name"), wait->subject) != 0 || number_of(hook, "epoch") < epoch ||
             (wait->event != NULL && strcmp(text_of(hook, "event"), wait->event) != 0)) {

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/hba_fields.h"
 
@@ -130,10 +131,8 @@ bool hba_has_client(const json_t *rule, const struct hba_client *client)
 
 json_t *hba_filter(const json_t *rules, const struct hba_client *client)
 {
-    json_t *found = json_array(), *rule;
-    size_t i;
-    json_array_foreach(rules, i, rule)
-    {
+    json_t *found = json_array();
+    JSON_EACH (rule, rules) {
         if (hba_has_client(rule, client)) {
             (void)json_array_append(found, rule);
         }
@@ -223,8 +222,7 @@ bool hba_has_database(const json_t *rule, const char *database, const char *role
 
 const json_t *hba_find(const json_t *rules, const char *database, const char *role, const json_t *groups)
 {
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        const json_t *rule = json_array_get(rules, i);
+    JSON_EACH (rule, rules) {
         if (hba_has_database(rule, database, role, groups) && hba_has_role(rule, role, groups)) {
             return rule;
         }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/hba.h"
@@ -61,8 +62,8 @@ static bool is_admitted_somewhere(const json_t *policy, const json_t *rules, con
         json_t *rule = json_array_get(rules, i);
         if (hba_has_database(rule, database, role, groups) && hba_has_role(rule, role, groups)) {
             is = !hba_rejects(rule) && !needs_other_password(policy, rule, role);
-            for (size_t n = 0; n < json_array_size(earlier); n++) {
-                is &= !hba_covers(json_array_get(earlier, n), rule);
+            JSON_EACH (above, earlier) {
+                is &= !hba_covers(above, rule);
             }
             (void)json_array_append(earlier, rule);
         }
@@ -140,8 +141,8 @@ static bool finds_pair(const struct search *search, const char *database, const 
 static bool finds_namesake(const struct search *search, const char *role, struct kept_problem *ret_why)
 {
     const json_t *groups = policy_groups(search->policy, role);
-    for (size_t i = 0; i < json_array_size(groups); i++) {
-        const char *name = json_string_value(json_array_get(groups, i));
+    JSON_EACH (group, groups) {
+        const char *name = json_string_value(group);
         if (json_object_get(json_object_get(search->policy, "databases"), name) != NULL &&
             finds_pair(search, name, role, ret_why)) {
             return true;

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/text.h"
 #include "cluster/hba_fields.h"
 
@@ -61,13 +62,10 @@ bool permits_parameter(const struct allowance *allowed, const char *name, const 
 /* Without telling a list from the next field. */
 static void split_rule(const char *rule, struct names *ret_words)
 {
-    json_t *fields = hba_split(rule), *field, *word;
-    size_t i, k;
+    json_t *fields = hba_split(rule);
     *ret_words = (struct names){0};
-    json_array_foreach(fields, i, field)
-    {
-        json_array_foreach(field, k, word)
-        {
+    JSON_EACH (field, fields) {
+        JSON_EACH (word, field) {
             names_add(ret_words, json_string_value(word));
         }
     }

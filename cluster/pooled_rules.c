@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/hba.h"
 
@@ -79,9 +80,8 @@ static void add(json_t *pooled, json_t *source, const char *method)
 /* md5 admits both kinds of password. */
 static const char *find_usual_method(const json_t *rules)
 {
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        if (can_match_clients(json_array_get(rules, i)) &&
-            is(json_array_get(rules, i), "auth_method", "md5")) {
+    JSON_EACH (rule, rules) {
+        if (can_match_clients(rule) && is(rule, "auth_method", "md5")) {
             return "md5";
         }
     }
@@ -92,10 +92,8 @@ json_t *pooled_rules(const json_t *rules, enum pool_access access)
 {
     const bool is_lenient = access == ACCESS_REJECTS;
     const char *usual = find_usual_method(rules);
-    json_t *pooled = json_array(), *rule;
-    size_t i;
-    json_array_foreach(rules, i, rule)
-    {
+    json_t *pooled = json_array();
+    JSON_EACH (rule, rules) {
         const bool admits = is_lenient ? !hba_rejects(rule) : hba_takes_password(rule);
         const bool keeps_method = !is_lenient && is(rule, "auth_method", "scram-sha-256");
         if (can_match_clients(rule) && (has_known_clients(rule) || admits == is_lenient)) {
@@ -103,7 +101,7 @@ json_t *pooled_rules(const json_t *rules, enum pool_access access)
         }
     }
     if (access != ACCESS_RULES) {
-        rule = hba_parse("host all all all md5");
+        json_t *rule = hba_parse("host all all all md5");
         (void)json_object_set_new(rule, "auth_method", json_string(usual));
         add_at(pooled, rule, "0.0.0.0", "0.0.0.0");
         add_at(pooled, rule, "::", "::");

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/hba.h"
 
@@ -38,8 +39,8 @@ unsigned way_back_blames(const char *reason)
 static json_t *parse(const json_t *lines)
 {
     json_t *rules = json_array();
-    for (size_t i = 0; i < json_array_size(lines); i++) {
-        json_t *rule = hba_parse(json_string_value(json_array_get(lines, i)));
+    JSON_EACH (line, lines) {
+        json_t *rule = hba_parse(json_string_value(line));
         (void)json_array_append_new(rules, rule != NULL ? rule : json_null());
     }
     return rules;
@@ -94,9 +95,9 @@ static bool may_admit(const json_t *rules, size_t n, const json_t *other)
 static json_t *subtract(const json_t *rules, const json_t *others)
 {
     json_t *rest = json_array();
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        if (!has(others, json_array_get(rules, i))) {
-            (void)json_array_append(rest, json_array_get(rules, i));
+    JSON_EACH (rule, rules) {
+        if (!has(others, rule)) {
+            (void)json_array_append(rest, rule);
         }
     }
     return rest;
@@ -115,18 +116,17 @@ static bool has_reject(const json_t *rules)
  * exception, and a rule stays removed only if nothing was meant to take its place. */
 static json_t *keep_restrictions(const json_t *good_lines, const json_t *failed_lines, const char *reason)
 {
-    json_t *good = parse(good_lines), *failed = parse(failed_lines), *lines = json_array(), *rule;
+    json_t *good = parse(good_lines), *failed = parse(failed_lines), *lines = json_array();
     json_t *added = subtract(failed, good), *removed = subtract(good, failed);
-    size_t i;
-    json_array_foreach(failed, i, rule)
-    {
+    for (size_t i = 0; i < json_array_size(failed); i++) {
+        const json_t *rule = json_array_get(failed, i);
         if (has(added, rule) && hba_rejects(rule) && spares_own_logins(rule, reason) &&
             !may_admit(failed, i, rule)) {
             (void)json_array_append(lines, json_array_get(failed_lines, i));
         }
     }
-    json_array_foreach(good, i, rule)
-    {
+    for (size_t i = 0; i < json_array_size(good); i++) {
+        const json_t *rule = json_array_get(good, i);
         if (!has(removed, rule) || has_reject(removed) || !spares_own_logins(rule, reason) ||
             may_admit(added, json_array_size(added), rule)) {
             (void)json_array_append(lines, json_array_get(good_lines, i));

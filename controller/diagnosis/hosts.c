@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/pg_conninfo.h"
 #include "base/problem_json.h"
@@ -102,8 +103,7 @@ static void count_controllers(const struct diagnosis_input *input, struct census
 
 static void count_poolers(const struct report *report, struct census *census)
 {
-    for (size_t i = 0; i < json_array_size(report->problems); i++) {
-        const json_t *element = json_array_get(report->problems, i);
+    JSON_EACH (element, report->problems) {
         const struct problem problem = problem_decode(element);
         char host[HOST_SIZE];
         if (strcmp(problem.code, REASON_FRONTEND_UNREACHABLE) == 0 &&

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/fields.h"
+#include "base/json_each.h"
 #include "controller/diagnosis/internal.h"
 
 static void report_pause(struct report *report)
@@ -27,8 +28,8 @@ static void report_pause(struct report *report)
 
 static bool has_errors_or_warnings(const struct report *report)
 {
-    for (size_t i = 0; i < json_array_size(report->problems); i++) {
-        if (problem_level(json_array_get(report->problems, i)) != REPORT_NOTICE) {
+    JSON_EACH (problem, report->problems) {
+        if (problem_level(problem) != REPORT_NOTICE) {
             return true;
         }
     }

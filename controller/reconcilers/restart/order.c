@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/units.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/fitness.h"
@@ -71,11 +72,9 @@ static void warn_of_commits(json_t *warnings, const struct settings *settings, c
 
 static void warn_of_activities(json_t *warnings, const char *name, const struct restart_facts *facts)
 {
-    json_t *problems = json_array(), *problem;
-    size_t i;
+    json_t *problems = json_array();
     impact_of_activities(problems, name, FATE_RESTARTED, facts->activities);
-    json_array_foreach(problems, i, problem)
-    {
+    JSON_EACH (problem, problems) {
         (void)json_array_append_new(
             warnings, json_sprintf("%s. %s", json_string_value(json_object_get(problem, "message")),
                                    json_string_value(json_object_get(problem, "detail"))));
@@ -128,10 +127,8 @@ static json_t *list_steps(const struct order *order, const struct core *core, co
             is_second |= strcmp(plan->steps[earlier].node, plan->steps[i].node) == 0;
         }
         json_t *pending = restart_split_names(facts->pending), *settings = json_array(),
-               *holds = json_array(), *name;
-        size_t index;
-        json_array_foreach(pending, index, name)
-        {
+               *holds = json_array();
+        JSON_EACH (name, pending) {
             bool falls = false;
             for (enum limit limit = 0; limit < LIMIT_NR; limit++) {
                 falls |= limit_falls(&facts->limits[limit]) &&

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/fields.h"
+#include "base/json_each.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/restart/plan.h"
 
@@ -52,10 +53,8 @@ static void report_pending(const struct core *core, struct reconciler_report *re
         if (*node == '\0') {
             continue;
         }
-        json_t *names = restart_split_names(pending_of(core, i)), *name;
-        size_t index;
-        json_array_foreach(names, index, name)
-        {
+        json_t *names = restart_split_names(pending_of(core, i));
+        JSON_EACH (name, names) {
             if (json_object_get(seen, json_string_value(name)) == NULL) {
                 (void)json_object_set(seen, json_string_value(name), name);
                 append_name(settings, sizeof settings, json_string_value(name));

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
@@ -177,10 +178,9 @@ static bool is_harm(const struct record *record, const json_t *impact)
 
 bool return_would_harm(const struct record *record, const json_t *dry_run, struct kept_problem *ret_why)
 {
-    const json_t *impacts = json_object_get(dry_run, "problems");
-    for (size_t i = 0; i < json_array_size(impacts); i++) {
-        if (is_harm(record, json_array_get(impacts, i))) {
-            return keep(ret_why, problem_decode(json_array_get(impacts, i)));
+    JSON_EACH (impact, json_object_get(dry_run, "problems")) {
+        if (is_harm(record, impact)) {
+            return keep(ret_why, problem_decode(impact));
         }
     }
     return false;

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/fields.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
 #include "cluster/pool_settings.h"
@@ -46,10 +47,9 @@ enum version_state memo_state(const json_t *object)
 
 static json_t *find_entry(const json_t *memo, int64_t version)
 {
-    const json_t *history = json_object_get(memo, "history");
-    for (size_t i = 0; i < json_array_size(history); i++) {
-        if (memo_version(json_array_get(history, i)) == version) {
-            return json_array_get(history, i);
+    JSON_EACH (entry, json_object_get(memo, "history")) {
+        if (memo_version(entry) == version) {
+            return entry;
         }
     }
     return NULL;
@@ -104,8 +104,7 @@ enum reach memo_trial_reach(const json_t *memo)
 {
     const json_t *changes = json_object_get(memo_find_entry(memo, memo_version(memo_trial(memo))), "changes");
     enum reach reach = REACH_SERVERS;
-    for (size_t i = 0; i < json_array_size(changes); i++) {
-        const json_t *change = json_array_get(changes, i);
+    JSON_EACH (change, changes) {
         const char *name = json_text_at(change, "name");
         const bool is_rule = strcmp(json_text_at(change, "section"), "hba") == 0;
         /* The agents see for themselves when the primary's rules change. */
@@ -130,10 +129,9 @@ json_t *memo_show_entry(const json_t *entry)
 
 json_t *settings_history(const json_t *memo)
 {
-    const json_t *history = json_object_get(memo, "history");
     json_t *shown = json_array();
-    for (size_t i = 0; i < json_array_size(history); i++) {
-        (void)json_array_append_new(shown, memo_show_entry(json_array_get(history, i)));
+    JSON_EACH (entry, json_object_get(memo, "history")) {
+        (void)json_array_append_new(shown, memo_show_entry(entry));
     }
     return shown;
 }

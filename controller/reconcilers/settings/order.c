@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/failpoint.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/log.h"
 #include "base/problem_json.h"
@@ -204,10 +205,9 @@ static bool has_capacity(struct settings_order *order, const struct core *core)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         n_nodes += nodes[i].spec.name[0] != '\0' && !nodes[i].leaving;
     }
-    for (size_t i = 0; i < json_array_size(changes); i++) {
+    JSON_EACH (change, changes) {
         struct kept_problem why;
-        enum capacity capacity =
-            capacity_judge(json_array_get(changes, i), nodes[order->node].spec.name, n_nodes, &why);
+        enum capacity capacity = capacity_judge(change, nodes[order->node].spec.name, n_nodes, &why);
         if (capacity == CAPACITY_TOO_LOW) {
             return refuse(order, problem_borrow(&why));
         }
@@ -237,8 +237,8 @@ static bool keeps_clients(struct settings_order *order, const char *node)
     if (*lockout.code != '\0') {
         warn(order, lockout.message);
     }
-    for (size_t i = 0; i < json_array_size(warnings); i++) {
-        warn_of(order, problem_decode(json_array_get(warnings, i)));
+    JSON_EACH (warning, warnings) {
+        warn_of(order, problem_decode(warning));
     }
     return true;
 }

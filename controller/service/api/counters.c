@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/memory.h"
 #include "controller/act/steps/ledger.h"
 #include "controller/service/api/internal.h"
@@ -268,8 +269,8 @@ static void add_configured_hooks(struct cluster_counters *cluster, const struct 
 {
     for (int event = HOOK_NONE + 1; event < HOOK_EVENT_NR; event++) {
         json_t *names = hook_names(source, cluster->cluster, (enum hook_event)event);
-        for (size_t i = 0; i < json_array_size(names); i++) {
-            (void)get_hook(cluster, json_string_value(json_array_get(names, i)), (enum hook_event)event);
+        JSON_EACH (name, names) {
+            (void)get_hook(cluster, json_string_value(name), (enum hook_event)event);
         }
         json_decref(names);
     }

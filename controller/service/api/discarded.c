@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "controller/core/hold.h"
 #include "controller/service/api/internal.h"
@@ -41,8 +42,7 @@ static json_t *show_optional(const json_t *object, const char *key)
 static json_t *show_relations(const json_t *relations)
 {
     json_t *shown = json_array();
-    for (size_t i = 0; i < json_array_size(relations); i++) {
-        const json_t *it = json_array_get(relations, i);
+    JSON_EACH (it, relations) {
         (void)json_array_append_new(
             shown, json_pack("{s:o, s:o, s:I, s:I, s:I, s:I}", "database", show_optional(it, "database_name"),
                              "name", show_optional(it, "name"), "tablespace_oid",

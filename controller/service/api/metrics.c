@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "controller/core/sites.h"
 #include "controller/service/api/feed_internal.h"
 #include "controller/service/api/internal.h"
@@ -160,10 +161,9 @@ static void write_nodes(FILE *out, const struct core *const *cores, unsigned n)
 
 static unsigned count_problems(const json_t *cluster, const char *level)
 {
-    const json_t *problems = json_object_get(cluster, "problems");
     unsigned n = 0;
-    for (size_t i = 0; i < json_array_size(problems); i++) {
-        n += strcmp(json_string_value(json_object_get(json_array_get(problems, i), "level")), level) == 0;
+    JSON_EACH (problem, json_object_get(cluster, "problems")) {
+        n += strcmp(json_string_value(json_object_get(problem, "level")), level) == 0;
     }
     return n;
 }

@@ -1,6 +1,7 @@
 /* "poolers" in a cluster's status: its switch hooks and frontends, and how their last redirection went. */
 #include <string.h>
 
+#include "base/json_each.h"
 #include "controller/act/steps/ledger.h"
 #include "controller/service/api/internal.h"
 
@@ -61,8 +62,8 @@ json_t *show_poolers(const struct api_source *source, const struct core *core)
 {
     const struct record *record = &core->record;
     json_t *poolers = json_array(), *names = hook_names(source, core->cluster, HOOK_SWITCH);
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
+    JSON_EACH (hook, names) {
+        const char *name = json_string_value(hook);
         (void)json_array_append_new(poolers, show_pooler(source, record, "hook", name, name));
     }
     json_decref(names);

@@ -1,6 +1,7 @@
 /* What the reconcilers report, merged into a cluster's status and into the metrics. */
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
@@ -55,8 +56,7 @@ void reports_merge(const struct core *core, const struct reconciler_report *repo
     }
     /* A reconciler cannot replace a released member. */
     (void)json_object_update_missing(cluster, report->members);
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        json_t *node = json_array_get(nodes, i);
+    JSON_EACH (node, nodes) {
         (void)json_object_update_missing(node, json_object_get(report->nodes, text_of(node, "name")));
     }
     for (size_t i = 0; gauges != NULL && i < json_array_size(report->gauges); i++) {
@@ -96,8 +96,8 @@ void reports_write_gauges(FILE *out, json_t *gauges)
     json_object_foreach(gauges, name, samples)
     {
         exposition_family(out, name, "gauge", text_of(json_array_get(samples, 0), "help"));
-        for (size_t i = 0; i < json_array_size(samples); i++) {
-            write_gauge(out, json_array_get(samples, i));
+        JSON_EACH (sample, samples) {
+            write_gauge(out, sample);
         }
     }
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_each.h"
 #include "base/memory.h"
 #include "base/timestamp.h"
 #include "cluster/agent_protocol.h"
@@ -236,12 +237,9 @@ void section_check(struct exchange *exchange, void (*next)(struct exchange *exch
 
 void section_report(struct exchange *exchange, bool is_conditional)
 {
-    json_t *differences = list_differences(exchange), *changes = json_object_get(exchange->report, "changes"),
-           *it;
-    size_t i;
+    json_t *differences = list_differences(exchange), *changes = json_object_get(exchange->report, "changes");
     exchange->changes_rest = json_array_size(changes) > 0;
-    json_array_foreach(differences, i, it)
-    {
+    JSON_EACH (it, differences) {
         const char *node = json_string_value(json_object_get(it, "node")),
                    *name = json_string_value(json_object_get(it, "name"));
         json_t *key =

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/core/hold.h"
@@ -99,8 +100,8 @@ static void consider_lockout(const struct api_source *source, const struct core 
 {
     struct reconciler_report report;
     reports_collect(source, core, &report);
-    for (size_t i = 0; i < json_array_size(report.problems); i++) {
-        const struct problem problem = problem_decode(json_array_get(report.problems, i));
+    JSON_EACH (element, report.problems) {
+        const struct problem problem = problem_decode(element);
         if (strcmp(problem.code, REASON_REPLICATION_LOGIN_FAILS) == 0) {
             readiness_set_obstacle(readiness, READINESS_LIMITED, problem);
         }
