@@ -315,22 +315,17 @@ static void show_group(const json_t *answer)
         table_new(has_sites ? "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT SITE WITNESS"
                             : "CONTROLLER ID ROLE PEER API UP BEHIND VERSION FORMAT");
     JSON_EACH (item, controllers) {
-        const json_t *behind = json_object_get(item, "behind");
         newest = number_of(item, "format") > newest ? number_of(item, "format") : newest;
-        table_add(table, "%s", text_of(item, "name"));
-        table_add(table, "%lld", (long long)number_of(item, "id"));
+        table_add_members(table, item, "name id");
         table_add(table, "%s",
                   is_set(item, "leader")  ? "leader"
                   : is_set(item, "voter") ? "follower"
                                           : "learner");
-        table_add(table, "%s", text_of(item, "peer"));
-        table_add(table, "%s", text_of(item, "api"));
+        table_add_members(table, item, "peer api");
         table_add(table, "%s", controller_is_up(item) ? "yes" : "no");
         table_color(table, controller_is_up(item) ? COLOR_GREEN : COLOR_RED);
-        /* With a precision of 0, an unknown value prints as nothing. */
-        table_add(table, "%.*lld", json_is_integer(behind), (long long)json_integer_value(behind));
-        table_add(table, "%s", text_of(item, "version"));
-        table_add(table, "%.0lld", (long long)number_of(item, "format"));
+        table_add_members(table, item, "behind version");
+        table_add(table, "%.0lld", (long long)number_of(item, "format")); /* 0 prints as nothing. */
         if (has_sites) {
             table_add(table, "%s", text_of(item, "site"));
             table_add(table, "%s", is_set(item, "witness") ? "yes" : "no");

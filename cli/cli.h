@@ -187,9 +187,13 @@ struct table;
 struct table *table_new(const char *headings); /* "NODE ROLE LAG" */
 /* The next cell, from left to right; the row ends after the last column. Empty text is shown as "-". */
 void table_add(struct table *table, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The next cells, from the members @names of @object: "name epoch took_ms". A number named *_ms gets that unit. */
+void table_add_members(struct table *table, const json_t *object, const char *names);
 void table_color(struct table *table, enum color color); /* Of the last cell. */
 /* Prints @before and the table, unless it has no rows; frees it. */
 void table_print(struct table *table, const char *before);
+/* All of that, for a table that has only members of the objects in @rows. */
+void table_show(const char *before, const json_t *rows, const char *headings, const char *names);
 
 /* Members of answers: "", 0 or false where there is none. */
 const char *text_of(const json_t *object, const char *name);

@@ -25,15 +25,7 @@ static void show_hooks(const json_t *hooks, const char *before)
     JSON_EACH (hook, hooks) {
         const char *output = text_of(hook, "output");
         const char *last_line = strrchr(output, '\n');
-        table_add(table, "%s", text_of(hook, "name"));
-        table_add(table, "%s", text_of(hook, "event"));
-        table_add(table, "%lld", (long long)number_of(hook, "epoch"));
-        table_add(table, "%s", text_of(hook, "node"));
-        table_add(table, "%s", text_of(hook, "state"));
-        table_add(table, "%lld", (long long)number_of(hook, "attempts"));
-        table_add(table, "%lld", (long long)number_of(hook, "exit_code"));
-        table_add(table, "%lldms", (long long)number_of(hook, "took_ms"));
-        table_add(table, "%s", text_of(hook, "time"));
+        table_add_members(table, hook, "name event epoch node state attempts exit_code took_ms time");
         table_add(table, "%s", last_line == NULL ? output : last_line + 1);
     }
     table_print(table, before);
@@ -67,28 +59,11 @@ static void show_recovery(const json_t *recovery)
         say_lines(stdout, text_of(recovery, "loss"));
     }
     show_discarded_writes(recovery, false);
-    struct table *evidence = table_new("CONTROLLER HEALTH MESSAGE");
-    JSON_EACH (item, json_object_get(recovery, "evidence")) {
-        table_add(evidence, "%s", text_of(item, "controller"));
-        table_add(evidence, "%s", text_of(item, "health"));
-        table_add(evidence, "%s", text_of(item, "message"));
-    }
-    table_print(evidence, "\nWhat the controllers saw of the old primary:\n");
-    struct table *steps = table_new("STEP AFTER TIME");
-    JSON_EACH (item, json_object_get(recovery, "steps")) {
-        table_add(steps, "%s", text_of(item, "step"));
-        table_add(steps, "%lldms", (long long)number_of(item, "after_ms"));
-        table_add(steps, "%s", text_of(item, "time"));
-    }
-    table_print(steps, "\n");
-    struct table *positions = table_new("STANDBY EPOCH TIMELINE LSN");
-    JSON_EACH (item, json_object_get(recovery, "positions")) {
-        table_add(positions, "%s", text_of(item, "node"));
-        table_add(positions, "%lld", (long long)number_of(item, "epoch"));
-        table_add(positions, "%lld", (long long)number_of(item, "timeline"));
-        table_add(positions, "%s", text_of(item, "lsn"));
-    }
-    table_print(positions, "\nWhere each standby stood when it was detached:\n");
+    table_show("\nWhat the controllers saw of the old primary:\n", json_object_get(recovery, "evidence"),
+               "CONTROLLER HEALTH MESSAGE", "controller health message");
+    table_show("\n", json_object_get(recovery, "steps"), "STEP AFTER TIME", "step after_ms time");
+    table_show("\nWhere each standby stood when it was detached:\n", json_object_get(recovery, "positions"),
+               "STANDBY EPOCH TIMELINE LSN", "node epoch timeline lsn");
     show_hooks(json_object_get(recovery, "hooks"), "\n");
 }
 
@@ -113,9 +88,7 @@ int run_history(struct cli *cli)
     JSON_EACH (item, answer) {
         table_add(table, "%lld", (long long)number_of(item, "id"));
         table_add(table, "%s", kind_of(item));
-        table_add(table, "%lld", (long long)number_of(item, "epoch"));
-        table_add(table, "%s", text_of(item, "old_primary"));
-        table_add(table, "%s", text_of(item, "new_primary"));
+        table_add_members(table, item, "epoch old_primary new_primary");
         table_add(table, "%s",
                   json_is_true(json_object_get(item, "rolled_back")) ? "rolled back" : text_of(item, "step"));
         table_add(table, "%lldms", (long long)took_ms(item));

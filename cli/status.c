@@ -307,10 +307,7 @@ static void show_unfinished_work(const json_t *cluster)
     struct table *hooks = table_new("HOOK EVENT EPOCH STATE");
     JSON_EACH (item, json_object_get(cluster, "hooks")) {
         if (strcmp(text_of(item, "state"), "done") != 0) {
-            table_add(hooks, "%s", text_of(item, "name"));
-            table_add(hooks, "%s", text_of(item, "event"));
-            table_add(hooks, "%lld", (long long)number_of(item, "epoch"));
-            table_add(hooks, "%s", text_of(item, "state"));
+            table_add_members(hooks, item, "name event epoch state");
         }
     }
     table_print(hooks, "\n");
@@ -423,9 +420,7 @@ int run_explain(struct cli *cli)
             (long long)number_of(cluster, "term"));
         struct table *table = table_new("CONTROLLER NODE HEALTH SEEN MESSAGE");
         JSON_EACH (item, json_object_get(answer, "evidence")) {
-            table_add(table, "%s", text_of(item, "controller"));
-            table_add(table, "%s", text_of(item, "node"));
-            table_add(table, "%s", text_of(item, "health"));
+            table_add_members(table, item, "controller node health");
             table_color(table, strcmp(text_of(item, "health"), "up") == 0 ? COLOR_GREEN : COLOR_RED);
             table_add(table, "%lldms ago", (long long)number_of(item, "age_ms"));
             table_add(table, "%s", text_of(item, "message"));

@@ -76,6 +76,19 @@ void table_add(struct table *table, const char *format, ...)
     add_cell(table, *text == '\0' ? "-" : text, *text == '\0' ? 1 : strlen(text));
 }
 
+void table_add_members(struct table *table, const json_t *object, const char *names)
+{
+    for (char *rest = PHRASE("%s", names); rest != NULL;) {
+        const char *name = strsep(&rest, " ");
+        if (json_is_integer(json_object_get(object, name))) {
+            table_add(table, "%lld%s", (long long)number_of(object, name),
+                      ends_with(name, "_ms") ? "ms" : "");
+        } else {
+            table_add(table, "%s", text_of(object, name));
+        }
+    }
+}
+
 void table_print(struct table *table, const char *before)
 {
     (void)fputs(table->n_cells > table->n_columns ? before : "", stdout);
@@ -95,6 +108,15 @@ void table_print(struct table *table, const char *before)
     }
     free(table->cells);
     free(table);
+}
+
+void table_show(const char *before, const json_t *rows, const char *headings, const char *names)
+{
+    struct table *table = table_new(headings);
+    JSON_EACH (row, rows) {
+        table_add_members(table, row, names);
+    }
+    table_print(table, before);
 }
 
 const char *text_of(const json_t *object, const char *name)
