@@ -59,6 +59,14 @@ void show_impact(FILE *out, const json_t *dry_run)
     }
 }
 
+void show_member(const json_t *object, const char *name, const char *label)
+{
+    if (*text_of(object, name) != '\0') {
+        say("%-15s ", label);
+        say_lines(stdout, text_of(object, name));
+    }
+}
+
 void show_remark(const json_t *answer)
 {
     const json_t *warning = json_object_get(answer, "warning");

@@ -154,6 +154,8 @@ enum color { COLOR_NONE, COLOR_BOLD, COLOR_GREEN, COLOR_YELLOW, COLOR_RED };
 
 void say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void say_in(FILE *out, enum color color, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Escapes only on a terminal: a file or a variable must get the same bytes. */
+void say_exactly(const char *text);
 /* Ends the current line with @text, and indents further lines. */
 void say_lines(FILE *out, const char *text);
 /* An indented line with the label of a hint. */
@@ -199,6 +201,8 @@ void table_show(const char *before, const json_t *rows, const char *headings, co
 const char *text_of(const json_t *object, const char *name);
 int64_t number_of(const json_t *object, const char *name);
 bool is_set(const json_t *object, const char *name);
+/* The first object in @array whose member @name is @text; NULL: none. */
+const json_t *find_by(const json_t *array, const char *name, const char *text);
 
 /* --- confirm.c. The questions return EXIT_DONE, or EXIT_REFUSED after a message. */
 
@@ -223,6 +227,8 @@ void suggest_wait(const struct cli *cli, const char *cluster);
 
 /* The member "problem" of @object. An earlier release has only the joined text in the member @name. */
 struct problem problem_beside(const json_t *object, const char *name);
+/* A line with @label and the member @name, unless that is empty. */
+void show_member(const json_t *object, const char *name, const char *label);
 /* The warning with which the leader has accepted a change, if any. */
 void show_remark(const json_t *answer);
 /* A failover would happen, but something may go wrong in it or after it. */

@@ -4,16 +4,6 @@
 #include "cli/command.h"
 #include "cluster/reasons.h"
 
-static bool is_cluster(const json_t *clusters, const char *word)
-{
-    JSON_EACH (cluster, clusters) {
-        if (strcmp(text_of(cluster, "cluster"), word) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int ask_for_name(const struct command *command, const json_t *clusters)
 {
     char names[2048] = ""; /* 32 of the longest. */
@@ -69,7 +59,7 @@ int supply_cluster(const struct command *command, struct cli *cli)
     }
     /* The name of a cluster is never taken for that of a node, a hook's verb or an ID. */
     if (cli->n_arguments <= command->cluster_index ||
-        !is_cluster(clusters, cli->arguments[command->cluster_index])) {
+        find_by(clusters, "cluster", cli->arguments[command->cluster_index]) == NULL) {
         exit_code = insert_name(command, cli, omission, clusters);
     } else if (cli->n_arguments == command->least && command->least > 0) { /* It is NODE that is missing. */
         exit_code = complain(EXIT_USAGE, "usage: pgregent %s %s", command->name, command->arguments);

@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/drift.h"
 #include "cluster/declaration.h"
@@ -127,16 +126,6 @@ int run_config_unset(struct cli *cli)
 
 /* --- get */
 
-/* A file or a variable must get the same bytes. */
-static void put_exactly(const char *text)
-{
-    if (isatty(STDOUT_FILENO)) {
-        say("%s", text);
-    } else {
-        (void)fputs(text, stdout);
-    }
-}
-
 static int show_values(const struct cli *cli, const json_t *parameters)
 {
     json_t *values = json_object();
@@ -148,8 +137,8 @@ static int show_values(const struct cli *cli, const json_t *parameters)
         }
     }
     for (unsigned i = print_answer(cli, values) ? cli->n_arguments : 1; i < cli->n_arguments; i++) {
-        put_exactly(text_of(values, declaration_fold_name(PHRASE("%s", cli->arguments[i]))));
-        put_exactly("\n");
+        say_exactly(text_of(values, declaration_fold_name(PHRASE("%s", cli->arguments[i]))));
+        say_exactly("\n");
     }
     json_decref(values);
     return EXIT_DONE;
@@ -169,7 +158,7 @@ int run_config_get(struct cli *cli)
         exit_code = show_values(cli, json_object_get(shown, "parameters"));
     } else if (!print_answer(cli, shown == NULL ? json_null() : shown)) {
         char *text = tree_write(shown);
-        put_exactly(text == NULL ? "" : text);
+        say_exactly(text == NULL ? "" : text);
         free(text);
     }
     json_decref(shown);

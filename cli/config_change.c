@@ -26,7 +26,6 @@ static bool is_name(const char *text)
 static int check_node(struct cli *cli, const char *name)
 {
     json_t *cluster;
-    bool is_known = false;
     if (*name == '\0') {
         return complain(EXIT_USAGE, "--node needs a name"); /* An unset variable must not mean all nodes. */
     }
@@ -34,9 +33,7 @@ static int check_node(struct cli *cli, const char *name)
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    JSON_EACH (node, json_object_get(cluster, "nodes")) {
-        is_known |= strcmp(text_of(node, "name"), name) == 0;
-    }
+    const bool is_known = find_by(json_object_get(cluster, "nodes"), "name", name) != NULL;
     json_decref(cluster);
     return is_known ? EXIT_DONE
                     : complain_of(EXIT_REFUSED,

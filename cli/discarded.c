@@ -23,14 +23,6 @@ static void show_relations(const json_t *report)
     }
 }
 
-static void show_member(const json_t *report, const char *member, const char *label)
-{
-    if (*text_of(report, member) != '\0') {
-        say("%-15s ", label);
-        say_lines(stdout, text_of(report, member));
-    }
-}
-
 static bool has_details(const json_t *report)
 {
     return number_of(report, "commits") > 0 || number_of(report, "prepared") > 0 ||

@@ -33,31 +33,18 @@ static void show_hooks(const json_t *hooks, const char *before)
 
 static void show_recovery(const json_t *recovery)
 {
-    static const struct {
-        const char *member, *label;
-    } lines[] = {{"cause", "cause"},
-                 {"again", "retried because"},
-                 {"operator", "requested by"},
-                 {"old_primary", "from"},
-                 {"new_primary", "to"},
-                 {"switch_lsn", "switch LSN"},
-                 {"arithmetic", "safe because"},
-                 {"skip_hooks", "skipped hooks"}};
     say("%s %lld, epoch %lld: %s%s\n", kind_of(recovery), (long long)number_of(recovery, "id"),
         (long long)number_of(recovery, "epoch"), text_of(recovery, "step"),
-        json_is_true(json_object_get(recovery, "rolled_back")) ? ", rolled back" : "");
-    for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        if (*text_of(recovery, lines[i].member) != '\0') {
-            bool is_rollback = strcmp(lines[i].member, "again") == 0 && is_set(recovery, "rolled_back");
-            bool is_forced = strcmp(lines[i].member, "arithmetic") == 0 && *text_of(recovery, "loss") != '\0';
-            say("%-15s ", is_rollback ? "rollback reason" : is_forced ? "standbys" : lines[i].label);
-            say_lines(stdout, text_of(recovery, lines[i].member));
-        }
-    }
-    if (*text_of(recovery, "loss") != '\0') {
-        say("%-15s ", "accepted loss");
-        say_lines(stdout, text_of(recovery, "loss"));
-    }
+        is_set(recovery, "rolled_back") ? ", rolled back" : "");
+    show_member(recovery, "cause", "cause");
+    show_member(recovery, "again", is_set(recovery, "rolled_back") ? "rollback reason" : "retried because");
+    show_member(recovery, "operator", "requested by");
+    show_member(recovery, "old_primary", "from");
+    show_member(recovery, "new_primary", "to");
+    show_member(recovery, "switch_lsn", "switch LSN");
+    show_member(recovery, "arithmetic", *text_of(recovery, "loss") != '\0' ? "standbys" : "safe because");
+    show_member(recovery, "skip_hooks", "skipped hooks");
+    show_member(recovery, "loss", "accepted loss");
     show_discarded_writes(recovery, false);
     table_show("\nWhat the controllers saw of the old primary:\n", json_object_get(recovery, "evidence"),
                "CONTROLLER HEALTH MESSAGE", "controller health message");
@@ -89,8 +76,7 @@ int run_history(struct cli *cli)
         table_add(table, "%lld", (long long)number_of(item, "id"));
         table_add(table, "%s", kind_of(item));
         table_add_members(table, item, "epoch old_primary new_primary");
-        table_add(table, "%s",
-                  json_is_true(json_object_get(item, "rolled_back")) ? "rolled back" : text_of(item, "step"));
+        table_add(table, "%s", is_set(item, "rolled_back") ? "rolled back" : text_of(item, "step"));
         table_add(table, "%lldms", (long long)took_ms(item));
         table_add(table, "%s", text_of(json_array_get(json_object_get(item, "steps"), 0), "time"));
         table_add(table, "%s", text_of(item, "cause"));

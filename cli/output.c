@@ -121,6 +121,15 @@ void say_in(FILE *out, enum color color, const char *format, ...)
     va_end(args);
 }
 
+void say_exactly(const char *text)
+{
+    if (isatty(STDOUT_FILENO)) {
+        say("%s", text);
+    } else {
+        (void)fputs(text, stdout);
+    }
+}
+
 static void say_indented(FILE *out, int indent, const char *text)
 {
     do {

@@ -49,16 +49,6 @@ struct watch {
     bool is_begun;  /* The step after those has been reported. */
 };
 
-static const char *find_reason(const json_t *cluster)
-{
-    JSON_EACH (problem, json_object_get(cluster, "problems")) {
-        if (strcmp(text_of(problem, "reason_code"), REASON_RESTART_RUNNING) == 0) {
-            return text_of(problem, "detail");
-        }
-    }
-    return "";
-}
-
 static void report_progress(struct watch *watch, const json_t *cluster)
 {
     const json_t *restart = json_object_get(cluster, "restart"), *steps = json_object_get(restart, "steps");
@@ -77,7 +67,9 @@ static void report_progress(struct watch *watch, const json_t *cluster)
         watch->n_done++;
         watch->is_begun = false;
     }
-    following_wait(&watch->following, find_reason(cluster));
+    const json_t *problem =
+        find_by(json_object_get(cluster, "problems"), "reason_code", REASON_RESTART_RUNNING);
+    following_wait(&watch->following, text_of(problem, "detail"));
 }
 
 static int conclude(const struct cli *cli, const json_t *restart)

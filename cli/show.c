@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cli/cli.h"
 
@@ -14,11 +13,7 @@ int run_spec(struct cli *cli)
         return exit_code;
     }
     if (!print_answer(cli, answer)) {
-        if (isatty(STDOUT_FILENO)) {
-            say("%s", text_of(answer, "specification"));
-        } else { /* A file to apply again must have the same bytes. */
-            (void)fputs(text_of(answer, "specification"), stdout);
-        }
+        say_exactly(text_of(answer, "specification"));
     }
     json_decref(answer);
     return EXIT_DONE;
@@ -35,7 +30,7 @@ static unsigned count_findings(const json_t *findings, const char *level)
 
 bool has_errors(const json_t *findings)
 {
-    return count_findings(findings, "error") > 0;
+    return find_by(findings, "level", "error") != NULL;
 }
 
 static void show_finding(const json_t *finding)

@@ -134,3 +134,13 @@ bool is_set(const json_t *object, const char *name)
 {
     return json_is_true(json_object_get(object, name));
 }
+
+const json_t *find_by(const json_t *array, const char *name, const char *text)
+{
+    JSON_EACH (object, array) {
+        if (strcmp(text_of(object, name), text) == 0) {
+            return object;
+        }
+    }
+    return NULL;
+}
