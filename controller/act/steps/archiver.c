@@ -12,30 +12,9 @@ enum {
     SEEN_AFTER_MS = 1500,
 };
 
-static void on_held(struct agent_call *call)
-{
-    struct action *action = call->data;
-    action->notes->hold.is_held = call->error == ERR_OK && call->code == AGENT_DONE;
-    action->notes->hold.waits = json_is_true(json_object_get(call->result, "waits"));
-    action_arrived(action, NULL);
-}
-
-static void call_agent(struct action *action, int next)
-{
-    const struct agent_order order = {.verb = "hold_archiver",
-                                      .cluster = action->record.settings.cluster,
-                                      .node = action->spec,
-                                      .epoch = action->command.epoch,
-                                      .system_identifier = action->record.system_identifier,
-                                      .timeout_ms = CALL_MS};
-    action->notes->hold.call.data = action;
-    action_expect(action, next);
-    agent_call_start(&action->notes->hold.call, action->executor->options.loop, &order, on_held);
-}
-
 void run_hold_archiver(struct action *action, int step)
 {
-    enum { START, ASKED, HELD, SEEN, DONE };
+    enum { START, ASKED, HOLD, HELD, SEEN, DONE };
     switch (step) {
     case START:
         if (!action_has_agent(action) || action_remaining_ms(action) < RESERVE_MS) {
@@ -50,14 +29,16 @@ void run_hold_archiver(struct action *action, int step)
         return;
     case ASKED:
         if (action_true(action, 0, 0)) {
-            call_agent(action, HELD);
+            action_go(action, HOLD);
         } else {
             action_return(action);
         }
         return;
+    case HOLD: action_ask_agent(action, "hold_archiver", "waits", CALL_MS, HELD); return;
     case HELD:
-        if (action->notes->hold.waits && action_remaining_ms(action) >= RESERVE_MS) {
-            call_agent(action, HELD);
+        action->notes->is_archiver_held = action->notes->agent.is_done;
+        if (action->notes->agent.says_yes && action_remaining_ms(action) >= RESERVE_MS) {
+            action_go(action, HOLD);
             return;
         }
         action_ask(

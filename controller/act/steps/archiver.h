@@ -3,17 +3,9 @@
 #define STEPS_ARCHIVER_H
 
 #include "controller/act/action/action.h"
-#include "hooks/agent_call.h"
 
 /* A held archiver leaves the last segments to the next primary. That needs a wal_keep_size of so many. */
 enum { HOLD_KEEP_SEGMENTS = 4 };
-
-/* In action->notes. */
-struct archiver_hold {
-    bool is_held;
-    bool waits; /* It is still working on its file. */
-    struct agent_call call;
-};
 
 /* Has the node's agent hold the archiver (agent/worker/archiver.h), and waits for its file. Needs action->look. Never fails for
  * the agent: `demote` then waits for the file. If no stop follows, the agent lets the archiver go on. */

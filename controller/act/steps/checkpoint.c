@@ -19,22 +19,11 @@ enum { SHORT_CHECKPOINT_MS = 300, AGENT_CALL_MS = 3000 };
     " AND (kept >= wal OR EXISTS (SELECT FROM pg_replication_slots WHERE slot_name ~ '^pgregent_' AND active))"                  \
     " AND (current_setting('archive_mode') = 'off' OR kept >= %d * pg_size_bytes(current_setting('wal_segment_size')))"
 
-/* An older agent does not know the verb. */
-static void on_agent_answer(struct agent_call *call)
-{
-    struct action *action = call->data;
-    if (call->error != ERR_OK || call->code != AGENT_DONE ||
-        !json_is_true(json_object_get(call->result, "possible"))) {
-        action->result.unwritten_bytes = 0;
-    }
-    action_arrived(action, NULL);
-}
-
 /* A large CHECKPOINT saturates the disk, and commits stall behind it although no client is held. A busy server then has
  * more to write at its shutdown. Sets result.unwritten_bytes if the agent can stop it without either. */
 static void run_consider_skipping(struct action *action, int step)
 {
-    enum { START, ESTIMATED, DONE };
+    enum { START, ESTIMATED, ASKED };
     switch (step) {
     case START:
         if (action->command.may_skip && hooks_are_agents(action, HOOK_DEMOTE) &&
@@ -51,10 +40,14 @@ static void run_consider_skipping(struct action *action, int step)
             action_return(action);
             return;
         }
-        action_ask_agent(action, &action->notes->skip_call, "can_skip_checkpoint", AGENT_CALL_MS,
-                         on_agent_answer, DONE);
+        action_ask_agent(action, "can_skip_checkpoint", "possible", AGENT_CALL_MS, ASKED);
         return;
-    case DONE: action_return(action); return;
+    case ASKED:
+        if (!action->notes->agent.says_yes) {
+            action->result.unwritten_bytes = 0;
+        }
+        action_return(action);
+        return;
     default: return;
     }
 }
@@ -73,7 +66,7 @@ static bool is_worth_another(struct action *action)
 /* Then clients have dirtied more buffers meanwhile. Only once, because the next hold has nothing to wait for. */
 static bool has_waited_for_archiver(struct action *action)
 {
-    bool has_waited = action->notes->hold.is_held && action->count++ == 0 &&
+    bool has_waited = action->notes->is_archiver_held && action->count++ == 0 &&
                       uv_now(action->executor->options.loop) - action->since > SHORT_CHECKPOINT_MS;
     return has_waited && action_remaining_ms(action) > 4 * action->notes->checkpoint_ms;
 }

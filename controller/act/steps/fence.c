@@ -110,15 +110,6 @@ static bool may_be_stopping(const struct error *err)
            (err->code == ERR_REJECTED && (*err->sqlstate == '\0' || starts_with(err->sqlstate, "57P")));
 }
 
-/* An older agent does not know the verb. */
-static void on_confirmation(struct agent_call *call)
-{
-    struct action *action = call->data;
-    action->notes->is_demoted = call->error == ERR_OK && call->code == AGENT_DONE &&
-                                json_is_true(json_object_get(call->result, "delivered"));
-    action_arrived(action, NULL);
-}
-
 void run_halt(struct action *action, int step)
 {
     enum { START, UNCLAIMED, CONFIRMED, STOP, STOPPED, IS_UP, IS_DOWN, ASK, ASKED, WRITE, LOOK, SEEN };
@@ -132,14 +123,14 @@ void run_halt(struct action *action, int step)
     case UNCLAIMED:
         if (may_be_stopping(&action->error) && hooks_are_agents(action, HOOK_DEMOTE)) {
             /* The other half of the deadline is for a rollback, which waits for this call. */
-            action_ask_agent(action, &action->notes->demote_call, "confirm_demote",
-                             action->record.settings.switchover_deadline_ms / 2, on_confirmation, CONFIRMED);
+            action_ask_agent(action, "confirm_demote", "delivered",
+                             action->record.settings.switchover_deadline_ms / 2, CONFIRMED);
         } else {
             action_go(action, CONFIRMED);
         }
         return;
     case CONFIRMED:
-        if (action->notes->is_demoted) {
+        if (action->notes->agent.says_yes) {
             action_return(action);
         } else if (needs_start(&action->error)) { /* Nothing shows that its standbys got all its WAL. */
             action_fail(action, action->error.code,

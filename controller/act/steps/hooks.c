@@ -107,21 +107,6 @@ bool hooks_are_agents(const struct action *action, enum hook_event event)
     return hooks_configured(action, event);
 }
 
-void action_ask_agent(struct action *action, struct agent_call *call, const char *verb, uint64_t timeout_ms,
-                      agent_call_cb cb, int next)
-{
-    call->data = action;
-    action_expect(action, next);
-    agent_call_start(call, action->executor->options.loop,
-                     &(struct agent_order){.verb = verb,
-                                           .cluster = action->record.settings.cluster,
-                                           .node = action->spec,
-                                           .epoch = action->command.epoch,
-                                           .system_identifier = action->record.system_identifier,
-                                           .timeout_ms = timeout_ms},
-                     cb);
-}
-
 /* Each controller's own run has its own line in the ledger. */
 static void name_run(const struct action *action, const struct hook_config *hook, char *ret_name)
 {

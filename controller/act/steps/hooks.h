@@ -19,10 +19,6 @@ bool hooks_succeeded(struct action *action);
 void hooks_cancel(struct action *action);
 void hooks_free(struct action *action);
 
-/* Sends @verb to the agent of the action's node. @cb finds the action in call->data, and calls action_arrived(). */
-void action_ask_agent(struct action *action, struct agent_call *call, const char *verb, uint64_t timeout_ms,
-                      agent_call_cb cb, int next);
-
 /* The whole output of this action's run of the hook whose ledger name is @name; "" if there was no such run.
  * Valid until the action is freed. */
 const char *hooks_output(const struct action *action, const char *name);

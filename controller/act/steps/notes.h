@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "cluster/stamp.h"
+#include "controller/act/steps/agent.h"
 #include "controller/act/steps/archiver.h"
 #include "controller/act/steps/settings.h"
 #include "controller/act/steps/slot_view.h"
@@ -33,10 +34,8 @@ struct notes {
     uint64_t started_us;    /* When the node's postmaster was started, by its own clock. */
     char reloaded[32];      /* The node's clock when it was last told to reload, in seconds. */
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
-    struct agent_call skip_call;   /* May that checkpoint be skipped? */
-    struct agent_call demote_call; /* How did the previous leader's `demote` end? */
-    bool is_demoted;
-    struct archiver_hold hold;
+    bool is_archiver_held;
+    struct agent_question agent;
     uint64_t marker;
     bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */
     uint32_t timeline;        /* The source's; its ancestors are in record.timelines then. */

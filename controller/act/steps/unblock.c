@@ -101,23 +101,6 @@ static void on_answer(struct agent_call *call)
     action_arrived(action, action->ticket != 0 && call->error != ERR_OK ? &err : NULL);
 }
 
-/* Takes over @arguments. */
-static void call_agent(struct action *action, json_t *arguments, int next)
-{
-    const struct record *record = &action->record;
-    struct agent_call *call = &action->notes->standstill.call;
-    const struct agent_order order = {.verb = "unblock",
-                                      .cluster = record->settings.cluster,
-                                      .node = action->spec,
-                                      .epoch = action->command.epoch,
-                                      .system_identifier = record->system_identifier,
-                                      .arguments = arguments,
-                                      .timeout_ms = AGENT_TIMEOUT_MS};
-    call->data = action;
-    action_expect(action, next);
-    agent_call_start(call, action->executor->options.loop, &order, on_answer);
-}
-
 /* The answer has the sessions and the startup process. */
 static json_t *name_blockers(const struct action *action)
 {
@@ -140,7 +123,7 @@ void run_escalate(struct action *action, int step)
         return;
     case SEEN:
         if (action_has_agent(action)) {
-            call_agent(action, name_blockers(action), DONE);
+            action_call_agent(action, "unblock", name_blockers(action), AGENT_TIMEOUT_MS, on_answer, DONE);
         } else {
             action_fail(action, ERR_REFUSED, "replay is blocked, and this controller does not use agents");
         }
@@ -155,7 +138,8 @@ void run_free_lock_table(struct action *action, int step)
     enum { START, ASKED };
     if (step == START && pg_lacks_locks(&action->error) && record_is_recovering(&action->record) &&
         action_has_agent(action)) {
-        call_agent(action, json_pack("{s:b}", "clients", true), ASKED);
+        action_call_agent(action, "unblock", json_pack("{s:b}", "clients", true), AGENT_TIMEOUT_MS, on_answer,
+                          ASKED);
     } else {
         action_fail_again(action);
     }

@@ -3,14 +3,12 @@
 #define STEPS_UNBLOCK_H
 
 #include "controller/act/action/action.h"
-#include "hooks/agent_call.h"
 
 /* In action->notes. Times are those of uv_now(). */
 struct standstill {
     uint64_t lsn;
     uint64_t since_ms;     /* Replay has been at @lsn since then; 0: it was not seen yet. */
     uint64_t escalated_ms; /* The last call of the agent. */
-    struct agent_call call;
 };
 
 /* Resumes replay and ends the ordinary sessions in its way, as few as possible: the others may read on. */
