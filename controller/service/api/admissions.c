@@ -15,19 +15,17 @@ static const json_t *get_memo(const struct exchange *exchange)
 
 void view_admissions(struct exchange *exchange)
 {
-    if (exchange_cluster(exchange) != NULL) {
-        answer_json(exchange, 200, json_pack("{s:o}", "hosts", admission_list(get_memo(exchange))));
-    }
+    answer_json(exchange, 200, json_pack("{s:o}", "hosts", admission_list(get_memo(exchange))));
 }
 
 static void on_saved(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     exchange->api->is_admitting = false;
-    if (code == ERR_OK) {
-        view_admissions(exchange);
-    } else {
+    if (code != ERR_OK) {
         answer_problem(exchange, code, NULL, answer);
+    } else if (exchange_has_cluster(exchange)) {
+        view_admissions(exchange);
     }
 }
 
@@ -52,9 +50,6 @@ void change_admission(struct exchange *exchange)
     const struct api_source *source = &exchange->api->source;
     struct raftlog_status raft;
     char address[HOST_SIZE];
-    if (exchange_cluster(exchange) == NULL) {
-        return;
-    }
     source->raft(source->data, &raft);
     if (!revoked_is_name(exchange->item)) {
         answer_error(exchange, ERR_INVALID, NULL, NULL, "expected a host's name of a-z, 0-9, _ and -");

@@ -167,9 +167,6 @@ void check_node(struct exchange *exchange)
     struct limits limits;
     struct verdicts verdicts = {0};
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL) {
-        return;
-    }
     uint32_t slot = record_find(&core->record, exchange->item);
     if (slot == NO_NODE) {
         answer_problem(exchange, ERR_NOT_FOUND, exchange->item,

@@ -42,7 +42,7 @@ static void on_request_done(void *ctx, int code, struct problem answer)
 {
     struct exchange *exchange = ctx;
     char to[NAME_SIZE];
-    const struct core *core = exchange->api->source.cluster(exchange->api->source.data, exchange->cluster);
+    const struct core *core = exchange_cluster(exchange);
     bool is_move = exchange->route->what == REQUEST_SWITCHOVER || exchange->route->what == REQUEST_FAILOVER;
     if (code != ERR_OK) {
         const char *node = *exchange->item != '\0' ? exchange->item : argument(exchange, "to", to, sizeof to);
@@ -150,7 +150,7 @@ void change_request(struct exchange *exchange)
     char text[UNITS_TEXT_SIZE];
     struct request request = {.kind = (enum request_kind)exchange->route->what};
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL || !take_skipped_hooks(exchange, core, &request)) {
+    if (!take_skipped_hooks(exchange, core, &request)) {
         return;
     }
     /* arguments_read() has checked both, and left a duration in milliseconds. */
@@ -359,8 +359,7 @@ static void on_applied(void *ctx, int code, struct problem answer)
 static void on_spec_checked(void *ctx, const struct finding *findings, unsigned n)
 {
     struct exchange *exchange = ctx;
-    const struct api_source *source = &exchange->api->source;
-    const struct core *core = source->cluster(source->data, exchange->cluster);
+    const struct core *core = exchange_cluster(exchange);
     if (!meets_condition(exchange, core)) {
         return;
     }
@@ -396,7 +395,7 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
 static void keep_former_group(const struct exchange *exchange)
 {
     const struct api_source *source = &exchange->api->source;
-    const struct core *core = source->cluster(source->data, exchange->cluster);
+    const struct core *core = exchange_cluster(exchange);
     char *take_over = exchange->spec->settings.take_over;
     struct raftlog_status raft;
     if (*take_over != '\0' || core == NULL || *core->record.settings.take_over == '\0') {
@@ -463,8 +462,7 @@ void change_specification(struct exchange *exchange)
 /* The reconcilers test the frontends that are in force. A file with others may be the fix for those. */
 static const struct core *find_with_same_frontends(const struct exchange *exchange)
 {
-    const struct api_source *source = &exchange->api->source;
-    const struct core *core = source->cluster(source->data, exchange->cluster);
+    const struct core *core = exchange_cluster(exchange);
     const struct settings *checked = &exchange->spec->settings;
     bool is_same = core != NULL && core->record.settings.n_frontends == checked->n_frontends;
     for (unsigned i = 0; is_same && i < checked->n_frontends; i++) {
@@ -515,9 +513,6 @@ void change_preflight(struct exchange *exchange)
         }
     } else {
         const struct core *core = exchange_cluster(exchange);
-        if (core == NULL) {
-            return;
-        }
         exchange->spec = malloc(sizeof *exchange->spec);
         if (exchange->spec == NULL) {
             answer_error(exchange, ERR_NOMEM, NULL, NULL, "%s", error_text(ERR_NOMEM));

@@ -126,13 +126,20 @@ static bool is_permitted(struct exchange *exchange)
     return true;
 }
 
+static void handle(struct exchange *exchange)
+{
+    if (*exchange->cluster == '\0' || exchange_has_cluster(exchange)) {
+        exchange->route->handle(exchange);
+    }
+}
+
 static void on_forwarded(void *ctx, int status, const char *body)
 {
     struct exchange *exchange = ctx;
     if (body != NULL && *body != '\0') {
         answer_text(exchange, status, body);
     } else if (exchange->route->place == PLACE_PREFERS && exchange->api->server != NULL) {
-        exchange->route->handle(exchange);
+        handle(exchange);
     } else {
         answer_problem(exchange, ERR_UNKNOWN, NULL,
                        PROBLEM(.code = "leader_silent",
@@ -160,7 +167,7 @@ static void dispatch(struct exchange *exchange)
             return;
         }
     }
-    exchange->route->handle(exchange);
+    handle(exchange);
 }
 
 void api_handle(struct api *api, const struct api_call *call, api_answer_cb done, void *ctx)

@@ -20,9 +20,9 @@ void view_drift(struct exchange *exchange)
 {
     const struct api_source *source = &exchange->api->source;
     const struct core *core = exchange_cluster(exchange);
-    if (core != NULL && source->drift != NULL) {
+    if (source->drift != NULL) {
         source->drift(source->data, core, on_looked, exchange);
-    } else if (core != NULL) {
+    } else {
         on_looked(exchange, NULL);
     }
 }

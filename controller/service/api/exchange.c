@@ -107,17 +107,21 @@ bool exchange_is_too_early(struct exchange *exchange, const char *of_what)
     return !status.is_leader;
 }
 
-const struct core *exchange_cluster(struct exchange *exchange)
+const struct core *exchange_cluster(const struct exchange *exchange)
 {
-    const struct api_source *source = &exchange->api->source;
-    const struct core *core = source->cluster(source->data, exchange->cluster);
-    if (core == NULL && !exchange_is_too_early(exchange, exchange->cluster)) {
+    return exchange->api->source.cluster(exchange->api->source.data, exchange->cluster);
+}
+
+bool exchange_has_cluster(struct exchange *exchange)
+{
+    const bool has = exchange_cluster(exchange) != NULL;
+    if (!has && !exchange_is_too_early(exchange, exchange->cluster)) {
         answer_problem(exchange, ERR_NOT_FOUND, NULL,
                        PROBLEM(.code = "unknown_cluster",
                                .message = PHRASE("there is no cluster %s", exchange->cluster),
                                .hint = "Run \"pgregent status\" to list the clusters."));
     }
-    return core;
+    return has;
 }
 
 void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done)

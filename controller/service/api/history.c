@@ -120,9 +120,6 @@ static const struct recovery *recovery_at(const struct record *record, unsigned 
 void view_history(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL) {
-        return;
-    }
     json_t *list = json_array();
     const struct recovery *recovery;
     for (unsigned i = 0; (recovery = recovery_at(&core->record, i)) != NULL; i++) {
@@ -148,17 +145,12 @@ void view_history(struct exchange *exchange)
 void view_hooks(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core != NULL) {
-        answer_json(exchange, 200, show_ledger(&exchange->api->source, &core->record, 0, UINT32_MAX));
-    }
+    answer_json(exchange, 200, show_ledger(&exchange->api->source, &core->record, 0, UINT32_MAX));
 }
 
 void view_events(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL) {
-        return;
-    }
     json_t *events = json_array();
     for (unsigned i = 0; i < core->record.n_notices; i++) {
         const struct notice *notice = &core->record.notices[i];

@@ -132,8 +132,10 @@ void answer_error(struct exchange *exchange, int code, const char *node, const c
  */
 bool exchange_is_too_early(struct exchange *exchange, const char *of_what);
 
-/* The cluster of the path; NULL: answered that there is none. */
-const struct core *exchange_cluster(struct exchange *exchange);
+/* The cluster of the call, or NULL. That of a path exists when its handler is called, but may be gone in a callback. */
+const struct core *exchange_cluster(const struct exchange *exchange);
+/* false: answered that there is none. */
+bool exchange_has_cluster(struct exchange *exchange);
 
 /* Make @request about the cluster of the call, in the caller's name. @done gets the exchange. */
 void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done);

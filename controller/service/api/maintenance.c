@@ -20,11 +20,9 @@ void change_restart(struct exchange *exchange)
                               .cancels = exchange->route->what == MAINTENANCE_CANCEL,
                               .pending_only = argument_is_true(exchange, "pending"),
                               .flag = argument_is_true(exchange, "dry_run")};
-    if (exchange_cluster(exchange) != NULL) {
-        (void)argument(exchange, "node", request.node, sizeof request.node);
-        (void)argument(exchange, "plan", request.text, sizeof request.text);
-        exchange_request(exchange, &request, on_restart_answered);
-    }
+    (void)argument(exchange, "node", request.node, sizeof request.node);
+    (void)argument(exchange, "plan", request.text, sizeof request.text);
+    exchange_request(exchange, &request, on_restart_answered);
 }
 
 static void on_scheduled(void *ctx, int code, struct problem answer)
@@ -58,7 +56,5 @@ void schedule_switchover(struct exchange *exchange, const struct request *switch
 void change_cancel_switchover(struct exchange *exchange)
 {
     struct request request = {.kind = REQUEST_SCHEDULE};
-    if (exchange_cluster(exchange) != NULL) {
-        exchange_request(exchange, &request, on_scheduled);
-    }
+    exchange_request(exchange, &request, on_scheduled);
 }

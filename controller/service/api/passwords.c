@@ -7,9 +7,6 @@ void change_passwords(struct exchange *exchange)
     const struct core *core = exchange_cluster(exchange), *first;
     struct error err = {0};
     int64_t generation;
-    if (core == NULL) {
-        return;
-    }
     if (source->clusters(source->data, &first, 1) > 1) {
         answer_problem(exchange, ERR_REFUSED, NULL,
                        PROBLEM(.code = "rotation_blocked", .message = "cannot rotate the passwords",

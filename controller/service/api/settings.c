@@ -16,11 +16,6 @@
 
 enum { RETRY_MS = 200, RETRY_MAX_MS = 30000 };
 
-static const struct core *find_core(const struct exchange *exchange)
-{
-    return exchange->api->source.cluster(exchange->api->source.data, exchange->cluster);
-}
-
 static const json_t *find_memo(const struct api_source *source, const struct core *core)
 {
     return core == NULL || source->memo == NULL ? NULL
@@ -80,7 +75,7 @@ char *section_write(const struct api_source *source, const struct core *core)
 /* A node that is being removed may keep its entries. Any other unknown name is a typing error. */
 static int check_nodes(const struct exchange *exchange, struct error *err)
 {
-    const struct core *core = find_core(exchange);
+    const struct core *core = exchange_cluster(exchange);
     const json_t *stored = settings_declaration(find_memo(&exchange->api->source, core));
     const char *name;
     json_t *scope;
@@ -156,13 +151,11 @@ void view_settings(struct exchange *exchange)
 {
     const struct api_source *source = &exchange->api->source;
     const struct core *core = exchange_cluster(exchange);
-    if (core != NULL) {
-        const json_t *memo = find_memo(source, core);
-        answer_json(exchange, 200,
-                    json_pack("{s:s, s:I, s:o, s:o}", "cluster", core->cluster, "version",
-                              (json_int_t)settings_version(memo), DECLARATION_KEY,
-                              copy_declared(source, core, NULL), "history", settings_history(memo)));
-    }
+    const json_t *memo = find_memo(source, core);
+    answer_json(exchange, 200,
+                json_pack("{s:s, s:I, s:o, s:o}", "cluster", core->cluster, "version",
+                          (json_int_t)settings_version(memo), DECLARATION_KEY,
+                          copy_declared(source, core, NULL), "history", settings_history(memo)));
 }
 
 static void on_proposed(void *ctx, int code, struct problem answer)
@@ -179,7 +172,7 @@ void change_settings(struct exchange *exchange)
     char file[PATH_SIZE_MAX], version[NAME_SIZE];
     (void)argument(exchange, "file", file, sizeof file);
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL || !section_take(exchange, *file == '\0' ? "settings" : file)) {
+    if (!section_take(exchange, *file == '\0' ? "settings" : file)) {
         return;
     }
     if (exchange->declaration == NULL) {
@@ -198,7 +191,7 @@ static json_t *list_differences(const struct exchange *exchange)
     if (exchange->declaration == NULL) {
         return json_array();
     }
-    json_t *before = copy_declared(&exchange->api->source, find_core(exchange), exchange->spec);
+    json_t *before = copy_declared(&exchange->api->source, exchange_cluster(exchange), exchange->spec);
     json_t *differences = declaration_differences(before, exchange->declaration);
     json_decref(before);
     return differences;
@@ -225,7 +218,7 @@ static void on_section_checked(void *ctx, int code, struct problem answer)
 
 void section_check(struct exchange *exchange, void (*next)(struct exchange *exchange))
 {
-    const struct core *core = find_core(exchange);
+    const struct core *core = exchange_cluster(exchange);
     if (core == NULL || !core->record.adopted || !has_work(exchange)) {
         next(exchange);
         return;
@@ -254,7 +247,7 @@ void section_report(struct exchange *exchange, bool is_conditional)
     (void)json_object_set(exchange->report, "settings",
                           exchange->settings_plan == NULL ? json_null() : exchange->settings_plan);
     exchange->based_on = is_conditional
-                             ? settings_version(find_memo(&exchange->api->source, find_core(exchange)))
+                             ? settings_version(find_memo(&exchange->api->source, exchange_cluster(exchange)))
                              : BASED_ON_ANY;
     if (!has_work(exchange)) { /* Decided now, so that nothing is done that the report does not show. */
         json_decref(exchange->declaration);
@@ -278,7 +271,7 @@ static void on_section_proposed(void *ctx, int code, struct problem answer);
 
 static void propose_section(struct exchange *exchange)
 {
-    const struct core *core = exchange->api->server == NULL ? NULL : find_core(exchange);
+    const struct core *core = exchange->api->server == NULL ? NULL : exchange_cluster(exchange);
     if (core != NULL) {
         propose(exchange, core, false, on_section_proposed);
         return;

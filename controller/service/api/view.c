@@ -229,9 +229,7 @@ char *api_describe(struct api *api, const struct core *core)
 void view_cluster(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core != NULL) {
-        answer_json(exchange, 200, show_cluster(exchange->api, core, NULL));
-    }
+    answer_json(exchange, 200, show_cluster(exchange->api, core, NULL));
 }
 
 void view_clusters(struct exchange *exchange)
@@ -294,9 +292,6 @@ static json_t *show_prices(const struct core *core)
 void view_explanation(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL) {
-        return;
-    }
     struct readiness readiness;
     cluster_readiness(&exchange->api->source, core, &readiness);
     json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
@@ -313,9 +308,6 @@ void view_explanation(struct exchange *exchange)
 void view_specification(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    if (core == NULL) {
-        return;
-    }
     char revision[REVISION_SIZE], *text = specification_text(&exchange->api->source, core, revision);
     answer_json(exchange, 200,
                 json_pack("{s:s, s:I, s:s, s:s}", "cluster", core->cluster, "version",
