@@ -7,15 +7,10 @@
 
 enum { FORMAT_NEEDED = 3 };
 
-static const json_t *get_memo(const struct exchange *exchange)
-{
-    const struct api_source *source = &exchange->api->source;
-    return source->memo != NULL ? source->memo(source->data, exchange->cluster, ADMISSION_MEMO) : NULL;
-}
-
 void view_admissions(struct exchange *exchange)
 {
-    answer_json(exchange, 200, json_pack("{s:o}", "hosts", admission_list(get_memo(exchange))));
+    const json_t *memo = read_memo(&exchange->api->source, exchange->cluster, ADMISSION_MEMO);
+    answer_json(exchange, 200, json_pack("{s:o}", "hosts", admission_list(memo)));
 }
 
 static void on_saved(void *ctx, int code, struct problem answer)
@@ -32,8 +27,8 @@ static void on_saved(void *ctx, int code, struct problem answer)
 static void admit(struct exchange *exchange, const char *address)
 {
     const struct api_source *source = &exchange->api->source;
-    json_t *memo = admission_add(get_memo(exchange), exchange->item, address,
-                                 argument_is_true(exchange, "witness"), clock_wall_ms() / 1000);
+    json_t *memo = admission_add(read_memo(source, exchange->cluster, ADMISSION_MEMO), exchange->item,
+                                 address, argument_is_true(exchange, "witness"), clock_wall_ms() / 1000);
     if (memo == NULL) {
         answer_problem(exchange, ERR_REFUSED, NULL,
                        PROBLEM(.code = "limit_reached",

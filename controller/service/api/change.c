@@ -181,9 +181,12 @@ void change_request(struct exchange *exchange)
                                                  : argument_is_true(exchange, "dry_run") ||
                                                        argument_is_true(exchange, "accept_data_loss") ||
                                                        argument_is_true(exchange, "release");
-    char at[TEXT_SIZE];
-    if (*argument(exchange, "at", at, sizeof at) != '\0') {
-        schedule_switchover(exchange, &request, at);
+    int64_t at_ms;
+    if (!take_time(exchange, &at_ms)) {
+        return;
+    }
+    if (at_ms != 0) {
+        schedule_switchover(exchange, &request, at_ms);
     } else {
         exchange_request(exchange, &request, on_request_done);
     }
@@ -356,6 +359,18 @@ static void on_applied(void *ctx, int code, struct problem answer)
     section_apply(exchange);
 }
 
+/* true: answered that it is. */
+static bool is_stopping(struct exchange *exchange)
+{
+    if (exchange->api->server != NULL) {
+        return false;
+    }
+    answer_problem(exchange, ERR_CANCELED, NULL,
+                   PROBLEM(.code = "controller_stopping",
+                           .message = "this controller is stopping; nothing was changed"));
+    return true;
+}
+
 static void on_spec_checked(void *ctx, const struct finding *findings, unsigned n)
 {
     struct exchange *exchange = ctx;
@@ -379,10 +394,7 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
                     .hint = "Run \"pgregent check -f FILE\" to see all problems and their fixes."));
         return;
     }
-    if (exchange->api->server == NULL) {
-        answer_problem(exchange, ERR_CANCELED, NULL,
-                       PROBLEM(.code = "controller_stopping",
-                               .message = "this controller is stopping; nothing was changed"));
+    if (is_stopping(exchange)) {
         return;
     }
     struct request request = {.kind = REQUEST_APPLY, .spec = *exchange->spec};
@@ -431,10 +443,7 @@ static bool take_specification(struct exchange *exchange)
 
 static void check_servers(struct exchange *exchange)
 {
-    if (exchange->api->server == NULL) {
-        answer_problem(exchange, ERR_CANCELED, NULL,
-                       PROBLEM(.code = "controller_stopping",
-                               .message = "this controller is stopping; nothing was changed"));
+    if (is_stopping(exchange)) {
         return;
     }
     exchange->api->source.check(exchange->api->source.data, exchange->spec, on_spec_checked, exchange);

@@ -116,8 +116,7 @@ static bool is_newest_of_node(const json_t *reports, size_t at)
 
 json_t *show_discarded(const struct api_source *source, const struct core *core, uint64_t recovery_id)
 {
-    const json_t *reports =
-        source->memo == NULL ? NULL : source->memo(source->data, core->cluster, DISCARDED_MEMO);
+    const json_t *reports = read_memo(source, core->cluster, DISCARDED_MEMO);
     json_t *shown = json_array();
     for (size_t i = 0; i < json_array_size(reports); i++) {
         const json_t *report = json_array_get(reports, i);

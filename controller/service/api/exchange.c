@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/timestamp.h"
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
@@ -90,6 +91,27 @@ void answer_error(struct exchange *exchange, int code, const char *node, const c
     (void)vsnprintf(message, sizeof message, format, args);
     va_end(args);
     answer_problem(exchange, code, node, PROBLEM(.subject = node, .message = message, .hint = hint));
+}
+
+void answer_reply(void *exchange, int code, struct problem answer)
+{
+    if (code == ERR_OK) {
+        answer_text(exchange, 200, answer.message);
+    } else {
+        answer_problem(exchange, code, NULL, answer);
+    }
+}
+
+bool take_time(struct exchange *exchange, int64_t *ret_ms)
+{
+    char at[NAME_SIZE];
+    *ret_ms = 0;
+    if (*argument(exchange, "at", at, sizeof at) == '\0' || (timestamp_parse(at, ret_ms) && *ret_ms > 0)) {
+        return true;
+    }
+    answer_error(exchange, ERR_INVALID, NULL, "In a query string, write + as %2B.",
+                 "at: expected a time with a zone, such as 2026-01-31T03:00:00Z, not \"%s\"", at);
+    return false;
 }
 
 bool exchange_is_too_early(struct exchange *exchange, const char *of_what)

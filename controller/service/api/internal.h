@@ -128,6 +128,12 @@ void answer_problem(struct exchange *exchange, int code, const char *node, struc
 void answer_error(struct exchange *exchange, int code, const char *node, const char *hint, const char *format,
                   ...) __attribute__((format(printf, 5, 6)));
 
+/* An api_reply_cb for a reconciler, which answers in JSON. */
+void answer_reply(void *exchange, int code, struct problem answer);
+
+/* The argument `at`; 0: it is not given. false: answered that it is wrong. */
+bool take_time(struct exchange *exchange, int64_t *ret_ms);
+
 /* After a start a controller may have nothing to tell until there is a leader. true: so it is, and answered.
  */
 bool exchange_is_too_early(struct exchange *exchange, const char *of_what);
@@ -140,8 +146,8 @@ bool exchange_has_cluster(struct exchange *exchange);
 /* Make @request about the cluster of the call, in the caller's name. @done gets the exchange. */
 void exchange_request(struct exchange *exchange, struct request *request, api_reply_cb done);
 
-/* Answers by scheduling @switchover for the time @at. */
-void schedule_switchover(struct exchange *exchange, const struct request *switchover, const char *at);
+/* Answers by scheduling @switchover for @at_ms. */
+void schedule_switchover(struct exchange *exchange, const struct request *switchover, int64_t at_ms);
 
 /* --- Pieces of answers. */
 
@@ -155,6 +161,8 @@ json_t *show_lsn(uint64_t lsn);
 json_t *show_time(int64_t wall_ms);
 const char *hook_state(const struct api_source *source, const struct record *record,
                        const struct hook_result *hook);
+/* NULL: there is none. */
+const json_t *read_memo(const struct api_source *source, const char *cluster, const char *name);
 void read_members(const struct api_source *source, struct members *ret_members);
 /* Id, kind and step of the recovery in progress or the last one; null if there never was one. */
 json_t *show_last_recovery(const struct record *record);

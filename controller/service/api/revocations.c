@@ -33,19 +33,17 @@ static bool is_in_use(struct exchange *exchange)
 {
     const struct api_source *source = &exchange->api->source;
     const char *name = exchange->item;
-    struct raftlog_member members[RAFTLOG_MEMBERS_MAX];
+    struct members members;
     const struct core *cores[CLUSTERS_SHOWN_MAX];
-    unsigned n = source->members(source->data, members, RAFTLOG_MEMBERS_MAX);
-    for (unsigned i = 0; i < n && i < RAFTLOG_MEMBERS_MAX; i++) {
-        if (strcmp(members[i].name, name) == 0) {
-            answer_problem(exchange, ERR_REFUSED, name,
-                           PROBLEM(.code = "name_in_use", .subject = name,
-                                   .message = PHRASE("%s is still a controller", name),
-                                   .hint = "Remove it first."));
-            return true;
-        }
+    read_members(source, &members);
+    if (members_find(&members, name) != NULL) {
+        answer_problem(exchange, ERR_REFUSED, name,
+                       PROBLEM(.code = "name_in_use", .subject = name,
+                               .message = PHRASE("%s is still a controller", name),
+                               .hint = "Remove it first."));
+        return true;
     }
-    n = source->clusters(source->data, cores, CLUSTERS_SHOWN_MAX);
+    const unsigned n = source->clusters(source->data, cores, CLUSTERS_SHOWN_MAX);
     for (unsigned i = 0; i < n && i < CLUSTERS_SHOWN_MAX; i++) {
         uint32_t slot = record_find(&cores[i]->record, name);
         if (slot != NO_NODE && !cores[i]->record.nodes[slot].leaving) {

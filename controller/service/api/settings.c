@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/json_each.h"
 #include "base/memory.h"
-#include "base/timestamp.h"
 #include "cluster/agent_protocol.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
@@ -18,8 +17,7 @@ enum { RETRY_MS = 200, RETRY_MAX_MS = 30000 };
 
 static const json_t *find_memo(const struct api_source *source, const struct core *core)
 {
-    return core == NULL || source->memo == NULL ? NULL
-                                                : source->memo(source->data, core->cluster, SETTINGS_MEMO);
+    return core == NULL ? NULL : read_memo(source, core->cluster, SETTINGS_MEMO);
 }
 
 /* By @spec if there is one, or else by @core. */
@@ -94,29 +92,15 @@ static int check_nodes(const struct exchange *exchange, struct error *err)
     return ERR_OK;
 }
 
-static int read_restart_time(struct exchange *exchange, struct error *err)
-{
-    char at[NAME_SIZE];
-    if (*argument(exchange, "at", at, sizeof at) != '\0' &&
-        (!timestamp_parse(at, &exchange->restart_at_ms) || exchange->restart_at_ms <= 0)) {
-        return error_report(
-            err, ERR_INVALID,
-            PROBLEM(.message = PHRASE(
-                        "at: expected a time with a zone, such as 2026-01-31T03:00:00Z, not \"%s\"", at),
-                    .hint = "In a query string, write + as %2B."));
-    }
-    return ERR_OK;
-}
-
 bool section_take(struct exchange *exchange, const char *file)
 {
     struct error err = {0};
     json_t *json = NULL;
-    int rv = read_restart_time(exchange, &err);
-    if (rv == ERR_OK) {
-        rv = tree_read(exchange->call.body, exchange->call.length, file,
-                       exchange->spec == NULL ? NULL : DECLARATION_KEY, &json, &err);
+    if (!take_time(exchange, &exchange->restart_at_ms)) {
+        return false;
     }
+    int rv = tree_read(exchange->call.body, exchange->call.length, file,
+                       exchange->spec == NULL ? NULL : DECLARATION_KEY, &json, &err);
     if (rv == ERR_OK && json != NULL) {
         rv = declaration_read(json, &exchange->declaration, &err);
         rv = rv == ERR_OK ? check_nodes(exchange, &err) : rv;
@@ -158,15 +142,6 @@ void view_settings(struct exchange *exchange)
                           copy_declared(source, core, NULL), "history", settings_history(memo)));
 }
 
-static void on_proposed(void *ctx, int code, struct problem answer)
-{
-    if (code == ERR_OK) {
-        answer_text(ctx, 200, answer.message); /* The reconciler answers in JSON. */
-    } else {
-        answer_problem(ctx, code, NULL, answer);
-    }
-}
-
 void change_settings(struct exchange *exchange)
 {
     char file[PATH_SIZE_MAX], version[NAME_SIZE];
@@ -181,7 +156,7 @@ void change_settings(struct exchange *exchange)
     }
     (void)argument(exchange, "if_version", version, sizeof version);
     exchange->based_on = *version == '\0' ? BASED_ON_ANY : strtoll(version, NULL, 10);
-    propose(exchange, core, argument_is_true(exchange, "dry_run"), on_proposed);
+    propose(exchange, core, argument_is_true(exchange, "dry_run"), answer_reply);
 }
 
 /* --- As a part of an apply */

@@ -20,6 +20,11 @@ json_t *show_time(int64_t wall_ms)
     return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
 }
 
+const json_t *read_memo(const struct api_source *source, const char *cluster, const char *name)
+{
+    return source->memo == NULL ? NULL : source->memo(source->data, cluster, name);
+}
+
 void read_members(const struct api_source *source, struct members *ret_members)
 {
     unsigned n = source->members(source->data, ret_members->list, RAFTLOG_MEMBERS_MAX);

@@ -189,8 +189,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     writes_judge(core, &writes);
     read_members(source, &members);
     reports_collect(source, core, &report);
-    const json_t *takeover =
-        source->memo == NULL ? NULL : source->memo(source->data, core->cluster, TAKEOVER_MEMO);
+    const json_t *takeover = read_memo(source, core->cluster, TAKEOVER_MEMO);
     const struct diagnosis_input input = {.core = core,
                                           .raft = &raft,
                                           .members = &members,
