@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/memory.h"
 #include "base/units.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
@@ -194,26 +195,25 @@ void change_request(struct exchange *exchange)
 
 /* --- Specifications */
 
-void specification_in_force(const struct record *record, struct spec *ret_spec)
+/* As it was last accepted, though a recovery may delay its effect. For free(). */
+static struct spec *specification_in_force(const struct record *record)
 {
-    (void)memset(ret_spec, 0, sizeof *ret_spec);
-    ret_spec->settings = record->settings;
+    struct spec *spec = allocate(sizeof *spec);
+    spec->settings = record->settings;
     for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
         if (record->nodes[slot].spec.name[0] != '\0' && !record->nodes[slot].leaving) {
-            ret_spec->nodes[ret_spec->n_nodes++] = record->nodes[slot].spec;
+            spec->nodes[spec->n_nodes++] = record->nodes[slot].spec;
         }
     }
+    return spec;
 }
 
 char *specification_text(const struct api_source *source, const struct core *core,
                          char ret_revision[REVISION_SIZE])
 {
     unsigned char digest[SHA256_DIGEST_LENGTH];
-    struct spec *spec = malloc(sizeof *spec);
-    if (spec != NULL) {
-        specification_in_force(&core->record, spec);
-    }
-    char *rest = spec == NULL ? NULL : spec_write(spec), *section = section_write(source, core);
+    struct spec *spec = specification_in_force(&core->record);
+    char *rest = spec_write(spec), *section = section_write(source, core);
     size_t size = rest == NULL || section == NULL ? 0 : strlen(rest) + strlen(section) + 1;
     char *text = size == 0 ? NULL : malloc(size);
     if (text != NULL) {
@@ -284,14 +284,13 @@ static void add_difference(void *data, const char *path, const char *before, con
 static json_t *show_differences(const struct core *core, const struct spec *spec)
 {
     json_t *differences = json_array();
-    struct spec *before = malloc(sizeof *before);
     if (core == NULL) {
         add_difference(differences, "cluster", NULL, spec->settings.cluster, NULL);
-    } else if (before != NULL) {
-        specification_in_force(&core->record, before);
+    } else {
+        struct spec *before = specification_in_force(&core->record);
         spec_compare(before, spec, add_difference, differences);
+        free(before);
     }
-    free(before);
     return differences;
 }
 
@@ -425,11 +424,7 @@ static bool take_specification(struct exchange *exchange)
     char name[PATH_SIZE_MAX];
     struct error err = {0};
     (void)argument(exchange, "file", name, sizeof name);
-    exchange->spec = malloc(sizeof *exchange->spec);
-    if (exchange->spec == NULL) {
-        answer_error(exchange, ERR_NOMEM, NULL, NULL, "%s", error_text(ERR_NOMEM));
-        return false;
-    }
+    exchange->spec = allocate(sizeof *exchange->spec);
     if (spec_parse(exchange->call.body, exchange->call.length, *name == '\0' ? "specification" : name,
                    exchange->spec, &err) != ERR_OK) {
         answer_error(exchange, err.code, NULL, NULL, "%s", err.message);
@@ -516,18 +511,10 @@ static void on_checked(void *ctx, const struct finding *findings, unsigned n)
 /* Of the specification in the body, or of the cluster in the path. */
 void change_preflight(struct exchange *exchange)
 {
-    if (*exchange->cluster == '\0') {
-        if (!take_specification(exchange)) {
-            return;
-        }
-    } else {
-        const struct core *core = exchange_cluster(exchange);
-        exchange->spec = malloc(sizeof *exchange->spec);
-        if (exchange->spec == NULL) {
-            answer_error(exchange, ERR_NOMEM, NULL, NULL, "%s", error_text(ERR_NOMEM));
-            return;
-        }
-        specification_in_force(&core->record, exchange->spec);
+    if (*exchange->cluster != '\0') {
+        exchange->spec = specification_in_force(&exchange_cluster(exchange)->record);
+    } else if (!take_specification(exchange)) {
+        return;
     }
     exchange->api->source.check(exchange->api->source.data, exchange->spec, on_checked, exchange);
 }
