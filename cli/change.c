@@ -162,11 +162,9 @@ static void warn_of_strays(const json_t *cluster)
             : !json_is_true(json_object_get(node, "streaming")) ? "was not streaming from the primary"
                                                                 : NULL;
         if (problem != NULL && strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0) {
-            char message[256];
-            (void)snprintf(message, sizeof message, "%s %s", text_of(node, "name"), problem);
             say_problem(
                 stderr, "warning",
-                PROBLEM(.message = message,
+                PROBLEM(.message = PHRASE("%s %s", text_of(node, "name"), problem),
                         .detail = "pgregent can no longer tell whether it has diverged from the primary.",
                         .hint = "Re-create it with pg_basebackup before you use it again."));
         }
@@ -223,23 +221,20 @@ int run_pause(struct cli *cli)
 
 int run_resume(struct cli *cli)
 {
-    char target[256];
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/resume", cli->arguments[0]);
-    return change(cli, target, "%s is resumed: pgregent acts on it again", cli->arguments[0]);
+    return change(cli, PHRASE("/v1/clusters/%s/resume", cli->arguments[0]),
+                  "%s is resumed: pgregent acts on it again", cli->arguments[0]);
 }
 
 int run_archive_acknowledge(struct cli *cli)
 {
     const char *cluster = cli->arguments[0];
-    char target[256];
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/archive/acknowledge", cluster);
     int exit_code = confirm(cli,
                             "pgregent will stop reporting the gap in the WAL archive of %s. Base backups from "
                             "before the gap cannot be recovered past it.",
                             cluster);
-    return exit_code == EXIT_DONE
-               ? change(cli, target, "the gap in the WAL archive of %s is no longer reported", cluster)
-               : exit_code;
+    return exit_code == EXIT_DONE ? change(cli, PHRASE("/v1/clusters/%s/archive/acknowledge", cluster),
+                                           "the gap in the WAL archive of %s is no longer reported", cluster)
+                                  : exit_code;
 }
 
 /* Each text follows the name of the node. */

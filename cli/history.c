@@ -1,5 +1,4 @@
 /* What has happened: recoveries, hook runs, and both in order of time. */
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,16 +134,8 @@ int run_hooks(struct cli *cli)
 
 /* --- events */
 
-static void add_event(json_t *events, const json_t *time, const char *cluster, const char *format, ...)
-    __attribute__((format(printf, 4, 5)));
-
-static void add_event(json_t *events, const json_t *time, const char *cluster, const char *format, ...)
+static void add_event(json_t *events, const json_t *time, const char *cluster, const char *text)
 {
-    char text[512];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(text, sizeof text, format, args);
-    va_end(args);
     (void)json_array_append_new(events,
                                 json_pack("{s:O, s:s, s:s}", "time", time, "cluster", cluster, "what", text));
 }
@@ -158,8 +149,9 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
     }
     JSON_EACH (item, history) {
         JSON_EACH (step, json_object_get(item, "steps")) {
-            add_event(events, json_object_get(step, "time"), cluster, "%s %lld %s", kind_of(item),
-                      (long long)number_of(item, "id"), text_of(step, "step"));
+            add_event(
+                events, json_object_get(step, "time"), cluster,
+                PHRASE("%s %lld %s", kind_of(item), (long long)number_of(item, "id"), text_of(step, "step")));
         }
     }
     json_decref(history);
@@ -168,9 +160,9 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
         return exit_code;
     }
     JSON_EACH (item, hooks) {
-        add_event(events, json_object_get(item, "time"), cluster, "hook %s %s %s, epoch %lld",
-                  text_of(item, "name"), text_of(item, "event"), text_of(item, "state"),
-                  (long long)number_of(item, "epoch"));
+        add_event(events, json_object_get(item, "time"), cluster,
+                  PHRASE("hook %s %s %s, epoch %lld", text_of(item, "name"), text_of(item, "event"),
+                         text_of(item, "state"), (long long)number_of(item, "epoch")));
     }
     json_decref(hooks);
     exit_code = ask(cli, &notices, NULL, "/v1/clusters/%s/events", cluster);
@@ -178,7 +170,7 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
         return exit_code;
     }
     JSON_EACH (item, notices) {
-        add_event(events, json_object_get(item, "time"), cluster, "%s", text_of(item, "what"));
+        add_event(events, json_object_get(item, "time"), cluster, text_of(item, "what"));
     }
     json_decref(notices);
     return EXIT_DONE;

@@ -72,11 +72,10 @@ static void report_steps(struct watch *watch)
 /* What the leader says it is waiting for. */
 static void report_reason(struct watch *watch)
 {
-    char target[256];
     struct reply reply;
     following_progress(&watch->following, NULL);
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s/explain", watch->following.cli->arguments[0]);
-    client_call(watch->following.cli, target, NULL, &reply);
+    client_call(watch->following.cli, PHRASE("/v1/clusters/%s/explain", watch->following.cli->arguments[0]),
+                NULL, &reply);
     const char *reason = text_of(reply.json, "reason");
     if (*reason != '\0' && strcmp(reason, watch->reason) != 0 &&
         watch->following.cli->output == OUTPUT_TEXT) {
@@ -149,10 +148,8 @@ static void warn_of_hooks(const struct watch *watch)
 /* What the move has left behind: a cluster that cannot fail over must not come as a surprise. */
 static void report_aftermath(struct cli *cli)
 {
-    char target[256];
     struct reply reply;
-    (void)snprintf(target, sizeof target, "/v1/clusters/%s", cli->arguments[0]);
-    client_call(cli, target, NULL, &reply);
+    client_call(cli, PHRASE("/v1/clusters/%s", cli->arguments[0]), NULL, &reply);
     if (reply.exit_code == EXIT_DONE && !is_set(json_object_get(reply.json, "failover_ready"), "ready")) {
         show_readiness(reply.json, false);
     }
@@ -259,7 +256,6 @@ static int move(struct cli *cli, const char *target)
 /* A script gets no dry run, but its log should say what the switchover breaks for good. */
 static int warn_of_losses(struct cli *cli)
 {
-    char text[256];
     json_t *cluster;
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     if (exit_code != EXIT_DONE) {
@@ -268,10 +264,10 @@ static int warn_of_losses(struct cli *cli)
     JSON_EACH (slot, json_object_get(cluster, "slots")) {
         if (strcmp(text_of(slot, "kind"), "logical") == 0 &&
             strcmp(text_of(slot, "state"), "not_ready") == 0) {
-            (void)snprintf(text, sizeof text, "logical replication slot \"%s\" will be left behind",
-                           text_of(slot, "name"));
             say_problem(stderr, "warning",
-                        PROBLEM(.message = text, .detail = "Its consumer cannot continue on the new primary.",
+                        PROBLEM(.message = PHRASE("logical replication slot \"%s\" will be left behind",
+                                                  text_of(slot, "name")),
+                                .detail = "Its consumer cannot continue on the new primary.",
                                 .hint = "See docs/slots.md."));
         }
     }
@@ -359,18 +355,18 @@ static int confirm_failover(struct cli *cli, const json_t *cluster)
  * have failed. What was agreed to is the end of one primary, not of the next, and at one price. */
 int run_failover(struct cli *cli)
 {
-    char target[512], epoch[24];
+    char target[512];
     json_t *cluster;
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
     long long committed_epoch = (long long)number_of(cluster, "committed_epoch");
-    (void)snprintf(epoch, sizeof epoch, "%lld", committed_epoch);
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/failover", cli->arguments[0]);
     target_add(target, sizeof target, "to", cli->options[OPTION_TO]);
     /* A controller of an earlier version would refuse these arguments, and does not show the numbers either. */
-    target_add(target, sizeof target, "committed_epoch", committed_epoch == 0 ? NULL : epoch);
+    target_add(target, sizeof target, "committed_epoch",
+               committed_epoch == 0 ? NULL : PHRASE("%lld", committed_epoch));
     if (cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL) {
         exit_code = state_price(cli, target, sizeof target);
     }

@@ -74,9 +74,8 @@ static void list_node(struct forecast *forecast, uint32_t node)
     impact_of_settings(forecast->problems, name, fate, &survey->facts);
     impact_of_activities(forecast->problems, name, fate, survey->facts.activities);
     if (survey->failure[0] != '\0') {
-        char what[TEXT_SIZE];
-        (void)snprintf(what, sizeof what, "everything that the switchover would affect on %s", name);
-        impact_unknown(forecast->problems, name, what, survey->failure);
+        impact_unknown(forecast->problems, name,
+                       PHRASE("everything that the switchover would affect on %s", name), survey->failure);
     }
 }
 
@@ -219,7 +218,6 @@ static void run_databases(struct action *action, int step)
 {
     enum { START, OPENED, LISTED, NEXT, FAILED };
     struct database_survey *survey = &((struct forecast *)action->data)->databases;
-    char why[2 * TEXT_SIZE];
     switch (step) {
     case START: open_session(action, NULL, UINT64_MAX, OPENED); return;
     case OPENED: action_ask(action, action->look, LISTED, databases_sql, DEADLINE_MS, DATABASES_MAX); return;
@@ -232,9 +230,8 @@ static void run_databases(struct action *action, int step)
         action_go(action, NEXT);
         return;
     case FAILED:
-        (void)snprintf(why, sizeof why, "Database \"%s\": %.200s", survey->names[survey->n_tried - 1],
-                       action->error.message);
-        note_failure(survey, why);
+        note_failure(survey, PHRASE("Database \"%s\": %.200s", survey->names[survey->n_tried - 1],
+                                    action->error.message));
         action_go(action, NEXT);
         return;
     default:
@@ -253,14 +250,14 @@ static void conclude_databases(struct action *action, int code)
 {
     struct forecast *forecast = action->data;
     struct database_survey *survey = &forecast->databases;
-    char what[TEXT_SIZE];
     if (code != ERR_OK) {
         impact_unknown(forecast->of_tables, action->spec->name, "unlogged tables", action->result.text);
     } else if (survey->n_read < survey->n_databases) {
         note_failure(survey, "There are too many for a dry run.");
-        (void)snprintf(what, sizeof what, "unlogged tables in %u of %u databases",
-                       survey->n_databases - survey->n_read, survey->n_databases);
-        impact_unknown(forecast->of_tables, action->spec->name, what, survey->failure);
+        impact_unknown(forecast->of_tables, action->spec->name,
+                       PHRASE("unlogged tables in %u of %u databases", survey->n_databases - survey->n_read,
+                              survey->n_databases),
+                       survey->failure);
     }
     end_part(forecast);
     executor_leave(action);

@@ -152,12 +152,10 @@ void impact_of_slots(json_t *problems, const char *primary, const struct slot_vi
         if (has_copy || slot->is_temporary || slot->is_invalid || slot_is_ours(slot->name)) {
             continue;
         }
-        char detail[LINE_SIZE];
-        (void)snprintf(detail, sizeof detail,
-                       "%s has no usable copy, so the consumer%s could not continue there.", target,
-                       slot->is_active ? ", which is connected," : "");
         add(problems,
-            (struct impact){"slot", primary, detail,
+            (struct impact){"slot", primary,
+                            TEXT("%s has no usable copy, so the consumer%s could not continue there.", target,
+                                 slot->is_active ? ", which is connected," : ""),
                             is_physical ? "See docs/slots.md for the slots that pgregent copies."
                                         : "See docs/slots.md for how to move a logical slot.",
                             false, .code = REASON_SLOT_LEFT_BEHIND, .subject = slot->name},
@@ -204,13 +202,14 @@ void impact_of_hook(json_t *problems, const char *primary, const char *hook, con
 void impact_of_findings(json_t *problems, const char *cluster, const char *node,
                         const struct finding *findings, unsigned n_findings)
 {
-    char hint[LINE_SIZE];
-    (void)snprintf(hint, sizeof hint, "Run \"pgregent check %s\" for the fix.", cluster);
     for (const struct finding *it = findings; it < findings + n_findings; it++) {
         if (strcmp(it->node, node) == 0 &&
             (it->level == FINDING_ERROR || (it->effects & EFFECT_SHOWN) != 0)) {
-            add(problems, (struct impact){"check", node, .hint = hint, .code = it->code}, "%s: %s", node,
-                it->what);
+            add(problems,
+                (struct impact){"check", node,
+                                .hint = TEXT("Run \"pgregent check %s\" for the fix.", cluster),
+                                .code = it->code},
+                "%s: %s", node, it->what);
         }
     }
 }

@@ -60,7 +60,6 @@ static void enter(const struct turn *turn, enum restart_phase phase)
 __attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, const char *format, ...)
 {
     struct restart next = *turn->restart;
-    char notice[TEXT_SIZE];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(next.failure, sizeof next.failure, format, args);
@@ -70,8 +69,7 @@ __attribute__((format(printf, 2, 3))) static void fail(const struct turn *turn, 
     log_warning("restart.failed",
                 "cluster=%s node=%s reason_code=restart_failed msg=\"the rolling restart stopped: %s\"",
                 turn->core->cluster, turn->step->node, next.failure);
-    (void)snprintf(notice, sizeof notice, "the rolling restart stopped: %.220s", next.failure);
-    store(turn, &next, notice);
+    store(turn, &next, PHRASE("the rolling restart stopped: %.220s", next.failure));
 }
 
 /* Says what is waited for, or fails after @patience_ms. */

@@ -77,26 +77,24 @@ static void report_failure(const struct shutdown_state *state, const struct core
 static void report_phase(const struct shutdown_state *state, const struct core *core, const char *waits_for,
                          const char *time, struct reconciler_report *report)
 {
-    char message[TEXT_SIZE], hint[TEXT_SIZE];
     if (state->phase == SHUTDOWN_STOPPED) {
-        (void)snprintf(message, sizeof message, "the cluster was stopped by %s at %.10s %.8s UTC",
-                       state->operator_name, time, time + sizeof "2026-01-31");
-        (void)snprintf(hint, sizeof hint, "Run \"pgregent start %s\".", core->cluster);
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
-            PROBLEM(.code = "cluster_stopped", .message = message,
+            PROBLEM(.code = "cluster_stopped",
+                    .message = PHRASE("the cluster was stopped by %s at %.10s %.8s UTC", state->operator_name,
+                                      time, time + sizeof "2026-01-31"),
                     .detail =
                         "Nothing fails over or is repaired, even if a host boots and starts its server.",
-                    .hint = hint));
+                    .hint = PHRASE("Run \"pgregent start %s\".", core->cluster)));
         return;
     }
-    (void)snprintf(message, sizeof message, "%s is %s the cluster", state->operator_name,
-                   phase_names[state->phase]);
-    (void)snprintf(hint, sizeof hint, "To follow it, run \"pgregent %s %s\".",
-                   state->phase == SHUTDOWN_STOPPING ? "stop" : "start", core->cluster);
-    problem_list_add(report->problems, REPORT_NOTICE, NULL,
-                     PROBLEM(.code = "shutdown_running", .message = message,
-                             .detail = *waits_for == '\0' ? NULL : waits_for, .hint = hint));
+    problem_list_add(
+        report->problems, REPORT_NOTICE, NULL,
+        PROBLEM(.code = "shutdown_running",
+                .message = PHRASE("%s is %s the cluster", state->operator_name, phase_names[state->phase]),
+                .detail = *waits_for == '\0' ? NULL : waits_for,
+                .hint = PHRASE("To follow it, run \"pgregent %s %s\".",
+                               state->phase == SHUTDOWN_STOPPING ? "stop" : "start", core->cluster)));
 }
 
 void shutdown_report(const struct shutdown_state *state, const struct core *core, const char *waits_for,

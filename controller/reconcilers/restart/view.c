@@ -70,11 +70,10 @@ static void report_pending(const struct core *core, struct reconciler_report *re
     }
     json_decref(seen);
     if (*nodes != '\0' && core->record.restart.phase == RESTART_NONE) {
-        char message[sizeof nodes + sizeof settings + 64], hint[TEXT_SIZE];
-        (void)snprintf(message, sizeof message, "a restart of %s is pending, for %s", nodes, settings);
-        (void)snprintf(hint, sizeof hint, "Run \"pgregent restart %s --pending\".", core->cluster);
         problem_list_add(report->problems, REPORT_NOTICE, NULL,
-                         PROBLEM(.code = "restart_pending", .message = message, .hint = hint));
+                         PROBLEM(.code = "restart_pending",
+                                 .message = TEXT("a restart of %s is pending, for %s", nodes, settings),
+                                 .hint = PHRASE("Run \"pgregent restart %s --pending\".", core->cluster)));
     }
 }
 
@@ -102,7 +101,7 @@ static json_t *describe_restart(const struct restart *restart, const char *node)
 
 static void report_held(const struct restart *restart, struct reconciler_report *report)
 {
-    char message[TEXT_SIZE], detail[2 * TEXT_SIZE] = "It still has to run:";
+    char detail[2 * TEXT_SIZE] = "It still has to run:";
     for (enum limit i = 0; i < LIMIT_NR; i++) {
         size_t used = strlen(detail);
         long value;
@@ -116,12 +115,12 @@ static void report_held(const struct restart *restart, struct reconciler_report 
                            value);
         }
     }
-    (void)snprintf(message, sizeof message,
-                   "postgresql.auto.conf on %s may have temporary values from the rolling restart",
-                   restart->held_node);
     problem_list_add(
         report->problems, REPORT_WARNING, restart->held_node,
-        PROBLEM(.code = "restart_holds_limits", .subject = restart->held_node, .message = message,
+        PROBLEM(.code = "restart_holds_limits", .subject = restart->held_node,
+                .message =
+                    PHRASE("postgresql.auto.conf on %s may have temporary values from the rolling restart",
+                           restart->held_node),
                 .detail = detail,
                 .hint = "pgregent does that when the node is up and the cluster is not paused."));
 }
@@ -130,33 +129,32 @@ static void report_restart(const struct core *core, const char *waits_for, struc
 {
     const struct restart *restart = &core->record.restart;
     const char *node = restart->n_done < restart->n_steps ? restart->steps[restart->n_done].node : "";
-    char message[TEXT_SIZE], hint[TEXT_SIZE];
     report_member(report, "restart", restart->id == 0 ? json_null() : describe_restart(restart, node));
     report_gauge(report, "pgregent_restart_running", "1 during a rolling restart.", NULL,
                  restart->phase != RESTART_NONE);
     if (restart->phase != RESTART_NONE) {
-        (void)snprintf(message, sizeof message, "restarting %s (step %" PRIu32 " of %u)", node,
-                       restart->n_done + 1, restart->n_steps);
-        (void)snprintf(
-            hint, sizeof hint,
-            "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s --cancel\".",
-            core->cluster, core->cluster);
-        problem_list_add(report->problems, REPORT_NOTICE, node,
-                         PROBLEM(.code = REASON_RESTART_RUNNING, .subject = node, .message = message,
-                                 .detail = *waits_for == '\0' ? NULL : waits_for, .hint = hint));
+        problem_list_add(
+            report->problems, REPORT_NOTICE, node,
+            PROBLEM(.code = REASON_RESTART_RUNNING, .subject = node,
+                    .message = PHRASE("restarting %s (step %" PRIu32 " of %u)", node, restart->n_done + 1,
+                                      restart->n_steps),
+                    .detail = *waits_for == '\0' ? NULL : waits_for,
+                    .hint = PHRASE(
+                        "Follow it with \"pgregent status %s --wait\", or run \"pgregent restart %s --cancel\".",
+                        core->cluster, core->cluster)));
         return;
     }
     if (restart->failure[0] != '\0' && !restart->is_cancelled &&
         core->wall_ms - restart->time_ms < FAILURE_SHOWN_MS) {
-        (void)snprintf(message, sizeof message, "the rolling restart stopped after %" PRIu32 " of %u steps",
-                       restart->n_done, restart->n_steps);
-        (void)snprintf(
-            hint, sizeof hint,
-            "Fix the cause on every node that has it, then run \"pgregent restart %s\" again. With --cancel it dismisses this warning.",
-            core->cluster);
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
-            PROBLEM(.code = "restart_failed", .message = message, .detail = restart->failure, .hint = hint));
+            PROBLEM(.code = "restart_failed",
+                    .message = PHRASE("the rolling restart stopped after %" PRIu32 " of %u steps",
+                                      restart->n_done, restart->n_steps),
+                    .detail = restart->failure,
+                    .hint = PHRASE(
+                        "Fix the cause on every node that has it, then run \"pgregent restart %s\" again. With --cancel it dismisses this warning.",
+                        core->cluster)));
     }
     if (restart->held[0] != '\0') {
         report_held(restart, report);
@@ -169,7 +167,7 @@ static void report_schedule(const struct core *core, struct reconciler_report *r
 {
     const struct scheduled_switchover *schedule = &core->record.schedule;
     const bool is_pending = schedule_is_pending(schedule);
-    char at[CLOCK_TEXT_SIZE], message[TEXT_SIZE], hint[TEXT_SIZE];
+    char at[CLOCK_TEXT_SIZE];
     (void)clock_format(schedule->at_ms, at, sizeof at);
     report_gauge(report, "pgregent_switchover_scheduled_timestamp_seconds",
                  "When the scheduled switchover is due; 0 if there is none.", NULL,
@@ -181,23 +179,23 @@ static void report_schedule(const struct core *core, struct reconciler_report *r
                                   fields_encode_text(schedule->operator_name, sizeof schedule->operator_name),
                                   "failure", encode(schedule->failure)));
     if (is_pending) {
-        (void)snprintf(message, sizeof message, "%s has scheduled a switchover to %s for %.10s %.8s UTC",
-                       schedule->operator_name,
-                       schedule->node[0] == '\0' ? "the best standby" : schedule->node, at, at + 11);
-        (void)snprintf(hint, sizeof hint, "To cancel it, run \"pgregent switchover %s --cancel\".",
-                       core->cluster);
-        problem_list_add(report->problems, REPORT_NOTICE, NULL,
-                         PROBLEM(.code = "switchover_scheduled", .subject = schedule->node,
-                                 .message = message, .hint = hint));
+        problem_list_add(
+            report->problems, REPORT_NOTICE, NULL,
+            PROBLEM(.code = "switchover_scheduled", .subject = schedule->node,
+                    .message = PHRASE(
+                        "%s has scheduled a switchover to %s for %.10s %.8s UTC", schedule->operator_name,
+                        schedule->node[0] == '\0' ? "the best standby" : schedule->node, at, at + 11),
+                    .hint = PHRASE("To cancel it, run \"pgregent switchover %s --cancel\".", core->cluster)));
     } else if (schedule->at_ms != 0 && core->wall_ms - schedule->at_ms < FAILURE_SHOWN_MS) {
-        (void)snprintf(message, sizeof message,
-                       "the switchover that was scheduled for %.10s %.8s UTC was dropped", at, at + 11);
-        (void)snprintf(hint, sizeof hint,
-                       "Schedule it again, or dismiss this warning with \"pgregent switchover %s --cancel\".",
-                       core->cluster);
-        problem_list_add(report->problems, REPORT_WARNING, NULL,
-                         PROBLEM(.code = "switchover_dropped", .subject = schedule->node, .message = message,
-                                 .detail = schedule->failure, .hint = hint));
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "switchover_dropped", .subject = schedule->node,
+                    .message = PHRASE("the switchover that was scheduled for %.10s %.8s UTC was dropped", at,
+                                      at + 11),
+                    .detail = schedule->failure,
+                    .hint = PHRASE(
+                        "Schedule it again, or dismiss this warning with \"pgregent switchover %s --cancel\".",
+                        core->cluster)));
     }
 }
 

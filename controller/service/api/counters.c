@@ -275,9 +275,7 @@ static void add_configured_hooks(struct cluster_counters *cluster, const struct 
         json_decref(names);
     }
     for (unsigned i = 0; i < settings->n_frontends; i++) {
-        char name[HOOK_NAME_SIZE];
-        (void)snprintf(name, sizeof name, FRONTEND_PREFIX "%s", settings->frontends[i].name);
-        (void)get_hook(cluster, name, HOOK_SWITCH);
+        (void)get_hook(cluster, PHRASE(FRONTEND_PREFIX "%s", settings->frontends[i].name), HOOK_SWITCH);
     }
 }
 

@@ -123,9 +123,7 @@ void view_history(struct exchange *exchange)
     json_t *list = json_array();
     const struct recovery *recovery;
     for (unsigned i = 0; (recovery = recovery_at(&core->record, i)) != NULL; i++) {
-        char id[24];
-        (void)snprintf(id, sizeof id, "%llu", (unsigned long long)recovery->id);
-        if (strcmp(exchange->item, id) == 0) {
+        if (strcmp(exchange->item, PHRASE("%llu", (unsigned long long)recovery->id)) == 0) {
             json_decref(list);
             answer_json(exchange, 200, show_recovery(exchange->api, core, recovery));
             return;

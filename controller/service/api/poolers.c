@@ -69,9 +69,8 @@ json_t *show_poolers(const struct api_source *source, const struct core *core)
     json_decref(names);
     for (unsigned i = 0; i < record->settings.n_frontends; i++) {
         const char *name = record->settings.frontends[i].name;
-        char ledger_name[HOOK_NAME_SIZE];
-        (void)snprintf(ledger_name, sizeof ledger_name, FRONTEND_PREFIX "%s", name);
-        (void)json_array_append_new(poolers, show_pooler(source, record, "frontend", name, ledger_name));
+        (void)json_array_append_new(
+            poolers, show_pooler(source, record, "frontend", name, PHRASE(FRONTEND_PREFIX "%s", name)));
     }
     return poolers;
 }
