@@ -13,6 +13,20 @@ char *text_format(char *ret_text, size_t size, const char *format, ...)
     return ret_text;
 }
 
+void text_append(char *text, size_t size, const char *format, ...)
+{
+    const size_t used = strlen(text);
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text + used, size - used, format, args);
+    va_end(args);
+}
+
+void text_join(char *text, size_t size, const char *separator, const char *item)
+{
+    text_append(text, size, "%s%s", *text == '\0' ? "" : separator, item);
+}
+
 bool starts_with(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;

@@ -14,6 +14,11 @@ enum { PHRASE_SIZE = 512 };
 #define PHRASE(...) text_format((char[PHRASE_SIZE]){0}, PHRASE_SIZE, __VA_ARGS__)
 char *text_format(char *ret_text, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
+/* Adds to the end of @text, as much as fits. */
+void text_append(char *text, size_t size, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Adds @item to a list, after @separator unless it is the first. */
+void text_join(char *text, size_t size, const char *separator, const char *item);
+
 bool starts_with(const char *text, const char *prefix);
 bool ends_with(const char *text, const char *suffix);
 
