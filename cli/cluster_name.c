@@ -7,11 +7,8 @@
 static int ask_for_name(const struct command *command, const json_t *clusters)
 {
     char names[2048] = ""; /* 32 of the longest. */
-    for (size_t i = 0; i < json_array_size(clusters); i++) {
-        const json_t *cluster = json_array_get(clusters, i);
-        size_t used = strlen(names);
-        (void)snprintf(names + used, sizeof names - used, "%s%s", i == 0 ? "" : ", ",
-                       text_of(cluster, "cluster"));
+    JSON_EACH (cluster, clusters) {
+        text_join(names, sizeof names, ", ", text_of(cluster, "cluster"));
     }
     return complain_of(EXIT_USAGE, PROBLEM(.code = "cluster_name_needed",
                                            .message = TEXT("there are several clusters: %s", names),

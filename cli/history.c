@@ -102,8 +102,7 @@ int run_hooks(struct cli *cli)
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/hooks", cluster);
     if (runs || retries) {
-        size_t used = strlen(target);
-        (void)snprintf(target + used, sizeof target - used, "/%s/%s", cli->arguments[2], verb);
+        text_append(target, sizeof target, "/%s/%s", cli->arguments[2], verb);
         target_add(target, sizeof target, "event", runs ? cli->arguments[3] : NULL);
     }
     int exit_code = ask(cli, &answer, runs || retries ? "" : NULL, "%s", target);

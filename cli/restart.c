@@ -7,14 +7,10 @@
 
 /* --- The plan */
 
-static void join_names(const json_t *names, char *ret_text, size_t size)
+static void join_names(const json_t *names, char *text, size_t size)
 {
-    *ret_text = '\0';
-    for (size_t i = 0; i < json_array_size(names); i++) {
-        const json_t *name = json_array_get(names, i);
-        size_t used = strlen(ret_text);
-        (void)snprintf(ret_text + used, size - used, "%s%s", i == 0 ? "" : ", ",
-                       json_is_string(name) ? json_string_value(name) : "");
+    JSON_EACH (name, names) {
+        text_join(text, size, ", ", json_is_string(name) ? json_string_value(name) : "");
     }
 }
 
@@ -26,7 +22,7 @@ static void show_plan(FILE *out, const char *cluster, const json_t *plan)
     say_in(out, COLOR_NONE, "\n");
     for (size_t i = 0; i < json_array_size(steps); i++) {
         const json_t *item = json_array_get(steps, i);
-        char settings[512], holds[256];
+        char settings[512] = "", holds[256] = "";
         bool is_primary = strcmp(text_of(item, "role"), "primary") == 0;
         join_names(json_object_get(item, "settings"), settings, sizeof settings);
         join_names(json_object_get(item, "holds"), holds, sizeof holds);

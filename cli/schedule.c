@@ -51,13 +51,13 @@ static void describe_time(int64_t at_ms, int64_t now_ms, char *ret_text, size_t 
     char at[CLOCK_TEXT_SIZE];
     const long long s = (at_ms - now_ms + 500) / 1000;
     (void)clock_format(at_ms, at, sizeof at);
-    size_t used = (size_t)snprintf(ret_text, size, "%.10s %.8s UTC, in ", at, at + 11);
+    (void)snprintf(ret_text, size, "%.10s %.8s UTC, in ", at, at + 11);
     if (s >= 86400) {
-        (void)snprintf(ret_text + used, size - used, "%lldd %lldh", s / 86400, s % 86400 / 3600);
+        text_append(ret_text, size, "%lldd %lldh", s / 86400, s % 86400 / 3600);
     } else if (s >= 3600) {
-        (void)snprintf(ret_text + used, size - used, "%lldh %lldmin", s / 3600, s % 3600 / 60);
+        text_append(ret_text, size, "%lldh %lldmin", s / 3600, s % 3600 / 60);
     } else {
-        (void)snprintf(ret_text + used, size - used, "%lldmin %llds", s / 60, s % 60);
+        text_append(ret_text, size, "%lldmin %llds", s / 60, s % 60);
     }
 }
 

@@ -157,8 +157,8 @@ static bool compile(const char *pattern, regex_t *ret_compiled)
             return false;
         }
         is_in_brackets = !is_escape && (*at == '[' || (is_in_brackets && (*at != ']' || at[-1] == ':')));
-        (void)text_format(posix + strlen(posix), sizeof posix - strlen(posix), "%s",
-                          is_escape && *at == 'd' ? "[0-9]" : PHRASE("%s%c", is_escape ? "\\" : "", *at));
+        text_append(posix, sizeof posix, "%s",
+                    is_escape && *at == 'd' ? "[0-9]" : PHRASE("%s%c", is_escape ? "\\" : "", *at));
     }
     return regcomp(ret_compiled, posix, REG_EXTENDED | REG_NOSUB) == 0;
 }
@@ -314,8 +314,7 @@ static const char *join(const json_t *words, char ret_text[PHRASE_SIZE])
 {
     *ret_text = '\0';
     for (size_t i = 0; i < json_array_size(words); i++) {
-        (void)text_format(ret_text + strlen(ret_text), PHRASE_SIZE - strlen(ret_text), "%s%s",
-                          i > 0 ? "," : "", text_at(words, i));
+        text_append(ret_text, PHRASE_SIZE, "%s%s", i > 0 ? "," : "", text_at(words, i));
     }
     return ret_text;
 }

@@ -14,10 +14,8 @@ static void report_no_leader(struct report *report, unsigned n_voters, unsigned 
     const struct raftlog_status *raft = report->input->raft;
     char down[RAFTLOG_MEMBERS_MAX * (NAME_SIZE + 2)] = "";
     for (unsigned i = 0; i < raft->n_peers; i++) {
-        size_t used = strlen(down);
         if (!peer_is_up(raft, &raft->peers[i])) {
-            (void)snprintf(down + used, sizeof down - used, "%s%s", used == 0 ? "" : ", ",
-                           raft->peers[i].member.name);
+            text_join(down, sizeof down, ", ", raft->peers[i].member.name);
         }
     }
     if (n_up > n_voters / 2) {

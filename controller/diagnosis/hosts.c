@@ -64,8 +64,7 @@ struct census {
 
 static void count_silent(struct census *census, const char *kind, const char *name)
 {
-    size_t used = strlen(census->others);
-    (void)snprintf(census->others + used, sizeof census->others - used, ", %s %s", kind, name);
+    text_append(census->others, sizeof census->others, ", %s %s", kind, name);
     census->n_others++;
 }
 

@@ -16,10 +16,8 @@ static char *name_dead_nodes(const struct report *report, char *ret_text, size_t
     *ret_text = '\0';
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         uint32_t slot = (report->record->primary + i) % NODES_MAX;
-        size_t used = strlen(ret_text);
         if (*report_node_name(report, slot) != '\0' && node_is_down(report->core, slot)) {
-            (void)snprintf(ret_text + used, size - used, "%s%s", used == 0 ? "" : " or ",
-                           report_node_name(report, slot));
+            text_join(ret_text, size, " or ", report_node_name(report, slot));
         }
     }
     return ret_text;

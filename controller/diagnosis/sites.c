@@ -116,17 +116,11 @@ void sites_find(const struct diagnosis_input *input, struct sites *ret_sites)
     }
 }
 
-static void append_name(char *text, const char *name)
-{
-    size_t used = strlen(text);
-    (void)snprintf(text + used, PHRASE_SIZE - used, "%s%s", used == 0 ? "" : ", ", name);
-}
-
 char *nodes_format(const struct record *record, nodeset nodes, char *ret_text)
 {
     *ret_text = '\0';
     for (; nodes != 0; nodes &= nodes - 1) {
-        append_name(ret_text, record->nodes[__builtin_ctz(nodes)].spec.name);
+        text_join(ret_text, PHRASE_SIZE, ", ", record->nodes[__builtin_ctz(nodes)].spec.name);
     }
     return ret_text;
 }
@@ -135,7 +129,7 @@ char *controllers_format(const struct members *members, unsigned controllers, ch
 {
     *ret_text = '\0';
     for (; controllers != 0; controllers &= controllers - 1) {
-        append_name(ret_text, members->list[__builtin_ctz(controllers)].name);
+        text_join(ret_text, PHRASE_SIZE, ", ", members->list[__builtin_ctz(controllers)].name);
     }
     return ret_text;
 }

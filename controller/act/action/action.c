@@ -97,9 +97,9 @@ static void end(struct action *action)
 
 static void add_sentence(char *text, size_t size, const char *sentence)
 {
-    const size_t used = strlen(text), length = strlen(sentence) - ends_with(sentence, ".");
+    const size_t length = strlen(sentence) - ends_with(sentence, ".");
     if (length > 0) {
-        (void)text_format(text + used, size - used, ". %.*s", (int)length, sentence);
+        text_append(text, size, ". %.*s", (int)length, sentence);
     }
 }
 

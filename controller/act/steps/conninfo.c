@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "base/text.h"
 #include "controller/act/steps/settings.h"
 
 /* What a node's primary_conninfo says.
@@ -405,8 +406,7 @@ char *conninfo_lost(const char *old, const char *new, char *ret_text, size_t siz
     ret_text[0] = '\0';
     for (const PQconninfoOption *it = known; it != NULL && it->keyword != NULL; it++) {
         if (pg_conninfo_get(&before, it->keyword) != NULL && pg_conninfo_get(&after, it->keyword) == NULL) {
-            size_t used = strlen(ret_text);
-            (void)snprintf(ret_text + used, size - used, "%s%s", used > 0 ? ", " : "", it->keyword);
+            text_join(ret_text, size, ", ", it->keyword);
         }
     }
     PQconninfoFree(known);

@@ -119,12 +119,6 @@ static bool needs_checkpoint(const struct action *action)
            !MUTANT("r11-no-checkpoint");
 }
 
-static void require_binding(char conninfo[CONNINFO_SIZE])
-{
-    size_t used = strlen(conninfo);
-    (void)snprintf(conninfo + used, CONNINFO_SIZE - used, " channel_binding='require'");
-}
-
 static void start_repair(struct action *action, bool is_spread, int next)
 {
     char name[64], conninfo[CONNINFO_SIZE], route[CONNINFO_SIZE];
@@ -132,8 +126,8 @@ static void start_repair(struct action *action, bool is_spread, int next)
     (void)conninfo_format(&action->record, action->command.upstream, name, conninfo, sizeof conninfo);
     (void)conninfo_route(&action->record, action->command.upstream, name, route, sizeof route);
     if (action->executor->options.requires_binding) { /* Whichever login the node chooses. */
-        require_binding(conninfo);
-        require_binding(route);
+        text_append(conninfo, sizeof conninfo, " channel_binding='require'");
+        text_append(route, sizeof route, " channel_binding='require'");
     }
     const struct repair repair = {
         .conninfo = conninfo, .route = route, .is_spread = is_spread, .source = action->notes->clone_source};

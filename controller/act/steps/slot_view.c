@@ -297,10 +297,8 @@ char *slot_list_format(const struct record *record, nodeset nodes, char *ret_tex
     ret_text[0] = '\0';
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         char name[SLOT_NAME_SIZE];
-        size_t used = strlen(ret_text);
         if ((nodes & NODE_BIT(i)) != 0) {
-            (void)snprintf(ret_text + used, size - used, "%s%s", used > 0 ? "," : "",
-                           slot_format(record, i, name, sizeof name));
+            text_join(ret_text, size, ",", slot_format(record, i, name, sizeof name));
         }
     }
     return ret_text;

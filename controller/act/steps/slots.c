@@ -72,22 +72,20 @@ static char *choose_slot(struct action *action, const struct slot_view *view, ch
     bool inherits =
         former != NULL && former->lsn != 0 && (ours == NULL || ours->lsn == 0 || ours->lsn > former->lsn);
     bool is_replaced = ours != NULL && (inherits || ours->is_invalid);
-    int used = 0;
     if (is_replaced) {
-        used += snprintf(ret_sql + used, size - (size_t)used, "SELECT pg_drop_replication_slot('%s');", name);
+        text_append(ret_sql, size, "SELECT pg_drop_replication_slot('%s');", name);
     }
     if (inherits) {
-        used += snprintf(ret_sql + used, size - (size_t)used,
-                         "SELECT pg_copy_physical_replication_slot('%s', '%s');", former->name, name);
+        text_append(ret_sql, size, "SELECT pg_copy_physical_replication_slot('%s', '%s');", former->name,
+                    name);
     } else if (ours == NULL || is_replaced) {
-        used += snprintf(ret_sql + used, size - (size_t)used,
-                         "SELECT pg_create_physical_replication_slot('%1$s')"
-                         " WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '%1$s');",
-                         name);
+        text_append(ret_sql, size,
+                    "SELECT pg_create_physical_replication_slot('%1$s')"
+                    " WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '%1$s');",
+                    name);
     }
     if (former != NULL && !former->is_active) {
-        (void)snprintf(ret_sql + used, size - (size_t)used, "SELECT pg_drop_replication_slot('%s');",
-                       former->name);
+        text_append(ret_sql, size, "SELECT pg_drop_replication_slot('%s');", former->name);
     }
     return ret_sql;
 }

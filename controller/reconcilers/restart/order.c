@@ -152,9 +152,8 @@ static void identify_plan(const struct core *core, const struct plan *plan, char
 {
     (void)snprintf(ret_text, size, "%s", core->record.nodes[core->record.primary].spec.name);
     for (unsigned i = 0; i < plan->n_steps; i++) {
-        size_t used = strlen(ret_text);
-        (void)snprintf(ret_text + used, size - used, ".%u%s", record_find(&core->record, plan->steps[i].node),
-                       plan->steps[i].holds ? "h" : "");
+        text_append(ret_text, size, ".%u%s", record_find(&core->record, plan->steps[i].node),
+                    plan->steps[i].holds ? "h" : "");
     }
 }
 

@@ -109,8 +109,7 @@ static bool standby_can_hold(const struct plan_input *input, uint32_t node, stru
             return standby_would_start(input, node, NOW, ret_why);
         }
         if (limit_falls(limit) && !limit->may_alter) {
-            size_t used = strlen(names);
-            (void)snprintf(names + used, sizeof names - used, "%s%s", used == 0 ? "" : ", ", limit_names[i]);
+            text_join(names, sizeof names, ", ", limit_names[i]);
         }
     }
     return names[0] == '\0' ||
@@ -216,12 +215,10 @@ void plan_format_held(const struct restart_facts *node, char *ret_text, size_t s
     *ret_text = '\0';
     for (enum limit i = 0; i < LIMIT_NR; i++) {
         const struct limit_value *limit = &node->limits[i];
-        size_t used = strlen(ret_text);
-        if (limit_falls(limit) && limit->is_in_auto_conf) {
-            (void)snprintf(ret_text + used, size - used, "%s%s=%ld", used == 0 ? "" : " ", limit_names[i],
-                           limit->configured);
-        } else if (limit_falls(limit)) {
-            (void)snprintf(ret_text + used, size - used, "%s%s=", used == 0 ? "" : " ", limit_names[i]);
+        if (limit_falls(limit)) {
+            text_join(ret_text, size, " ",
+                      PHRASE("%s=%s", limit_names[i],
+                             limit->is_in_auto_conf ? PHRASE("%ld", limit->configured) : ""));
         }
     }
 }

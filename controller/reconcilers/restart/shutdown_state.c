@@ -59,13 +59,11 @@ static void report_failure(const struct shutdown_state *state, const struct core
     char hint[2 * TEXT_SIZE];
     (void)snprintf(hint, sizeof hint, "Fix the cause, then run \"pgregent %s %s\" again.",
                    is_stop ? "stop" : "start", core->cluster);
-    size_t used = strlen(hint);
     if (is_stop) {
-        (void)snprintf(hint + used, sizeof hint - used, " To go back, run \"pgregent start %s\".",
-                       core->cluster);
+        text_append(hint, sizeof hint, " To go back, run \"pgregent start %s\".", core->cluster);
     } else if (core->record.paused) {
-        (void)snprintf(hint + used, sizeof hint - used,
-                       " To go on without the missing nodes, run \"pgregent resume %s\".", core->cluster);
+        text_append(hint, sizeof hint, " To go on without the missing nodes, run \"pgregent resume %s\".",
+                    core->cluster);
     }
     problem_list_add(
         report->problems, REPORT_ERROR, NULL,

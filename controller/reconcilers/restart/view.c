@@ -38,12 +38,6 @@ static const char *pending_of(const struct core *core, uint32_t node)
                                                                  : "";
 }
 
-static void append_name(char *text, size_t size, const char *name)
-{
-    size_t used = strlen(text);
-    (void)snprintf(text + used, size - used, "%s%s", used == 0 ? "" : ", ", name);
-}
-
 static void report_pending(const struct core *core, struct reconciler_report *report)
 {
     char nodes[NODES_MAX * (NAME_SIZE + 2)] = "", settings[2 * TEXT_SIZE] = "";
@@ -57,11 +51,11 @@ static void report_pending(const struct core *core, struct reconciler_report *re
         JSON_EACH (name, names) {
             if (json_object_get(seen, json_string_value(name)) == NULL) {
                 (void)json_object_set(seen, json_string_value(name), name);
-                append_name(settings, sizeof settings, json_string_value(name));
+                text_join(settings, sizeof settings, ", ", json_string_value(name));
             }
         }
         if (json_array_size(names) > 0) {
-            append_name(nodes, sizeof nodes, node);
+            text_join(nodes, sizeof nodes, ", ", node);
         }
         report_gauge(report, "pgregent_node_pending_restart",
                      "1 if a changed setting waits for a restart of the node.",
@@ -103,16 +97,14 @@ static void report_held(const struct restart *restart, struct reconciler_report 
 {
     char detail[2 * TEXT_SIZE] = "It still has to run:";
     for (enum limit i = 0; i < LIMIT_NR; i++) {
-        size_t used = strlen(detail);
         long value;
         if (!plan_find_held(restart->held, i, &value)) {
             continue;
         }
         if (value < 0) {
-            (void)snprintf(detail + used, sizeof detail - used, " ALTER SYSTEM RESET %s;", limit_names[i]);
+            text_append(detail, sizeof detail, " ALTER SYSTEM RESET %s;", limit_names[i]);
         } else {
-            (void)snprintf(detail + used, sizeof detail - used, " ALTER SYSTEM SET %s = %ld;", limit_names[i],
-                           value);
+            text_append(detail, sizeof detail, " ALTER SYSTEM SET %s = %ld;", limit_names[i], value);
         }
     }
     problem_list_add(
