@@ -40,6 +40,11 @@ json_t *fields_encode_text(const char *text, size_t size)
     return json;
 }
 
+json_t *fields_encode_optional(const char *text)
+{
+    return text == NULL || *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
+}
+
 /* JSON libraries know signed numbers. A system identifier is larger than those when the clock that its server
  * was born by stood past January 2038: then it is written as text. */
 static json_t *encode_u64(uint64_t value)

@@ -125,6 +125,8 @@ json_t *fields_encode_as(const struct schema *schema, const void *object, unsign
 /* JSON is UTF-8. What a hook printed need not be, nor what was cut to fit into @size:
  * then only the ASCII is kept. */
 json_t *fields_encode_text(const char *text, size_t size);
+/* The same for a terminated text. null if it is NULL or empty. */
+json_t *fields_encode_optional(const char *text);
 
 /* Fill @ret_object (all of it: what is not named becomes zero). On an error it says which member and what was
  * expected, and @ret_object holds nothing of use. */

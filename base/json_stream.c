@@ -69,6 +69,11 @@ uint64_t json_count_at(const json_t *object, const char *key)
     return number > 0 ? (uint64_t)number : 0;
 }
 
+bool json_text_is(const json_t *object, const char *key, const char *text)
+{
+    return strcmp(json_text_at(object, key), text) == 0;
+}
+
 json_t *json_printable(const char *text)
 {
     char *copy = allocate_copy(text, strlen(text) + 1);

@@ -28,6 +28,7 @@ void json_stream_write(struct tls_stream *stream, const json_t *message);
 /* A member of @object, or "" or 0 if it is missing, of another type or negative. @object may be NULL. */
 const char *json_text_at(const json_t *object, const char *key);
 uint64_t json_count_at(const json_t *object, const char *key);
+bool json_text_is(const json_t *object, const char *key, const char *text);
 
 /* A string of any bytes, as printable ASCII: it may come from another program, in any encoding. NULL for "". */
 json_t *json_printable(const char *text);

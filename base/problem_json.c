@@ -1,19 +1,13 @@
 #include "base/problem_json.h"
 
-#include <string.h>
-
 #include "base/fields.h"
-
-static json_t *encode(const char *text)
-{
-    return text == NULL || *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
-}
 
 json_t *problem_encode(struct problem problem)
 {
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "reason_code", encode(problem.code), "subject",
-                     encode(problem.subject), "message", encode(problem.message), "detail",
-                     encode(problem.detail), "hint", encode(problem.hint));
+    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "reason_code", fields_encode_optional(problem.code),
+                     "subject", fields_encode_optional(problem.subject), "message",
+                     fields_encode_optional(problem.message), "detail",
+                     fields_encode_optional(problem.detail), "hint", fields_encode_optional(problem.hint));
 }
 
 static const char *decode(const json_t *json, const char *key)
