@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/block.h"
+#include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/revoked.h"
 #include "base/text.h"
@@ -15,12 +16,6 @@
 #define MARK " # pgregent host "
 
 /* --- The memo */
-
-static const char *text_at(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-    return text != NULL ? text : "";
-}
 
 bool admission_is_address(const char *text)
 {
@@ -40,7 +35,7 @@ json_t *admission_list(const json_t *memo)
     json_object_foreach(hosts, name, host)
     {
         (void)json_array_append_new(list, json_pack("{s:s, s:s, s:b, s:b}", "name", name, "address",
-                                                    text_at(host, "address"), "witness",
+                                                    json_text_at(host, "address"), "witness",
                                                     json_is_true(json_object_get(host, "witness")),
                                                     "admitted", is_admitted(name, host)));
     }
@@ -213,8 +208,8 @@ char *admission_apply(const char *rules, const json_t *list)
     char *text = allocate_copy(rules, strlen(rules) + 1);
     for (size_t i = 0; i < json_array_size(list) && i < ADMISSION_HOSTS_MAX; i++) {
         const json_t *item = json_array_get(list, i);
-        const char *address = text_at(item, "address");
-        struct host host = {.name = text_at(item, "name"),
+        const char *address = json_text_at(item, "address");
+        struct host host = {.name = json_text_at(item, "name"),
                             .is_witness = json_is_true(json_object_get(item, "witness")),
                             .is_admitted = json_is_true(json_object_get(item, "admitted"))};
         (void)text_format(host.subnet, sizeof host.subnet, "%s/%d", address,

@@ -13,11 +13,6 @@
 
 enum { ADDRESS_BYTES = 16 };
 
-static bool is(const json_t *rule, const char *key, const char *value)
-{
-    return strcmp(json_text_at(rule, key), value) == 0;
-}
-
 static const char *text_at(const json_t *list, size_t i)
 {
     const char *text = json_string_value(json_array_get(list, i));
@@ -107,11 +102,12 @@ bool hba_has_address(const json_t *rule, const struct hba_client *client)
         make_mask(8L * ADDRESS_BYTES, host.mask);
         return inet_pton(host.family, client->address, host.bytes) == 1 && contains(&subnet, &host);
     }
-    if (is(rule, "address", "all") || is(rule, "address", "samenet") || is(rule, "address", "samehost")) {
-        return client->is_same_host || !is(rule, "address", "samehost");
+    if (json_text_is(rule, "address", "all") || json_text_is(rule, "address", "samenet") ||
+        json_text_is(rule, "address", "samehost")) {
+        return client->is_same_host || !json_text_is(rule, "address", "samehost");
     }
     if (name != NULL && strcmp(name, HBA_ANY_NAME) == 0) {
-        return !hba_rejects(rule) && !is(rule, "address", "localhost");
+        return !hba_rejects(rule) && !json_text_is(rule, "address", "localhost");
     }
     if (name != NULL && *address == '.' && strlen(name) > strlen(address)) {
         name += strlen(name) - strlen(address);
@@ -122,10 +118,10 @@ bool hba_has_address(const json_t *rule, const struct hba_client *client)
 bool hba_has_client(const json_t *rule, const struct hba_client *client)
 {
     if (client->address == NULL) {
-        return is(rule, "type", "local");
+        return json_text_is(rule, "type", "local");
     }
-    return (is(rule, "type", "host") || is(rule, "type", "hostnogssenc") ||
-            is(rule, "type", client->has_tls ? "hostssl" : "hostnossl")) &&
+    return (json_text_is(rule, "type", "host") || json_text_is(rule, "type", "hostnogssenc") ||
+            json_text_is(rule, "type", client->has_tls ? "hostssl" : "hostnossl")) &&
            hba_has_address(rule, client);
 }
 
@@ -298,7 +294,7 @@ json_t *hba_parse(const char *line)
         put(rule, "type", word_at(fields, 0));
         (void)json_array_extend(json_object_get(rule, "database"), json_array_get(fields, 1));
         (void)json_array_extend(json_object_get(rule, "user_name"), json_array_get(fields, 2));
-        if (!is(rule, "type", "local")) {
+        if (!json_text_is(rule, "type", "local")) {
             next += put_address(rule, word_at(fields, next), word_at(fields, next + 1));
         }
         put(rule, "auth_method", word_at(fields, next));

@@ -34,7 +34,7 @@ static struct sides find_sides(const json_t *rules, const char *address)
     struct sides sides = {pooled_rules(rules, ACCESS_RULES), hba_filter(rules, &pooler)};
     for (size_t i = json_array_size(sides.front); i-- > 0;) {
         const json_t *rule = json_array_get(sides.front, i);
-        if (pooled_rule_is_loopback(rule) || strcmp(json_text_at(rule, "type"), "hostnossl") == 0 ||
+        if (pooled_rule_is_loopback(rule) || json_text_is(rule, "type", "hostnossl") ||
             (strchr(json_text_at(rule, "address"), ':') == NULL) != (strchr(address, ':') == NULL)) {
             (void)json_array_remove(sides.front, i);
         }

@@ -8,11 +8,6 @@
 
 static const char *const fields[] = {"database", "user_name"};
 
-static bool is(const json_t *rule, const char *key, const char *value)
-{
-    return strcmp(json_text_at(rule, key), value) == 0;
-}
-
 static bool lists_only(const json_t *rule, const char *field, const char *word)
 {
     return hba_lists(rule, field, word) && json_array_size(json_object_get(rule, field)) == 1;
@@ -20,20 +15,21 @@ static bool lists_only(const json_t *rule, const char *field, const char *word)
 
 static bool can_match_clients(const json_t *rule)
 {
-    return !is(rule, "type", "local") && !is(rule, "type", "hostgssenc") &&
+    return !json_text_is(rule, "type", "local") && !json_text_is(rule, "type", "hostgssenc") &&
            !lists_only(rule, "database", "replication");
 }
 
 bool pooled_rule_is_loopback(const json_t *rule)
 {
-    return is(rule, "netmask", "")
-               ? is(rule, "address", "localhost") || is(rule, "address", "samehost")
-               : starts_with(json_text_at(rule, "address"), "127.") || is(rule, "address", "::1");
+    return json_text_is(rule, "netmask", "")
+               ? json_text_is(rule, "address", "localhost") || json_text_is(rule, "address", "samehost")
+               : starts_with(json_text_at(rule, "address"), "127.") || json_text_is(rule, "address", "::1");
 }
 
 static bool has_known_address(const json_t *rule)
 {
-    return !is(rule, "netmask", "") || is(rule, "address", "all") || pooled_rule_is_loopback(rule);
+    return !json_text_is(rule, "netmask", "") || json_text_is(rule, "address", "all") ||
+           pooled_rule_is_loopback(rule);
 }
 
 static bool has_known_clients(const json_t *rule)
@@ -57,7 +53,7 @@ static void add(json_t *pooled, json_t *source, const char *method)
     (void)json_object_del(rule, "options");
     (void)json_object_set(rule, "source", source);
     (void)json_object_set_new(rule, "auth_method", json_string(method));
-    if (is(rule, "type", "hostnogssenc")) {
+    if (json_text_is(rule, "type", "hostnogssenc")) {
         (void)json_object_set_new(rule, "type", json_string("host"));
     }
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
@@ -65,7 +61,7 @@ static void add(json_t *pooled, json_t *source, const char *method)
             (void)json_object_set_new(rule, fields[i], json_pack("[s]", "all"));
         }
     }
-    if (!is(rule, "netmask", "")) {
+    if (!json_text_is(rule, "netmask", "")) {
         (void)json_array_append(pooled, rule);
     } else if (pooled_rule_is_loopback(rule)) {
         add_at(pooled, rule, "127.0.0.1", "255.255.255.255");
@@ -81,7 +77,7 @@ static void add(json_t *pooled, json_t *source, const char *method)
 static const char *find_usual_method(const json_t *rules)
 {
     JSON_EACH (rule, rules) {
-        if (can_match_clients(rule) && is(rule, "auth_method", "md5")) {
+        if (can_match_clients(rule) && json_text_is(rule, "auth_method", "md5")) {
             return "md5";
         }
     }
@@ -95,7 +91,7 @@ json_t *pooled_rules(const json_t *rules, enum pool_access access)
     json_t *pooled = json_array();
     JSON_EACH (rule, rules) {
         const bool admits = is_lenient ? !hba_rejects(rule) : hba_takes_password(rule);
-        const bool keeps_method = !is_lenient && is(rule, "auth_method", "scram-sha-256");
+        const bool keeps_method = !is_lenient && json_text_is(rule, "auth_method", "scram-sha-256");
         if (can_match_clients(rule) && (has_known_clients(rule) || admits == is_lenient)) {
             add(pooled, rule, !admits ? "reject" : keeps_method ? hba_method(rule) : usual);
         }

@@ -44,10 +44,9 @@ static void report_running_repair(struct report *report, uint32_t slot, const ch
     const struct node *node = &report->record->nodes[slot];
     const json_t *progress =
         json_object_get(json_object_get(report->input->reported_nodes, node->spec.name), "progress");
-    const char *doing = node->duty == DUTY_RECLONE ? "being re-cloned as a standby of"
-                        : strcmp(json_text_at(progress, "phase"), "rewinding") == 0
-                            ? "being rewound from"
-                            : "rejoining as a standby of";
+    const char *doing = node->duty == DUTY_RECLONE                     ? "being re-cloned as a standby of"
+                        : json_text_is(progress, "phase", "rewinding") ? "being rewound from"
+                                                                       : "rejoining as a standby of";
     add(report, REPORT_NOTICE, slot,
         PROBLEM(.code = REASON_REPAIR_RUNNING,
                 .message = PHRASE("%s is %s %s", node->spec.name, doing, primary), .detail = node->duty_why,

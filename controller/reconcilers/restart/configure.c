@@ -85,6 +85,6 @@ bool configure_blames(const json_t *settings, int64_t version)
 {
     const char *cause = json_text_at(settings, "cause");
     return version != 0 && (int64_t)json_count_at(settings, "failed") == version &&
-           strcmp(json_text_at(settings, "state"), "rolled_back") == 0 &&
+           json_text_is(settings, "state", "rolled_back") &&
            (strcmp(cause, "start") == 0 || strcmp(cause, "login") == 0);
 }

@@ -168,7 +168,7 @@ static bool has_kept_files(const struct turn *turn)
     uint64_t asked_ms;
     const json_t *settings = find_agent_settings(turn, &asked_ms),
                  *edits = json_object_get(settings, "edits");
-    const bool is_restored = strcmp(json_text_at(edits, "state"), "restored") == 0;
+    const bool is_restored = json_text_is(edits, "state", "restored");
     if (json_is_object(settings) && asked_ms < turn->rolling->returned_ms) {
         wait_for(turn, PATIENCE_MS, "its agent has not said how the start went");
         return false;

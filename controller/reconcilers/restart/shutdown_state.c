@@ -46,12 +46,6 @@ bool shutdown_owns_pause(const struct shutdown_state *state, const struct record
            strcmp(record->pause_reason, state->reason) == 0;
 }
 
-/* null for an empty text. */
-static json_t *encode(const char *text)
-{
-    return *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
-}
-
 static void report_failure(const struct shutdown_state *state, const struct core *core,
                            struct reconciler_report *report)
 {
@@ -109,7 +103,8 @@ void shutdown_report(const struct shutdown_state *state, const struct core *core
     report_member(report, "shutdown",
                   json_pack("{s:s, s:o, s:s, s:o, s:o}", "state", phase_names[state->phase], "operator",
                             fields_encode_text(state->operator_name, sizeof state->operator_name), "time",
-                            time, "step", encode(waits_for), "failure", encode(state->failure)));
+                            time, "step", fields_encode_optional(waits_for), "failure",
+                            fields_encode_optional(state->failure)));
     if (state->failure[0] != '\0') {
         report_failure(state, core, report);
     } else {

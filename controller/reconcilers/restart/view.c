@@ -12,12 +12,6 @@
 
 enum { FAILURE_SHOWN_MS = 24 * 3600 * 1000 };
 
-/* null for an empty text. */
-static json_t *encode(const char *text)
-{
-    return *text == '\0' ? json_null() : fields_encode_text(text, strlen(text) + 1);
-}
-
 json_t *restart_split_names(const char *names)
 {
     json_t *list = json_array();
@@ -83,14 +77,14 @@ static json_t *describe_restart(const struct restart *restart, const char *node)
     char time[CLOCK_TEXT_SIZE];
     json_t *steps = json_array();
     for (unsigned i = 0; i < restart->n_steps; i++) {
-        (void)json_array_append_new(steps, encode(restart->steps[i].node));
+        (void)json_array_append_new(steps, fields_encode_optional(restart->steps[i].node));
     }
-    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s?, s:s?, s:o, s:s}", "id", (json_int_t)restart->id,
-                     "state", state, "operator",
-                     fields_encode_text(restart->operator_name, sizeof restart->operator_name), "steps",
-                     steps, "done", (json_int_t)restart->n_done, "node", runs ? node : NULL, "phase",
-                     runs ? restart_phase_names[restart->phase] : NULL, "failure", encode(restart->failure),
-                     "time", clock_format(restart->time_ms, time, sizeof time));
+    return json_pack(
+        "{s:I, s:s, s:o, s:o, s:I, s:s?, s:s?, s:o, s:s}", "id", (json_int_t)restart->id, "state", state,
+        "operator", fields_encode_text(restart->operator_name, sizeof restart->operator_name), "steps", steps,
+        "done", (json_int_t)restart->n_done, "node", runs ? node : NULL, "phase",
+        runs ? restart_phase_names[restart->phase] : NULL, "failure",
+        fields_encode_optional(restart->failure), "time", clock_format(restart->time_ms, time, sizeof time));
 }
 
 static void report_held(const struct restart *restart, struct reconciler_report *report)
@@ -167,9 +161,10 @@ static void report_schedule(const struct core *core, struct reconciler_report *r
     report_member(report, "scheduled_switchover",
                   schedule->at_ms == 0
                       ? json_null()
-                      : json_pack("{s:s, s:o, s:o, s:o}", "at", at, "to", encode(schedule->node), "operator",
+                      : json_pack("{s:s, s:o, s:o, s:o}", "at", at, "to",
+                                  fields_encode_optional(schedule->node), "operator",
                                   fields_encode_text(schedule->operator_name, sizeof schedule->operator_name),
-                                  "failure", encode(schedule->failure)));
+                                  "failure", fields_encode_optional(schedule->failure)));
     if (is_pending) {
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,

@@ -82,7 +82,7 @@ void return_past_read(const json_t *memo, const struct record *record, struct re
 {
     *ret_past = (struct return_past){.recovery_id = json_count_at(memo, "recovery")};
     (void)memcpy(ret_past->site, record->settings.preferred_site, sizeof ret_past->site);
-    if (strcmp(json_text_at(memo, "site"), ret_past->site) != 0) {
+    if (!json_text_is(memo, "site", ret_past->site)) {
         ret_past->recovery_id = record->recovery.id - record_is_unsettled(record);
         return;
     }
@@ -99,8 +99,7 @@ void return_past_read(const json_t *memo, const struct record *record, struct re
 
 bool return_past_is_stored(const struct return_past *past, const json_t *memo)
 {
-    return strcmp(json_text_at(memo, "site"), past->site) == 0 &&
-           json_count_at(memo, "recovery") == past->recovery_id;
+    return json_text_is(memo, "site", past->site) && json_count_at(memo, "recovery") == past->recovery_id;
 }
 
 json_t *return_past_encode(const struct return_past *past)

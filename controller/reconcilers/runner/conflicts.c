@@ -51,11 +51,6 @@ static bool keep(struct kept_problem *ret_why, struct problem problem)
 
 #define because(...) keep(ret_why, PROBLEM(__VA_ARGS__))
 
-static bool is_in(const json_t *memo, const char *key, const char *state)
-{
-    return strcmp(json_text_at(memo, key), state) == 0;
-}
-
 static bool holds(const struct reconciler_host *host, const struct core *core, enum obstacle obstacle,
                   struct kept_problem *ret_why)
 {
@@ -97,13 +92,13 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
                            cluster, cluster));
     case STOP:
         memo = host->memo(host->data, cluster, SHUTDOWN_MEMO);
-        return is_in(memo, "phase", "stopping") && is_in(memo, "failure", "") &&
+        return json_text_is(memo, "phase", "stopping") && json_text_is(memo, "failure", "") &&
                because(.code = "shutdown_running", .message = "the cluster is being stopped",
                        .hint = "To go back, run \"pgregent start\".");
     case SETTINGS:
         memo = json_object_get(host->memo(host->data, cluster, SETTINGS_MEMO), "trial");
-        return memo != NULL && !is_in(memo, "state", "restart_pending") &&
-               !is_in(memo, "state", "scheduled") &&
+        return memo != NULL && !json_text_is(memo, "state", "restart_pending") &&
+               !json_text_is(memo, "state", "scheduled") &&
                because(.code = REASON_REQUEST_RUNNING,
                        .message = PHRASE("version %" PRIu64 " of the settings, by %s, is under way",
                                          json_count_at(memo, "version"), json_text_at(memo, "operator")),

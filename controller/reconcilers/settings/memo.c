@@ -38,7 +38,7 @@ int64_t memo_version(const json_t *object)
 enum version_state memo_state(const json_t *object)
 {
     for (enum version_state state = 0; state < VERSION_STATE_NR; state++) {
-        if (strcmp(json_text_at(object, "state"), version_state_names[state]) == 0) {
+        if (json_text_is(object, "state", version_state_names[state])) {
             return state;
         }
     }
@@ -106,7 +106,7 @@ enum reach memo_trial_reach(const json_t *memo)
     enum reach reach = REACH_SERVERS;
     JSON_EACH (change, changes) {
         const char *name = json_text_at(change, "name");
-        const bool is_rule = strcmp(json_text_at(change, "section"), "hba") == 0;
+        const bool is_rule = json_text_is(change, "section", "hba");
         /* The agents see for themselves when the primary's rules change. */
         if (starts_with(name, POOL_PREFIX) || (is_rule && *json_text_at(change, "node") == '\0')) {
             reach = REACH_POOLERS;

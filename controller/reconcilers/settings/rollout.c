@@ -137,9 +137,8 @@ static void prove(const struct turn *turn, const struct settings_world *world,
     const json_t *said = turn->state->nodes[move->node].said;
     json_t *settings = settings_for(turn, move);
     json_decref(work->parameters);
-    work->parameters = strcmp(json_text_at(said, "state"), "trial") == 0
-                           ? json_copy(json_object_get(settings, "parameters"))
-                           : NULL;
+    work->parameters =
+        json_text_is(said, "state", "trial") ? json_copy(json_object_get(settings, "parameters")) : NULL;
     json_decref(settings);
     for (enum limit limit = 0; limit < LIMIT_NR; limit++) {
         if (json_object_get(json_object_get(said, "held"), limit_names[limit]) != NULL) {

@@ -23,11 +23,6 @@ static struct node_status status_of(const struct core *core, uint32_t node)
     return status;
 }
 
-static bool says(const json_t *said, const char *key, const char *word)
-{
-    return strcmp(json_text_at(said, key), word) == 0;
-}
-
 /* --- The agents */
 
 static void clear_notes(struct node_notes *notes)
@@ -82,8 +77,8 @@ static void describe_agent(const struct settings_state *state, const struct core
     node->is_resting = now_ms < notes->rests_until_ms;
     node->is_refusing = node->is_resting && notes->is_refusing;
     node->version = memo_version(said);
-    node->is_unconfirmed = says(said, "state", "trial");
-    node->has_gone_back = says(said, "state", "rolled_back");
+    node->is_unconfirmed = json_text_is(said, "state", "trial");
+    node->has_gone_back = json_text_is(said, "state", "rolled_back");
     const bool has_left_trial =
         world->trial != 0 && node->has_gone_back && (int64_t)json_count_at(said, "failed") == world->trial;
     node->is_blaming = configure_blames(said, world->trial);
@@ -152,8 +147,9 @@ static void describe_facts(const struct settings_state *state, const json_t *tri
     /* The plan leaves out a delayed standby that lowers a limit. */
     node->needs_restart =
         is_pending_for(own, json_object_get(trial, "parameters")) && !(node->is_delayed && node->lowers);
-    node->is_too_low = node->is_heard && says(notes->said, "state", "pending_restart") && node->raises &&
-                       plan_is_too_low(own, primary) && notes->restarted_version != node->version;
+    node->is_too_low = node->is_heard && json_text_is(notes->said, "state", "pending_restart") &&
+                       node->raises && plan_is_too_low(own, primary) &&
+                       notes->restarted_version != node->version;
 }
 
 static bool needs_survey(const struct settings_state *state, const struct core *core, const json_t *trial)
@@ -163,7 +159,8 @@ static bool needs_survey(const struct settings_state *state, const struct core *
         const json_t *said = state->nodes[i].said;
         const struct seen *seen = said == NULL ? NULL : status_of(core, i).latest;
         needs |= json_object_size(json_object_get(said, "held")) > 0 ||
-                 (seen != NULL && seen->observation.replay_paused && says(said, "state", "pending_restart"));
+                 (seen != NULL && seen->observation.replay_paused &&
+                  json_text_is(said, "state", "pending_restart"));
     }
     return needs;
 }

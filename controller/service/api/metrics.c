@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/json_each.h"
+#include "base/json_stream.h"
 #include "controller/core/sites.h"
 #include "controller/service/api/feed_internal.h"
 #include "controller/service/api/internal.h"
@@ -163,7 +164,7 @@ static unsigned count_problems(const json_t *cluster, const char *level)
 {
     unsigned n = 0;
     JSON_EACH (problem, json_object_get(cluster, "problems")) {
-        n += strcmp(json_string_value(json_object_get(problem, "level")), level) == 0;
+        n += json_text_is(problem, "level", level);
     }
     return n;
 }

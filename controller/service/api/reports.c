@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/json_each.h"
+#include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
@@ -12,12 +13,6 @@ void reports_collect(const struct api_source *source, const struct core *core, s
     if (source->report != NULL) {
         source->report(source->data, core, ret);
     }
-}
-
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-    return text == NULL ? "" : text;
 }
 
 bool reports_show_stop(const struct core *core, const struct reconciler_report *report)
@@ -31,17 +26,18 @@ static void show_as_stopped(const struct core *core, json_t *cluster, const json
 {
     json_t *writes = json_object_get(cluster, "writes");
     if (!json_is_true(json_object_get(writes, "accepted"))) {
-        const bool is_stopped = strcmp(text_of(shutdown, "state"), "stopped") == 0;
+        const bool is_stopped = json_text_is(shutdown, "state", "stopped");
         (void)json_object_set_new(
             writes, "reason",
             is_stopped ? json_sprintf("the cluster was stopped; run \"pgregent start %s\"", core->cluster)
-                       : json_sprintf("the cluster is %s", text_of(shutdown, "state")));
+                       : json_sprintf("the cluster is %s", json_text_at(shutdown, "state")));
     }
 
     json_t *readiness = json_object_get(cluster, "failover_ready");
     if (strcmp(problem_decode(json_object_get(readiness, "problem")).code, REASON_CLUSTER_PAUSED) == 0) {
         const struct problem problem = {.code = "cluster_stopped",
-                                        .message = PHRASE("the cluster is %s", text_of(shutdown, "state"))};
+                                        .message =
+                                            PHRASE("the cluster is %s", json_text_at(shutdown, "state"))};
         (void)json_object_set_new(readiness, "problem", problem_encode(problem));
         (void)json_object_set_new(readiness, "reason", json_string(problem.message));
     }
@@ -57,15 +53,15 @@ void reports_merge(const struct core *core, const struct reconciler_report *repo
     /* A reconciler cannot replace a released member. */
     (void)json_object_update_missing(cluster, report->members);
     JSON_EACH (node, nodes) {
-        (void)json_object_update_missing(node, json_object_get(report->nodes, text_of(node, "name")));
+        (void)json_object_update_missing(node, json_object_get(report->nodes, json_text_at(node, "name")));
     }
     for (size_t i = 0; gauges != NULL && i < json_array_size(report->gauges); i++) {
         json_t *gauge = json_array_get(report->gauges, i);
         (void)json_object_set_new(gauge, "cluster", json_string(core->cluster));
-        if (json_object_get(gauges, text_of(gauge, "name")) == NULL) {
-            (void)json_object_set_new(gauges, text_of(gauge, "name"), json_array());
+        if (json_object_get(gauges, json_text_at(gauge, "name")) == NULL) {
+            (void)json_object_set_new(gauges, json_text_at(gauge, "name"), json_array());
         }
-        (void)json_array_append(json_object_get(gauges, text_of(gauge, "name")), gauge);
+        (void)json_array_append(json_object_get(gauges, json_text_at(gauge, "name")), gauge);
     }
 }
 
@@ -81,10 +77,10 @@ static void write_gauge(FILE *out, const json_t *gauge)
 {
     const char *name;
     json_t *value, *labels = json_object_get(gauge, "labels");
-    (void)fprintf(out, "%s{cluster=\"%s\"", text_of(gauge, "name"), text_of(gauge, "cluster"));
+    (void)fprintf(out, "%s{cluster=\"%s\"", json_text_at(gauge, "name"), json_text_at(gauge, "cluster"));
     json_object_foreach(labels, name, value)
     {
-        exposition_label(out, name, text_of(labels, name));
+        exposition_label(out, name, json_text_at(labels, name));
     }
     (void)fprintf(out, "} %.15g\n", json_number_value(json_object_get(gauge, "value")));
 }
@@ -95,7 +91,7 @@ void reports_write_gauges(FILE *out, json_t *gauges)
     json_t *samples;
     json_object_foreach(gauges, name, samples)
     {
-        exposition_family(out, name, "gauge", text_of(json_array_get(samples, 0), "help"));
+        exposition_family(out, name, "gauge", json_text_at(json_array_get(samples, 0), "help"));
         JSON_EACH (sample, samples) {
             write_gauge(out, sample);
         }
