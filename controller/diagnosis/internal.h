@@ -28,8 +28,6 @@ void list_as_warning(struct report *report);
 /* What the leader is waiting for. */
 struct problem report_obstacle(struct report *report);
 const char *report_node_name(const struct report *report, uint32_t slot);
-/* "2026-01-31 03:12:45 UTC" */
-char *report_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE]);
 
 /* --- Each adds the problems of one part of the cluster. */
 

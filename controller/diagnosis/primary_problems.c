@@ -124,13 +124,12 @@ static void report_shortage(struct report *report, const char *primary, const st
 static void report_degraded(struct report *report, const char *primary, const struct rule *rule)
 {
     const struct record *record = report->record;
-    char since[CLOCK_TEXT_SIZE];
     problem_list_add(
         report->problems, REPORT_WARNING, primary,
         PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = primary,
                 .message = PHRASE("degraded: commits on %s wait for %u standby%s instead of %u", primary,
                                   rule->acks, rule->acks == 1 ? "" : "s", record->settings.acks),
-                .detail = PHRASE("This began at %s.%s", report_time(record->short_since_ms, since),
+                .detail = PHRASE("This began at %s.%s", UTC(record->short_since_ms),
                                  rule->acks == 0
                                      ? " If the primary is lost now, acknowledged commits are lost with it."
                                      : ""),
@@ -140,14 +139,13 @@ static void report_degraded(struct report *report, const char *primary, const st
 
 static void report_fallback(struct report *report, const char *primary)
 {
-    char since[CLOCK_TEXT_SIZE];
     problem_list_add(
         report->problems, REPORT_WARNING, primary,
         PROBLEM(.code = REASON_REPLICATION_DEGRADED, .subject = primary,
                 .message = PHRASE("degraded: commits on %s rely on a standby in its own site", primary),
                 .detail = PHRASE(
                     "This began at %s. If that site is lost, acknowledged commits may be lost with it.",
-                    report_time(report->record->short_since_ms, since)),
+                    UTC(report->record->short_since_ms)),
                 .hint =
                     "Bring back a standby in another site. pgregent makes it synchronous when it has caught up."));
     list_as_warning(report);

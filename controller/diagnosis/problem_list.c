@@ -28,3 +28,10 @@ void problem_set_level(json_t *element, enum report_level level)
 {
     (void)json_object_set_new(element, "level", json_string(level_names[level]));
 }
+
+char *problem_format_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE])
+{
+    char text[CLOCK_TEXT_SIZE];
+    (void)clock_format(wall_ms, text, sizeof text);
+    return text_format(ret_text, CLOCK_TEXT_SIZE, "%.10s %.8s UTC", text, text + sizeof "2026-01-31");
+}

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "base/clock.h"
 #include "base/problem.h"
 
 /* The gravest first. */
@@ -11,6 +12,10 @@ enum report_level { REPORT_ERROR, REPORT_WARNING, REPORT_NOTICE };
 
 /* @node: the node that it concerns, or NULL. */
 void problem_list_add(json_t *list, enum report_level level, const char *node, struct problem problem);
+
+/* "2027-01-31 02:30:00 UTC", for a problem's texts. It lives until the end of the enclosing block. */
+#define UTC(wall_ms) problem_format_time(wall_ms, (char[CLOCK_TEXT_SIZE]){0})
+char *problem_format_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE]);
 
 /* Of an element of the list. */
 enum report_level problem_level(const json_t *element);

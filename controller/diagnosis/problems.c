@@ -9,18 +9,18 @@
 static void report_pause(struct report *report)
 {
     const struct record *record = report->record;
-    char since[CLOCK_TEXT_SIZE], until[CLOCK_TEXT_SIZE], text[PHRASE_SIZE];
+    char text[PHRASE_SIZE];
     problem_list_add(
         report->problems, REPORT_WARNING, NULL,
         PROBLEM(.code = REASON_CLUSTER_PAUSED,
                 .message = PHRASE("paused%s%s%s%s: %s", *record->pause_operator == '\0' ? "" : " by ",
                                   record->pause_operator, record->pause_time_ms == 0 ? "" : " at ",
-                                  record->pause_time_ms == 0 ? "" : report_time(record->pause_time_ms, since),
+                                  record->pause_time_ms == 0 ? "" : UTC(record->pause_time_ms),
                                   record->pause_reason),
                 .detail = record->pause_for_ms == 0
                               ? "Nothing fails over or is repaired. The pause has no end time."
                               : PHRASE("Nothing fails over or is repaired until the pause ends at %s.",
-                                       report_time(pause_end_ms(report->core), until)),
+                                       UTC(pause_end_ms(report->core))),
                 .hint = PHRASE("Run \"pgregent resume %s\" to end it now.", report->cluster)));
     (void)text_format(text, sizeof text, "paused: %s", record->pause_reason);
     (void)json_array_append_new(report->warnings, fields_encode_text(text, sizeof text));

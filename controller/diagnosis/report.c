@@ -43,11 +43,3 @@ const char *report_node_name(const struct report *report, uint32_t slot)
 {
     return slot < NODES_MAX ? report->record->nodes[slot].spec.name : "the primary";
 }
-
-char *report_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE])
-{
-    char text[CLOCK_TEXT_SIZE];
-    (void)clock_format(wall_ms, text, sizeof text);
-    (void)snprintf(ret_text, CLOCK_TEXT_SIZE, "%.10s %.8s UTC", text, text + sizeof "2026-01-31");
-    return ret_text;
-}

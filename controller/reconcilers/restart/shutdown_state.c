@@ -67,14 +67,14 @@ static void report_failure(const struct shutdown_state *state, const struct core
 }
 
 static void report_phase(const struct shutdown_state *state, const struct core *core, const char *waits_for,
-                         const char *time, struct reconciler_report *report)
+                         struct reconciler_report *report)
 {
     if (state->phase == SHUTDOWN_STOPPED) {
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "cluster_stopped",
-                    .message = PHRASE("the cluster was stopped by %s at %.10s %.8s UTC", state->operator_name,
-                                      time, time + sizeof "2026-01-31"),
+                    .message = PHRASE("the cluster was stopped by %s at %s", state->operator_name,
+                                      UTC(state->time_ms)),
                     .detail =
                         "Nothing fails over or is repaired, even if a host boots and starts its server.",
                     .hint = PHRASE("Run \"pgregent start %s\".", core->cluster)));
@@ -108,6 +108,6 @@ void shutdown_report(const struct shutdown_state *state, const struct core *core
     if (state->failure[0] != '\0') {
         report_failure(state, core, report);
     } else {
-        report_phase(state, core, waits_for, time, report);
+        report_phase(state, core, waits_for, report);
     }
 }

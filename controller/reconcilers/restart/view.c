@@ -169,16 +169,16 @@ static void report_schedule(const struct core *core, struct reconciler_report *r
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,
             PROBLEM(.code = "switchover_scheduled", .subject = schedule->node,
-                    .message = PHRASE(
-                        "%s has scheduled a switchover to %s for %.10s %.8s UTC", schedule->operator_name,
-                        schedule->node[0] == '\0' ? "the best standby" : schedule->node, at, at + 11),
+                    .message = PHRASE("%s has scheduled a switchover to %s for %s", schedule->operator_name,
+                                      schedule->node[0] == '\0' ? "the best standby" : schedule->node,
+                                      UTC(schedule->at_ms)),
                     .hint = PHRASE("To cancel it, run \"pgregent switchover %s --cancel\".", core->cluster)));
     } else if (schedule->at_ms != 0 && core->wall_ms - schedule->at_ms < FAILURE_SHOWN_MS) {
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "switchover_dropped", .subject = schedule->node,
-                    .message = PHRASE("the switchover that was scheduled for %.10s %.8s UTC was dropped", at,
-                                      at + 11),
+                    .message =
+                        PHRASE("the switchover that was scheduled for %s was dropped", UTC(schedule->at_ms)),
                     .detail = schedule->failure,
                     .hint = PHRASE(
                         "Schedule it again, or dismiss this warning with \"pgregent switchover %s --cancel\".",

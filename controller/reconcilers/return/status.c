@@ -20,10 +20,9 @@ static void report_pending(const struct core *core, const struct return_past *pa
                            const struct return_progress *progress, struct reconciler_report *report)
 {
     const int64_t due_ms = find_due_ms(core, past, progress);
-    char time[CLOCK_TEXT_SIZE], wait[UNITS_TEXT_SIZE];
-    (void)clock_format(due_ms, time, sizeof time);
+    char wait[UNITS_TEXT_SIZE];
     (void)duration_format(return_past_wait_ms(past, &core->record.settings), wait, sizeof wait);
-    const char *due = PHRASE("%.10s %.8s UTC", time, time + sizeof "2026-01-31");
+    const char *due = UTC(due_ms);
     const char *detail =
         past->n_setbacks == 0
             ? PHRASE("The site has to be healthy for %s first (switchover.return_after).", wait)

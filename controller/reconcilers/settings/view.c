@@ -34,8 +34,6 @@ static void report_trial(const struct settings_state *state, const struct core *
 {
     const json_t *trial = memo_trial(memo), *entry = memo_find_entry(memo, memo_version(trial));
     const char *title = PHRASE("version %" PRId64 " of the settings", memo_version(trial));
-    char at[CLOCK_TEXT_SIZE];
-    (void)clock_format((int64_t)json_count_at(trial, "at_ms"), at, sizeof at);
     if (memo_state(trial) == VERSION_RESTART_PENDING) {
         /* With a node it is about a PgBouncer, which may have caught up since. */
         const char *reason = *json_text_at(entry, "node") == '\0' ? json_text_at(entry, "reason") : "";
@@ -45,11 +43,11 @@ static void report_trial(const struct settings_state *state, const struct core *
                                  .detail = reason,
                                  .hint = PHRASE("Run \"pgregent restart %s --pending\".", core->cluster)));
     } else if (memo_state(trial) == VERSION_SCHEDULED) {
-        problem_list_add(
-            report->problems, REPORT_NOTICE, NULL,
-            PROBLEM(.code = "settings_await_restart",
-                    .message = PHRASE("%s has scheduled the restart for %s at %.10s %.8s UTC",
-                                      json_text_at(trial, "operator"), title, at, at + sizeof "2026-01-31")));
+        problem_list_add(report->problems, REPORT_NOTICE, NULL,
+                         PROBLEM(.code = "settings_await_restart",
+                                 .message = PHRASE("%s has scheduled the restart for %s at %s",
+                                                   json_text_at(trial, "operator"), title,
+                                                   UTC((int64_t)json_count_at(trial, "at_ms")))));
     } else {
         problem_list_add(
             report->problems, world_is_overdue(state, core) ? REPORT_WARNING : REPORT_NOTICE, NULL,
