@@ -5,14 +5,14 @@
 #include "controller/act/steps/ledger.h"
 #include "controller/diagnosis/internal.h"
 
-static bool has_frontend(const struct settings *settings, const char *name)
+const struct frontend_spec *frontend_find(const struct settings *settings, const char *name)
 {
     for (unsigned i = 0; i < settings->n_frontends; i++) {
         if (strcmp(settings->frontends[i].name, name) == 0) {
-            return true;
+            return &settings->frontends[i];
         }
     }
-    return false;
+    return NULL;
 }
 
 bool hook_is_current(const struct record *record, const struct members *members,
@@ -23,10 +23,10 @@ bool hook_is_current(const struct record *record, const struct members *members,
            (*hook->node == '\0' || record_find(record, hook->node) != NO_NODE) &&
            (at == NULL || members_find(members, at + 1) != NULL) &&
            (!starts_with(hook->name, FRONTEND_PREFIX) ||
-            has_frontend(&record->settings, hook->name + strlen(FRONTEND_PREFIX)));
+            frontend_find(&record->settings, hook->name + strlen(FRONTEND_PREFIX)) != NULL);
 }
 
-static bool routes_clients(const struct hook_result *hook)
+bool hook_routes_clients(const struct hook_result *hook)
 {
     return hook->event == HOOK_SWITCH || hook->event == HOOK_RESUME || hook->event == HOOK_REPLICAS;
 }
@@ -46,13 +46,13 @@ static void report_failure(struct report *report, const struct hook_result *hook
         PROBLEM(.code = REASON_HOOK_FAILED, .subject = hook->name,
                 .message =
                     PHRASE("hook %s failed for the event %s%s", hook->name, hook_event_names[hook->event],
-                           routes_clients(hook) ? ", so clients may reach the wrong server" : ""),
+                           hook_routes_clients(hook) ? ", so clients may reach the wrong server" : ""),
                 .detail = last_line == NULL || last_line[1] == '\0' ? hook->output : last_line + 1,
                 .hint =
                     is_retried(report->core, hook)
                         ? PHRASE("pgregent keeps retrying. Run \"pgregent hooks %s\" to see the attempts.",
                                  report->cluster)
-                    : hook->final || routes_clients(hook)
+                    : hook->final || hook_routes_clients(hook)
                         ? PHRASE("Fix the cause, then run \"pgregent hooks %s retry %s\".", report->cluster,
                                  hook->name)
                         : PHRASE("Run \"pgregent hooks %s\" to see the attempts.", report->cluster)));
@@ -64,7 +64,7 @@ void report_hooks(struct report *report)
     for (unsigned i = 0; i < record->n_ledger; i++) {
         const struct hook_result *hook = &record->ledger[i];
         /* Failed repairs are told with their node, and the other events of an earlier step are over. */
-        bool is_told = routes_clients(hook) || hook->event == HOOK_NOTIFY || hook->event == HOOK_FENCE;
+        bool is_told = hook_routes_clients(hook) || hook->event == HOOK_NOTIFY || hook->event == HOOK_FENCE;
         /* `hooks run`, with which `join` ends, marks a hook as not done before it has run. */
         if (!hook->done && hook->exit_code != 0 && is_told &&
             hook_is_current(record, report->input->members, hook)) {

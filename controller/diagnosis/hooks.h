@@ -9,4 +9,9 @@
 bool hook_is_current(const struct record *record, const struct members *members,
                      const struct hook_result *hook);
 
+bool hook_routes_clients(const struct hook_result *hook);
+
+/* NULL: there is none of that name. */
+const struct frontend_spec *frontend_find(const struct settings *settings, const char *name);
+
 #endif

@@ -9,6 +9,7 @@
 #include "base/pg_conninfo.h"
 #include "base/problem_json.h"
 #include "controller/act/steps/ledger.h"
+#include "controller/diagnosis/hooks.h"
 #include "controller/diagnosis/internal.h"
 
 static bool copy_host(const char *host, char ret_host[HOST_SIZE])
@@ -24,14 +25,10 @@ static bool find_controller_host(const struct raftlog_member *member, char ret_h
 
 static bool find_frontend_host(const struct settings *settings, const char *name, char ret_host[HOST_SIZE])
 {
+    const struct frontend_spec *frontend = frontend_find(settings, name);
     struct pg_conninfo dsn;
-    for (unsigned i = 0; i < settings->n_frontends; i++) {
-        if (strcmp(settings->frontends[i].name, name) == 0) {
-            return pg_conninfo_parse(settings->frontends[i].dsn, &dsn) &&
-                   copy_host(pg_conninfo_get(&dsn, "host"), ret_host);
-        }
-    }
-    return false;
+    return frontend != NULL && pg_conninfo_parse(frontend->dsn, &dsn) &&
+           copy_host(pg_conninfo_get(&dsn, "host"), ret_host);
 }
 
 bool problem_find_host(const struct diagnosis_input *input, const json_t *element, char ret_host[HOST_SIZE])

@@ -47,16 +47,6 @@ __attribute__((format(printf, 2, 3))) static void warn(json_t *warnings, const c
     (void)json_array_append_new(warnings, json_string(text));
 }
 
-static bool has_pause_hook(const struct reconciler_host *host, const struct core *core)
-{
-    const struct executor_options *options = &host->executor->options;
-    bool found = false;
-    for (unsigned i = 0; i < options->n_hooks; i++) {
-        found |= hook_serves(&options->hooks[i], core->cluster, HOOK_PAUSE);
-    }
-    return found;
-}
-
 static void warn_of_commits(json_t *warnings, const struct settings *settings, const char *name)
 {
     char after[UNITS_TEXT_SIZE];
@@ -105,7 +95,8 @@ static json_t *list_warnings(const struct order *order, const struct reconciler_
                 name, core->cluster, name);
         } else if ((restarted & NODE_BIT(i)) != 0 && fitness_commits_need(core, i)) {
             warn_of_commits(warnings, &record->settings, name);
-        } else if ((restarted & NODE_BIT(i)) != 0 && i == record->primary && !has_pause_hook(host, core)) {
+        } else if ((restarted & NODE_BIT(i)) != 0 && i == record->primary &&
+                   !config_has_hook(host->config, core->cluster, HOOK_PAUSE)) {
             warn(warnings, "no hook pauses the clients, so they get errors while the primary %s restarts",
                  name);
         }

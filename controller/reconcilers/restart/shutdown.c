@@ -48,15 +48,6 @@ static enum verdict verdict_of(const struct core *core, uint32_t node)
 
 /* --- The operator's command */
 
-static bool has_hook_for(const struct reconciler_host *host, const struct core *core, enum hook_event event)
-{
-    bool found = false;
-    for (unsigned i = 0; i < host->config->n_hooks; i++) {
-        found |= hook_serves(&host->config->hooks[i], core->cluster, event);
-    }
-    return found;
-}
-
 /* A pause with an end would let failovers begin while the servers are down, so the stop always sets its own. */
 static void note_earlier_pause(const struct core *core, struct shutdown_state *state)
 {
@@ -123,7 +114,8 @@ bool shutdown_take(struct shutdown *shutdown, const struct core *core, const str
         done(ctx, ERR_OK, PROBLEM(.message = "it is already in progress"));
     } else if (conflicts_find(host, core, is_stop ? INTENT_STOP : INTENT_START, &why)) {
         done(ctx, ERR_REFUSED, problem_borrow(&why));
-    } else if (!has_hook_for(host, core, HOOK_DEMOTE) || !has_hook_for(host, core, HOOK_START)) {
+    } else if (!config_has_hook(host->config, core->cluster, HOOK_DEMOTE) ||
+               !config_has_hook(host->config, core->cluster, HOOK_START)) {
         done(ctx, ERR_REFUSED, cannot_stop_servers);
     } else if (runner_take(&shutdown->order, core, "another stop or start is being stored", done, ctx)) {
         take_order(shutdown, core, request, &state);

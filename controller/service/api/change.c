@@ -113,9 +113,7 @@ static bool is_known_hook(const struct api_source *source, const struct core *co
         is_known |= source->has_hook(source->data, core->cluster, name, (enum hook_event)event) ||
                     source->has_hook(source->data, core->cluster, own, (enum hook_event)event);
     }
-    for (unsigned i = 0; i < record->settings.n_frontends; i++) {
-        is_known |= strcmp(record->settings.frontends[i].name, name) == 0;
-    }
+    is_known |= frontend_find(&record->settings, name) != NULL;
     for (unsigned i = 0; i < record->n_ledger; i++) { /* It may be configured on other controllers only. */
         const char *run = record->ledger[i].name;
         is_known |= strncmp(run, name, length) == 0 && (run[length] == '\0' || run[length] == '@');

@@ -34,9 +34,7 @@ static const struct hook_result *find_run(const struct record *record, const cha
     const struct hook_result *found = NULL;
     for (unsigned i = 0; i < record->n_ledger; i++) {
         const struct hook_result *run = &record->ledger[i];
-        bool routes_clients =
-            run->event == HOOK_SWITCH || run->event == HOOK_RESUME || run->event == HOOK_REPLICAS;
-        if (routes_clients && run->epoch == record->epoch && strcmp(run->name, name) == 0) {
+        if (hook_routes_clients(run) && run->epoch == record->epoch && strcmp(run->name, name) == 0) {
             if (!run->done) {
                 return run;
             }

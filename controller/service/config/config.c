@@ -79,6 +79,15 @@ bool config_has_agents(const struct config *config, const char *cluster)
     return config->agents.enabled && is_named;
 }
 
+bool config_has_hook(const struct config *config, const char *cluster, enum hook_event event)
+{
+    bool found = false;
+    for (unsigned i = 0; i < config->n_hooks; i++) {
+        found |= hook_serves(&config->hooks[i], cluster, event);
+    }
+    return found;
+}
+
 static int check_agents(const void *object, struct error *err)
 {
     const struct config *config = object;

@@ -57,6 +57,7 @@ int config_load(const char *path, struct config *ret_config, struct error *err);
 
 /* Do the nodes of @cluster have agents? */
 bool config_has_agents(const struct config *config, const char *cluster);
+bool config_has_hook(const struct config *config, const char *cluster, enum hook_event event);
 
 /* For --check-config and --bootstrap: ERR_INVALID for addresses, certificates or a data directory with which
  * the group could not form. A start does not depend on it, because `controllers` may be out of date by then.
