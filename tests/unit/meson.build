@@ -8,6 +8,7 @@ test('hooks_prepared', executable('test_hooks_prepared', 'test_hooks_prepared.c'
   suite: 'unit')
 test('address', executable('test_address', 'test_address.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('units', executable('test_units', 'test_units.c', dependencies: [base_dep, cmocka]), suite: 'unit')
+test('lists', executable('test_lists', 'test_lists.c', dependencies: [base_dep, cmocka]), suite: 'unit')
 test('lobby', executable('test_lobby', 'test_lobby.c', dependencies: [net_dep, cmocka],
   link_args: '-Wl,--wrap=getpeername'), suite: 'unit')
 test('log', executable('test_log', 'test_log.c', dependencies: [base_dep, cmocka]), suite: 'unit')
