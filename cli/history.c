@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/memory.h"
 #include "cli/cli.h"
 #include "cli/follow.h"
 
@@ -183,8 +184,8 @@ static int compare_events(const void *a, const void *b)
 static void show_events(const struct cli *cli, const json_t *events)
 {
     size_t n = json_array_size(events);
-    json_t **sorted = calloc(n + 1, sizeof(json_t *));
-    for (size_t i = 0; sorted != NULL && i < n; i++) {
+    json_t **sorted = allocate((n + 1) * sizeof(json_t *));
+    for (size_t i = 0; i < n; i++) {
         sorted[i] = json_array_get(events, i);
     }
     qsort(sorted, n, sizeof(json_t *), compare_events);
