@@ -3,6 +3,8 @@
 #include <poll.h>
 #include <string.h>
 
+#include "base/clock.h"
+
 const char *pg_skip_address(const char *message)
 {
     const char *cause = starts_with(message, "connection to server") ? strstr(message, " failed: ") : NULL;
@@ -13,6 +15,11 @@ const char *pg_cell(const PGresult *result, int row, const char *title)
 {
     int column = PQfnumber(result, title);
     return column < 0 || row >= PQntuples(result) ? "" : PQgetvalue(result, row, column);
+}
+
+bool pg_until(void *deadline_ms)
+{
+    return clock_now_ms() < *(const uint64_t *)deadline_ms;
 }
 
 /* After a broken connection, PQgetResult() has the error. */

@@ -9,6 +9,8 @@
 
 /* Asked at least every second while the server has not answered. */
 typedef bool (*pg_patience_cb)(void *data);
+/* One that waits until clock_now_ms() reaches the uint64_t at @deadline_ms. */
+bool pg_until(void *deadline_ms);
 
 /* The result of the last statement in @sql, which the caller clears. NULL if the connection or a statement has failed,
  * or if @keeps_waiting has said no; @connection is of no further use then. Without @keeps_waiting there is no limit.

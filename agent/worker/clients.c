@@ -11,6 +11,7 @@
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/pg_blocking.h"
 #include "base/problem_json.h"
 #include "cluster/hba.h"
 #include "cluster/lockout.h"
@@ -190,11 +191,6 @@ static json_t *list_sessions(struct job *job)
     return logins;
 }
 
-static bool keeps_waiting(void *data)
-{
-    return clock_now_ms() < *(const uint64_t *)data;
-}
-
 static json_t *list_pooled_clients(const struct agent_config *config)
 {
     char directory[PATH_SIZE_MAX];
@@ -204,7 +200,7 @@ static json_t *list_pooled_clients(const struct agent_config *config)
     PGconn *console = PQconnectdbParams(
         (const char *[]){"host", "port", "user", "dbname", "connect_timeout", NULL},
         (const char *[]){directory, TEXT("%u", port), "pgbouncer", "pgbouncer", "3", NULL}, 0);
-    json_t *logins = lockout_read_clients(console, keeps_waiting, &deadline_ms);
+    json_t *logins = lockout_read_clients(console, pg_until, &deadline_ms);
     PQfinish(console);
     return logins;
 }

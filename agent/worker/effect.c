@@ -138,18 +138,13 @@ json_t *effect_list_pending(const json_t *changes)
 
 /* --- Limits */
 
-static bool keeps_waiting(void *data)
-{
-    return clock_now_ms() < *(const uint64_t *)data;
-}
-
 /* 0 if it does not answer. */
 static long ask_primary(PGconn *connection, const char *name, uint64_t deadline_ms)
 {
     struct error err;
-    PGresult *result = keeps_waiting(&deadline_ms) ? pg_blocking_run(connection, TEXT("SHOW %s", name),
-                                                                     keeps_waiting, &deadline_ms, &err)
-                                                   : NULL;
+    PGresult *result = pg_until(&deadline_ms)
+                           ? pg_blocking_run(connection, TEXT("SHOW %s", name), pg_until, &deadline_ms, &err)
+                           : NULL;
     long value = PQntuples(result) == 1 ? strtol(PQgetvalue(result, 0, 0), NULL, 10) : 0;
     PQclear(result);
     return value;

@@ -54,17 +54,12 @@ static bool decline(struct job *job, const char *why)
     return false;
 }
 
-static bool keeps_waiting(void *data)
-{
-    return clock_now_ms() < *(const uint64_t *)data;
-}
-
 /* The first cell of the answer. NULL after a failure, which the job has then told. */
 static const char *ask(struct job *job, const struct last_wal *last, const char *sql, uint64_t end_ms,
                        char ret_text[PHRASE_SIZE])
 {
     struct error err;
-    PGresult *result = pg_blocking_run(last->walsender, sql, keeps_waiting, &end_ms, &err);
+    PGresult *result = pg_blocking_run(last->walsender, sql, pg_until, &end_ms, &err);
     if (result == NULL) {
         (void)decline(job, err.message);
         return NULL;

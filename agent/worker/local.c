@@ -61,15 +61,10 @@ PGconn *local_connect(const struct job *job, bool is_walsender)
     return log_in_locally(job, OWN_OPTIONS, is_walsender);
 }
 
-static bool keeps_waiting(void *data)
-{
-    return clock_now_ms() < *(const uint64_t *)data;
-}
-
 static PGresult *run(const char *sql, struct error *err)
 {
     uint64_t deadline_ms = clock_now_ms() + ANSWER_MS;
-    PGresult *result = pg_blocking_run(session, sql, keeps_waiting, &deadline_ms, err);
+    PGresult *result = pg_blocking_run(session, sql, pg_until, &deadline_ms, err);
     if (result == NULL) {
         PQfinish(session);
         session = NULL;

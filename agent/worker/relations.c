@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 #include <libpq-fe.h>
-#include <poll.h>
 
 #include "agent/postmaster.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/pg_blocking.h"
 
 enum { ALL_MS = 15000 }; /* Names are not worth a longer delay of the repair. */
 
@@ -26,22 +26,11 @@ static PGconn *connect_to(const struct job *job, const struct postmaster *postma
 /* The only value as a string; NULL if there is none by @until_ms. */
 static json_t *ask(PGconn *connection, const char *sql, uint64_t until_ms)
 {
-    json_t *value = NULL;
-    bool is_sent = PQsendQuery(connection, sql) == 1;
-    while (is_sent && clock_now_ms() < until_ms && PQconsumeInput(connection) == 1) {
-        if (PQisBusy(connection) == 1) {
-            (void)poll(&(struct pollfd){.fd = PQsocket(connection), .events = POLLIN}, 1, 100);
-            continue;
-        }
-        PGresult *result = PQgetResult(connection);
-        if (result == NULL) {
-            break;
-        }
-        if (value == NULL && PQntuples(result) == 1 && PQgetisnull(result, 0, 0) == 0) {
-            value = json_string(PQgetvalue(result, 0, 0));
-        }
-        PQclear(result);
-    }
+    PGresult *result = pg_blocking_run(connection, sql, pg_until, &until_ms, NULL);
+    json_t *value = PQntuples(result) == 1 && PQgetisnull(result, 0, 0) == 0
+                        ? json_string(PQgetvalue(result, 0, 0))
+                        : NULL;
+    PQclear(result);
     return value;
 }
 
