@@ -1,16 +1,16 @@
 #include "agent/worker/archive.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-enum { LISTED_MAX = 256, SEGMENT_NAME_LENGTH = 24, BACKUP_NAME_LENGTH = 40, STATUS_NAME_SIZE = 64 };
+#include "base/filesystem.h"
+
+enum { LISTED_MAX = 256, SEGMENT_NAME_LENGTH = 24, BACKUP_NAME_LENGTH = 40 };
 
 enum state { STATE_NEW, STATE_WAITING, STATE_ARCHIVED, STATE_WITHDRAWN, STATE_REFUSED };
 static const char *const state_names[] = {"new", "waiting", "archived", "withdrawn", "refused"};
@@ -21,11 +21,7 @@ static const char interrupted[] = "pgregent: interrupted\n", disowned[] = "pgreg
 /* No suffix that PostgreSQL or pgBackRest looks for. */
 static const char draft[] = "pgregent.draft";
 
-static char *status_name(const char *file, const char *suffix, char *ret_name)
-{
-    (void)snprintf(ret_name, STATUS_NAME_SIZE, "%.48s%s", file, suffix);
-    return ret_name;
-}
+#define STATUS_NAME(file, suffix) TEXT("%s%s", file, suffix)
 
 /* False if there is no such file. */
 static bool read_text(int directory, const char *name, char *ret_text, size_t size)
@@ -43,11 +39,11 @@ static bool is_queued_here(const char *text)
 
 static enum state read_state(int statuses, const char *file)
 {
-    char name[STATUS_NAME_SIZE], text[32];
-    if (read_text(statuses, status_name(file, ".ready", name), text, sizeof text)) {
+    char text[32];
+    if (read_text(statuses, STATUS_NAME(file, ".ready"), text, sizeof text)) {
         return STATE_WAITING; /* First, because the archiver may rename it at any moment. */
     }
-    (void)read_text(statuses, status_name(file, ".done", name), text, sizeof text);
+    (void)read_text(statuses, STATUS_NAME(file, ".done"), text, sizeof text);
     if (is_queued_here(text) || strcmp(text, interrupted) == 0) {
         return STATE_ARCHIVED;
     }
@@ -59,22 +55,20 @@ static enum state read_state(int statuses, const char *file)
 /* The status file with suffix @from goes first. Without any, the next checkpoint queues the file rather than remove it. */
 static bool change_status(int statuses, const char *file, const char *from, const char *to, const char *text)
 {
-    char name[STATUS_NAME_SIZE];
     int fd = openat(statuses, draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
     if (fd < 0) {
         return false;
     }
     bool is_written = write(fd, text, strlen(text)) == (ssize_t)strlen(text);
     return close(fd) == 0 && is_written &&
-           (unlinkat(statuses, status_name(file, from, name), 0) == 0 || errno == ENOENT) &&
-           renameat(statuses, draft, statuses, status_name(file, to, name)) == 0;
+           (unlinkat(statuses, STATUS_NAME(file, from), 0) == 0 || errno == ENOENT) &&
+           renameat(statuses, draft, statuses, STATUS_NAME(file, to)) == 0;
 }
 
 /* In place, because the archiver may rename it at any moment. */
 static void rewrite_ready(int statuses, const char *file, const char *text)
 {
-    char name[STATUS_NAME_SIZE];
-    int fd = openat(statuses, status_name(file, ".ready", name), O_WRONLY | O_TRUNC | O_CLOEXEC);
+    int fd = openat(statuses, STATUS_NAME(file, ".ready"), O_WRONLY | O_TRUNC | O_CLOEXEC);
     if (fd >= 0) {
         (void)dprintf(fd, "%s", text);
         (void)close(fd);
@@ -84,16 +78,16 @@ static void rewrite_ready(int statuses, const char *file, const char *text)
 /* A file that was queued by PostgreSQL, or in an earlier role, counts as queued once. */
 static void adopt(int statuses, const char *file)
 {
-    char name[STATUS_NAME_SIZE], text[32];
-    if (read_text(statuses, status_name(file, ".ready", name), text, sizeof text) && !is_queued_here(text)) {
+    char text[32];
+    if (read_text(statuses, STATUS_NAME(file, ".ready"), text, sizeof text) && !is_queued_here(text)) {
         rewrite_ready(statuses, file, queued_once);
     }
 }
 
 static bool withdraw(int statuses, const char *file)
 {
-    char name[STATUS_NAME_SIZE], text[32];
-    return !read_text(statuses, status_name(file, ".ready", name), text, sizeof text) ||
+    char text[32];
+    return !read_text(statuses, STATUS_NAME(file, ".ready"), text, sizeof text) ||
            change_status(statuses, file, ".ready", ".done",
                          strcmp(text, queued_twice) == 0 ? refused : withdrawn);
 }
@@ -117,16 +111,6 @@ static uint32_t timeline_of(const char *file)
     return is_other || is_needed(file) ? (uint32_t)strtoul(memcpy(digits, file, 8), NULL, 16) : 0;
 }
 
-static int is_wal_file(const struct dirent *entry)
-{
-    return is_needed(entry->d_name);
-}
-
-static int by_name(const struct dirent **a, const struct dirent **b)
-{
-    return strcmp((*a)->d_name, (*b)->d_name);
-}
-
 static bool is_in_ranges(const json_t *ranges, const char *file)
 {
     for (size_t i = 0; i < json_array_size(ranges); i++) {
@@ -143,47 +127,36 @@ static bool is_in_ranges(const json_t *ranges, const char *file)
 /* NULL: see errno. */
 static json_t *list_files(const char *wal_dir, const json_t *ranges)
 {
-    struct dirent **entries;
-    int n = scandir(wal_dir, &entries, is_wal_file, by_name);
-    if (n < 0) {
-        return NULL;
-    }
-    json_t *files = json_array();
-    for (int i = 0; i < n; i++) {
-        if (is_in_ranges(ranges, entries[i]->d_name)) {
-            (void)json_array_append_new(files, json_string(entries[i]->d_name));
+    struct names names;
+    json_t *files = directory_list(wal_dir, &names) ? json_array() : NULL;
+    for (size_t i = 0; i < names.n; i++) {
+        if (is_needed(names.list[i]) && is_in_ranges(ranges, names.list[i])) {
+            (void)json_array_append_new(files, json_string(names.list[i]));
         }
-        free(entries[i]);
     }
-    free(entries);
+    names_release(&names);
     return files;
 }
 
 static int open_statuses(const char *data_dir)
 {
-    char path[PATH_MAX];
-    (void)snprintf(path, sizeof path, "%s/pg_wal/archive_status", data_dir);
-    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return open(TEXT("%s/pg_wal/archive_status", data_dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
 /* The files of timelines before @timeline, except those in @ranges. A checkpoint would queue one without a status. */
 static bool disown(const char *data_dir, int statuses, uint32_t timeline, const json_t *ranges)
 {
-    char path[PATH_MAX], name[STATUS_NAME_SIZE];
-    (void)snprintf(path, sizeof path, "%s/pg_wal", data_dir);
-    DIR *files = opendir(path);
-    bool is_done = files != NULL;
-    for (const struct dirent *entry; is_done && (entry = readdir(files)) != NULL;) {
-        const char *file = entry->d_name;
+    struct names files;
+    bool is_done = directory_list(TEXT("%s/pg_wal", data_dir), &files);
+    for (size_t i = 0; is_done && i < files.n; i++) {
+        const char *file = files.list[i];
         if (timeline_of(file) != 0 && timeline_of(file) < timeline && !is_in_ranges(ranges, file) &&
-            (faccessat(statuses, status_name(file, ".ready", name), F_OK, 0) == 0 ||
-             faccessat(statuses, status_name(file, ".done", name), F_OK, 0) != 0)) {
+            (faccessat(statuses, STATUS_NAME(file, ".ready"), F_OK, 0) == 0 ||
+             faccessat(statuses, STATUS_NAME(file, ".done"), F_OK, 0) != 0)) {
             is_done = change_status(statuses, file, ".ready", ".done", disowned);
         }
     }
-    if (files != NULL) {
-        (void)closedir(files);
-    }
+    names_release(&files);
     return is_done && fsync(statuses) == 0;
 }
 
@@ -206,12 +179,12 @@ void archive_note_interruption(const char *data_dir, const char *file)
 /* For a failing file outside the ranges. Returns whether a status has changed, or -1. */
 static int clear_the_way(const char *data_dir, int statuses, const json_t *request, const char **ret_suspect)
 {
-    char name[STATUS_NAME_SIZE], text[32];
+    char text[32];
     const char *file = json_string_value(json_object_get(request, "withdraw"));
     const json_t *ranges = json_object_get(request, "ranges");
     uint32_t timeline = (uint32_t)json_integer_value(json_object_get(request, "timeline"));
     if (file == NULL || timeline_of(file) == 0 || is_in_ranges(ranges, file) ||
-        !read_text(statuses, status_name(file, ".ready", name), text, sizeof text)) {
+        !read_text(statuses, STATUS_NAME(file, ".ready"), text, sizeof text)) {
         return 0;
     }
     if (timeline_of(file) < timeline) {
@@ -271,20 +244,18 @@ static json_t *describe(int statuses, const json_t *files)
 
 json_t *archive_queue(const char *data_dir, const json_t *request, struct error *err)
 {
-    char path[PATH_MAX];
     const json_t *ranges = json_object_get(request, "ranges");
     if (!json_is_array(ranges)) {
         (void)error_report(err, ERR_INVALID,
                            PROBLEM(.code = "request_invalid", .message = "the request names no WAL files"));
         return NULL;
     }
-    (void)snprintf(path, sizeof path, "%s/standby.signal", data_dir);
-    if (access(path, F_OK) == 0) {
+    if (path_exists(TEXT("%s/standby.signal", data_dir))) {
         (void)error_report(err, ERR_REFUSED,
                            PROBLEM(.code = "wrong_role", .message = "the server is a standby"));
         return NULL;
     }
-    (void)snprintf(path, sizeof path, "%s/pg_wal", data_dir);
+    const char *path = TEXT("%s/pg_wal", data_dir);
     json_t *files = list_files(path, ranges), *answer = NULL;
     const char *suspect = NULL;
     int statuses = files == NULL ? -1 : open_statuses(data_dir);
@@ -300,9 +271,7 @@ json_t *archive_queue(const char *data_dir, const json_t *request, struct error 
         (void)json_object_update_new(
             answer, json_pack("{s:s?, s:b}", "suspect", suspect, "changed", cleared + changed > 0));
     }
-    if (statuses >= 0) {
-        (void)close(statuses);
-    }
+    (void)close_keeping_errno(statuses, true);
     json_decref(files);
     return answer;
 }
