@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -77,30 +76,17 @@ bool check_find_faults(struct job *job, const char *const *options, struct names
     return true;
 }
 
-static uint64_t measure_wal_mb(const char *directory)
-{
-    struct names names;
-    struct stat file;
-    uint64_t bytes = 0;
-    (void)directory_list(directory, &names);
-    for (size_t i = 0; i < names.n; i++) {
-        bytes += stat(TEXT("%s/%s", directory, names.list[i]), &file) == 0 ? (uint64_t)file.st_size : 0;
-    }
-    names_release(&names);
-    return bytes >> 20;
-}
-
 /* The data grows, so limits that fitted once may no longer. `postgres -C` prints megabytes. */
 static void check_wal_room(struct job *job)
 {
     static const char *const limits[] = {"wal_keep_size", "max_slot_wal_keep_size"};
     struct program program;
     struct statvfs disk;
-    char directory[PATH_MAX];
-    if (statvfs(text_format(directory, sizeof directory, "%s/pg_wal", job->data), &disk) != 0) {
+    const char *directory = TEXT("%s/pg_wal/.", job->data); /* It may be a link. */
+    if (statvfs(directory, &disk) != 0) {
         return;
     }
-    long room_mb = (long)((disk.f_bavail * disk.f_frsize >> 20) + measure_wal_mb(directory));
+    long room_mb = (long)((disk.f_bavail * disk.f_frsize + tree_measure(directory).apparent_bytes) >> 20);
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         const char *value = server_show(job, limits[i], &program);
         if (value != NULL && strtol(value, NULL, 10) > room_mb) {

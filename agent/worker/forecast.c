@@ -2,8 +2,6 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agent/worker/journal.h"
@@ -57,25 +55,12 @@ static void check_disk(struct job *job, const char *link, const char *disk)
     }
 }
 
-/* 0 for a disk that is among the @devices already. */
-static uint64_t count_free_bytes(const char *directory, struct names *devices)
-{
-    struct stat status;
-    struct statvfs disk;
-    if (stat(directory, &status) != 0 || statvfs(directory, &disk) != 0 ||
-        names_have(devices, TEXT("%ju", (uintmax_t)status.st_dev))) {
-        return 0;
-    }
-    names_add(devices, TEXT("%ju", (uintmax_t)status.st_dev));
-    return (uint64_t)disk.f_bavail * disk.f_frsize;
-}
-
 /* Returns the room for the data and the tablespaces of a clone. */
 static uint64_t check_disks(struct job *job)
 {
     struct names links, devices = {0};
     char place[PATH_MAX];
-    uint64_t free_bytes = count_free_bytes(job->data, &devices);
+    uint64_t free_bytes = places_count_free_bytes(job->data, &devices);
     if (journal_find_mount_point(job, place) != NULL) {
         job_warn(job, PROBLEM(.code = "data_layout_unsupported",
                               .message =
@@ -86,7 +71,7 @@ static uint64_t check_disks(struct job *job)
     for (size_t i = 0; i < links.n; i++) {
         if (link_read(job->data, links.list[i], place)) {
             check_disk(job, links.list[i], places_find_disk(place));
-            free_bytes += strcmp(links.list[i], "pg_wal") == 0 ? 0 : count_free_bytes(place, &devices);
+            free_bytes += strcmp(links.list[i], "pg_wal") == 0 ? 0 : places_count_free_bytes(place, &devices);
         }
     }
     names_release(&links);

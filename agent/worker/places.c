@@ -125,21 +125,25 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
     return ret_place;
 }
 
+uint64_t places_count_free_bytes(const char *directory, struct names *devices)
+{
+    struct stat status;
+    struct statvfs disk;
+    if (stat(directory, &status) != 0 || statvfs(directory, &disk) != 0 ||
+        names_have(devices, TEXT("%ju", (uintmax_t)status.st_dev))) {
+        return 0;
+    }
+    names_add(devices, TEXT("%ju", (uintmax_t)status.st_dev));
+    return (uint64_t)disk.f_bavail * disk.f_frsize;
+}
+
 uint64_t places_free_bytes(const struct job *job)
 {
     struct names places, devices = {0};
-    struct stat status;
-    struct statvfs disk;
-    uint64_t bytes = 0;
+    uint64_t bytes = places_count_free_bytes(job->work, &devices);
     read_places(job, &places);
-    names_add(&places, TEXT("%s/new", job->work));
     for (size_t i = 0; i < places.n; i++) {
-        const char *parent = dirname(places.list[i]);
-        if (stat(parent, &status) == 0 && statvfs(parent, &disk) == 0 &&
-            !names_have(&devices, TEXT("%ju", (uintmax_t)status.st_dev))) {
-            names_add(&devices, TEXT("%ju", (uintmax_t)status.st_dev));
-            bytes += (uint64_t)disk.f_bavail * disk.f_frsize;
-        }
+        bytes += places_count_free_bytes(dirname(places.list[i]), &devices);
     }
     names_release(&devices);
     names_release(&places);

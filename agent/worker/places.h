@@ -26,6 +26,9 @@ char *places_find_disk(char *place);
  * @location, where the primary has it. */
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
 
+/* The bytes available on the disk of @directory, which joins the @devices. 0 if it is among them already. */
+uint64_t places_count_free_bytes(const char *directory, struct names *devices);
+
 /* The bytes available on the disks of the data directory and the recorded places together. */
 uint64_t places_free_bytes(const struct job *job);
 
