@@ -157,16 +157,12 @@ static bool is_to_be_held(const struct job *job, const json_t *report)
  * never get ready without an upstream. */
 static void start_for_inspection(struct job *job)
 {
-    static const struct setting_edit fence[] = {{.name = "synchronous_standby_names", .value = NAMES_FENCED},
-                                                {.name = "default_transaction_read_only", .value = "on"},
-                                                {.name = NULL}};
-    const char *settings = TEXT("%s/" AUTO_CONF, job->data);
     struct postmaster postmaster;
     struct kept_problem reason;
     if (postmaster_read(job->data, &postmaster)) {
         return;
     }
-    job_require(job, settings_edit(settings, settings, fence), "write", settings);
+    server_write_fence(job);
     if (planned_stop_read(job->config, NULL) != STOP_NONE) {
         return;
     }

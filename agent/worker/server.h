@@ -18,6 +18,9 @@ void server_end_processes(struct job *job);
 /* For a stopped server that is about to start as a standby: see archive_disown(). */
 void server_disown_wal(struct job *job);
 
+/* Keeps the stopped server from acknowledging a commit when it is started. */
+void server_write_fence(struct job *job);
+
 void verb_demote(struct job *job);
 void verb_fence(struct job *job);
 

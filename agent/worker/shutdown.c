@@ -441,15 +441,20 @@ static void stop_at_once(struct job *job)
     job_step(job, "server.stopped");
 }
 
-/* A node that has become a standby since may hold the last copy of an acknowledged commit, and is spared. */
-void verb_fence(struct job *job)
+void server_write_fence(struct job *job)
 {
-    static const struct setting_edit fence[] = {{.name = "synchronous_standby_names", .value = NAMES_FENCED},
+    static const struct setting_edit edits[] = {{.name = "synchronous_standby_names", .value = NAMES_FENCED},
                                                 {.name = "default_transaction_read_only", .value = "on"},
                                                 {.name = NULL}};
     const char *settings = TEXT("%s/" AUTO_CONF, job->data);
+    job_require(job, settings_edit(settings, settings, edits), "write", settings);
+}
+
+/* A node that has become a standby since may hold the last copy of an acknowledged commit, and is spared. */
+void verb_fence(struct job *job)
+{
     if (!runs_as_standby(job)) {
         stop_at_once(job);
-        job_require(job, settings_edit(settings, settings, fence), "write", settings);
+        server_write_fence(job);
     }
 }
