@@ -12,6 +12,7 @@
 
 #include "agent/postmaster.h"
 #include "agent/worker/archive.h"
+#include "agent/worker/program.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 
@@ -111,8 +112,7 @@ void archiver_wake(const char *data)
 static uint64_t read_counter(pid_t pid, const char *file, const char *label)
 {
     char text[4096];
-    const char *found = strstr(file_head(TEXT("/proc/%d/%s", pid, file), text, sizeof text), label);
-    return found == NULL ? 0 : strtoull(found + strlen(label), NULL, 10);
+    return number_after(file_head(TEXT("/proc/%d/%s", pid, file), text, sizeof text), label);
 }
 
 /* Changes whenever one of its processes reads, writes or wakes up, as one does that flushes to a slow share. */

@@ -174,8 +174,7 @@ json_t *effect_find_low_limits(struct job *job, const char *const *options)
     uint64_t deadline_ms = PQstatus(primary) == CONNECTION_OK ? clock_now_ms() + PRIMARY_MS : 0;
     long least[sizeof limits / sizeof limits[0]];
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
-        const char *line = strstr(control.output, limits[i][1]);
-        long replayed = line == NULL ? 0 : strtol(line + strlen(limits[i][1]), NULL, 10);
+        long replayed = (long)number_after(control.output, limits[i][1]);
         long running = ask_primary(primary, limits[i][0], deadline_ms);
         least[i] = running > replayed ? running : replayed;
     }

@@ -154,6 +154,17 @@ void program_end_leftovers(struct job *job)
     }
 }
 
+const char *text_after(const char *text, const char *label)
+{
+    const char *found = strstr(text, label);
+    return found == NULL ? "" : found + strlen(label);
+}
+
+uint64_t number_after(const char *text, const char *label)
+{
+    return strtoull(text_after(text, label), NULL, 10);
+}
+
 bool progress_parse(const char *line, uint64_t *ret_bytes, uint64_t *ret_total_bytes)
 {
     char done[16], total[16];

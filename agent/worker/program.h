@@ -27,6 +27,10 @@ int program_run(struct job *job, struct program *program);
  * for ever. Only for the holder of the lock. */
 void program_end_leftovers(struct job *job);
 
+/* What follows the first @label in a program's output or a file of /proc: "" or 0 if there is none. */
+const char *text_after(const char *text, const char *label);
+uint64_t number_after(const char *text, const char *label);
+
 /* Reads "  1024/4096 kB (25%)…", as pg_basebackup and pg_rewind print it. */
 bool progress_parse(const char *line, uint64_t *ret_bytes, uint64_t *ret_total_bytes);
 

@@ -9,6 +9,7 @@
 
 #include "agent/settings.h"
 #include "agent/worker/own_files.h"
+#include "base/block.h"
 #include "base/memory.h"
 #include "cluster/way_back.h"
 
@@ -133,18 +134,12 @@ static void adopt_rules(json_t *snapshot, const json_t *now)
     (void)json_object_set(snapshot, "rules", json_object_get(now, "rules"));
 }
 
-static size_t measure_line(const char *line)
-{
-    const size_t length = strcspn(line, "\n");
-    return length + (line[length] == '\n');
-}
-
 /* A new object of the last line in @text for each guard. */
 static json_t *read_guards(const char *text)
 {
     json_t *lines = json_object();
     struct setting_line setting;
-    for (const char *line = text; *line != '\0'; line += measure_line(line)) {
+    for (const char *line = text; *line != '\0'; line = next_line(line)) {
         if (setting_parse(line, &setting) && way_back_is_guard(setting.name)) {
             (void)json_object_set_new(lines, setting.name, json_stringn(line, strcspn(line, "\n")));
         }
@@ -163,7 +158,7 @@ static json_t *adopt_lines(const json_t *good, const json_t *edited)
     size_t length;
     FILE *out = json_object_size(changes) > 0 ? open_memstream(&text, &length) : NULL;
     if (out != NULL) {
-        for (const char *line = old; *line != '\0'; line += measure_line(line)) {
+        for (const char *line = old; *line != '\0'; line = next_line(line)) {
             value = setting_parse(line, &setting) ? json_object_get(changes, setting.name) : NULL;
             if (value == NULL) {
                 (void)fprintf(out, "%.*s\n", (int)strcspn(line, "\n"), line);

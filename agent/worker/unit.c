@@ -276,8 +276,7 @@ bool unit_has_failed(struct job *job)
 
 static uint64_t read_time_ms(const char *properties, const char *name)
 {
-    const char *at = strstr(properties, TEXT("%sTimestampMonotonic=", name));
-    return at == NULL ? 0 : strtoull(strchr(at, '=') + 1, NULL, 10) / 1000;
+    return number_after(properties, TEXT("%sTimestampMonotonic=", name)) / 1000;
 }
 
 bool unit_ran_when_written(struct job *job, const char *path)

@@ -25,16 +25,9 @@ uint64_t control_read_identifier(const char *directory)
     return identifier;
 }
 
-static uint64_t number_after(const char *text, const char *label)
-{
-    const char *found = strstr(text, label);
-    return found == NULL ? 0 : strtoull(found + strlen(label), NULL, 10);
-}
-
 static bool lsn_after(const char *text, const char *label, uint64_t *ret_lsn)
 {
-    const char *found = strstr(text, label);
-    found = found == NULL ? "" : found + strlen(label);
+    const char *found = text_after(text, label);
     found += strspn(found, " ");
     return lsn_parse(TEXT("%.*s", (int)strspn(found, HEX "/"), found), ret_lsn);
 }
@@ -209,11 +202,8 @@ bool wal_remove_future_prepared(struct job *job, const struct wal *wal)
 
 bool backup_label_parse(const char *text, struct backup_label *ret_label)
 {
-    const char *file = strstr(text, " (file ");
     *ret_label = (struct backup_label){0};
-    if (file != NULL) {
-        ret_label->start.timeline = (uint32_t)strtoul(TEXT("%.8s", file + strlen(" (file ")), NULL, 16);
-    }
+    ret_label->start.timeline = (uint32_t)strtoul(TEXT("%.8s", text_after(text, " (file ")), NULL, 16);
     return ret_label->start.timeline != 0 && lsn_after(text, "START WAL LOCATION: ", &ret_label->start.lsn) &&
            lsn_after(text, "CHECKPOINT LOCATION: ", &ret_label->checkpoint_lsn);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "agent/files.h"
+#include "agent/worker/program.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/position.h"
@@ -50,12 +51,6 @@ void waldump_release(struct waldump *dump)
     free(dump->record);
 }
 
-static const char *after(const char *text, const char *label)
-{
-    const char *found = strstr(text, label);
-    return found == NULL ? "" : found + strlen(label);
-}
-
 static void put(json_t *object, const char *key, json_t *value)
 {
     if (json_object_size(object) < TRACKED_MAX || json_object_get(object, key) != NULL) {
@@ -91,7 +86,7 @@ static void read_heap(struct waldump *dump, const struct wal_record *record)
     }
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
         if (starts_with(record->description, changes[i]) &&
-            sscanf(after(record->description, "blkref #0: rel "), "%32[0-9/]", relation) == 1) {
+            sscanf(text_after(record->description, "blkref #0: rel "), "%32[0-9/]", relation) == 1) {
             note(dump, record->xid, is_statistics(relation) ? HOUSEKEEPING : relation);
         }
     }
@@ -100,8 +95,8 @@ static void read_heap(struct waldump *dump, const struct wal_record *record)
 /* PostgreSQL 13 does not print the prefix, but the record's size tells its length. */
 static bool is_own_message(const struct wal_record *record)
 {
-    const char *prefix = after(record->description, ", prefix \""),
-               *size = after(record->description, " message size ");
+    const char *prefix = text_after(record->description, ", prefix \""),
+               *size = text_after(record->description, " message size ");
     bool is_own = false;
     for (size_t i = 0; i < sizeof own_prefixes / sizeof own_prefixes[0]; i++) {
         size_t length = strlen(own_prefixes[i]);
@@ -142,7 +137,7 @@ static json_t *take_changes(struct waldump *dump, const char *xid, const char *d
     json_t *changes = json_object();
     char subxact[12];
     move_changes(dump, xid, changes);
-    for (const char *at = after(description, "; subxacts:"); *at == ' '; at += 1 + strlen(subxact)) {
+    for (const char *at = text_after(description, "; subxacts:"); *at == ' '; at += 1 + strlen(subxact)) {
         (void)text_format(subxact, sizeof subxact, "%.*s", (int)strspn(at + 1, "0123456789"), at + 1);
         move_changes(dump, subxact, changes);
     }
@@ -175,7 +170,7 @@ static void count_commit(struct waldump *dump, json_t *changes, const char *time
 /* "COMMIT TIME; subxacts: 7 8", "COMMIT_PREPARED 6: TIME", and the same with ABORT. */
 static void read_transaction(struct waldump *dump, const struct wal_record *record)
 {
-    const char *text = record->description, *xid = record->xid, *time = after(text, " ");
+    const char *text = record->description, *xid = record->xid, *time = text_after(text, " ");
     char prepared[12];
     bool is_commit = starts_with(text, "COMMIT"), is_beyond = record->lsn >= dump->fork_lsn;
     if (starts_with(text, "PREPARE") && is_beyond) {
@@ -186,7 +181,7 @@ static void read_transaction(struct waldump *dump, const struct wal_record *reco
     }
     if (sscanf(text, "%*[A-Z]_PREPARED %10[0-9]", prepared) == 1) {
         xid = prepared;
-        time = after(text, ": ");
+        time = text_after(text, ": ");
         (void)json_object_del(dump->prepared, xid);
     }
     json_t *changes = take_changes(dump, xid, text);
@@ -202,7 +197,7 @@ static void read_transaction(struct waldump *dump, const struct wal_record *reco
 static bool parse_record(const char *text, struct wal_record *ret)
 {
     char bytes[12], lsn[LSN_TEXT_SIZE];
-    ret->description = after(text, ", desc: ");
+    ret->description = text_after(text, ", desc: ");
     if (sscanf(text, "rmgr: %15s len (rec/tot): %*[0-9]/ %10[0-9], tx: %10[0-9], lsn: %17[0-9A-F/]",
                ret->manager, bytes, ret->xid, lsn) != 4) {
         return false;
@@ -247,7 +242,7 @@ void waldump_feed(struct waldump *dump, const char *line)
 
 static json_t *describe_relation(const struct waldump *dump, const char *key)
 {
-    const char *database = after(key, "/"), *filenode = after(database, "/");
+    const char *database = text_after(key, "/"), *filenode = text_after(database, "/");
     return json_pack("{s:I, s:I, s:I, s:I, s:O*}", "tablespace", (json_int_t)(uint32_t)strtoul(key, NULL, 10),
                      "database", (json_int_t)(uint32_t)strtoul(database, NULL, 10), "filenode",
                      (json_int_t)(uint32_t)strtoul(filenode, NULL, 10), "commits",
