@@ -296,10 +296,7 @@ static void make_copy(struct job *job, struct primary *primary, bool uses_standb
         }
         remove_copy(job);
         if (journal_has_server(job) && !verify_primary(job, primary, &own)) {
-            job_try_later(
-                job, PROBLEM(.code = "primary_query_failed",
-                             .message = TEXT("keeps its data until rewind.user can list the files of %s: %s",
-                                             primary->name, primary->error)));
+            primary_fail(job, primary, "keeps its data until rewind.user can list the files of", NULL);
         }
         discard_old_data(job);
     }
@@ -486,9 +483,7 @@ void clone_for_joiner(struct job *job)
     (void)settings_find(settings, "pgregent.stamp", stamp);
     /* A backup has outdated settings, and those of its tool. */
     if (is_restored && !fetch_file(job, &primary, AUTO_CONF, settings)) {
-        job_try_later(job, PROBLEM(.code = "primary_query_failed",
-                                   .message = TEXT("could not read " AUTO_CONF " on %s: %s", primary.name,
-                                                   primary.error)));
+        primary_fail(job, &primary, "could not read " AUTO_CONF " on", NULL);
     }
     job_require(job, tree_remove(TEXT("%s/new/recovery.signal", job->work)), "remove recovery.signal from",
                 job->work);

@@ -149,10 +149,7 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
     char place[PATH_MAX], from[PATH_MAX], to[PATH_MAX], *rest = NULL;
     char *spaces = list_tablespaces(job, primary);
     if (spaces == NULL && *job->place != '\0' && has_entries(TEXT("%s/pg_tblspc", job->place))) {
-        job_try_later(job, PROBLEM(.code = "primary_query_failed",
-                                   .message = TEXT("cannot list the tablespaces of %s: %s", primary->name,
-                                                   primary->error),
-                                   .hint = "Check rewind.user and pg_hba.conf."));
+        primary_fail(job, primary, "cannot list the tablespaces of", "Check rewind.user and pg_hba.conf.");
     }
     for (const char *line = spaces == NULL ? NULL : strtok_r(spaces, "\n", &rest); line != NULL;
          line = strtok_r(NULL, "\n", &rest)) {

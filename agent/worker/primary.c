@@ -48,6 +48,13 @@ const char *login_format(const struct pg_conninfo *login, const char *name, char
     return pg_conninfo_get(login, "password");
 }
 
+void primary_fail(struct job *job, const struct primary *primary, const char *what, const char *hint)
+{
+    job_try_later(job,
+                  PROBLEM(.code = "primary_query_failed",
+                          .message = TEXT("%s %s: %s", what, primary->name, primary->error), .hint = hint));
+}
+
 struct patience {
     uint64_t least_ms, deadline_ms; /* clock_now_ms() */
 };
@@ -181,10 +188,7 @@ void primary_identify(struct job *job, struct primary *primary)
     PGresult *result = query(primary, &primary->replication, true, "IDENTIFY_SYSTEM", 0, &version);
     if (result == NULL || PQntuples(result) != 1 || PQnfields(result) < 3 ||
         !lsn_parse(PQgetvalue(result, 0, 2), &primary->position.lsn)) {
-        job_try_later(job,
-                      PROBLEM(.code = "primary_query_failed",
-                              .message = TEXT("cannot open a replication connection to the primary %s: %s",
-                                              primary->name, primary->error)));
+        primary_fail(job, primary, "cannot open a replication connection to the primary", NULL);
     }
     primary->system_identifier = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
     primary->position.timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 1), NULL, 10);
@@ -263,9 +267,7 @@ char *primary_history(struct job *job, struct primary *primary)
     PGresult *result = query(primary, &primary->replication, true,
                              TEXT("TIMELINE_HISTORY %u", primary->position.timeline), 0, NULL);
     if (result == NULL) {
-        job_try_later(job, PROBLEM(.code = "primary_query_failed",
-                                   .message = TEXT("cannot fetch the timeline history from %s: %s",
-                                                   primary->name, primary->error)));
+        primary_fail(job, primary, "cannot fetch the timeline history from", NULL);
     }
     return take_cell(result, 1);
 }

@@ -40,6 +40,10 @@ char *primary_ask(struct job *job, struct primary *primary, const char *sql);
  * clears them. */
 PGresult *primary_ask_rows(struct job *job, struct primary *primary, const char *database, const char *sql);
 
+/* Fails the job with "WHAT NAME: ERROR", after a question that got no answer. @hint may be NULL. */
+__attribute__((noreturn)) void primary_fail(struct job *job, const struct primary *primary, const char *what,
+                                            const char *hint);
+
 /* The primary's history file, "" on timeline 1. The caller frees it. */
 char *primary_history(struct job *job, struct primary *primary);
 

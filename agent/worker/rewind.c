@@ -124,10 +124,8 @@ static bool shares_wal(struct rejoin *rejoin, uint64_t lsn)
             " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
             offset, length, wal_segment_name(wal, start, name) + 8));
     if (theirs == NULL) {
-        job_try_later(rejoin->job, PROBLEM(.code = "primary_query_failed",
-                                           .message = TEXT("cannot read the WAL of %s: %s",
-                                                           rejoin->primary.name, rejoin->primary.error),
-                                           .hint = "Check the login and grants of rewind.user."));
+        primary_fail(rejoin->job, &rejoin->primary, "cannot read the WAL of",
+                     "Check the login and grants of rewind.user.");
     }
     unsigned char *ours = allocate(length);
     errno = 0;
@@ -153,10 +151,7 @@ static void await_source(struct rejoin *rejoin)
                     "SELECT timeline_id FROM pg_control_checkpoint() WHERE has_function_privilege("
                     "'pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')");
     if (checkpoint == NULL) {
-        job_try_later(
-            job, PROBLEM(.code = "primary_query_failed",
-                         .message = TEXT("pg_rewind cannot log in to %s: %s", primary->name, primary->error),
-                         .hint = "Check rewind.user and pg_hba.conf."));
+        primary_fail(job, primary, "pg_rewind cannot log in to", "Check rewind.user and pg_hba.conf.");
     }
     if (*checkpoint == '\0') {
         job_try_later(job, PROBLEM(.code = "primary_query_failed",
@@ -180,9 +175,7 @@ static void check_files(struct rejoin *rejoin)
     struct primary *primary = &rejoin->primary;
     struct inventory own, theirs;
     if (!inventory_fetch(job, primary, INVENTORY_REWIND, &theirs)) {
-        job_try_later(job, PROBLEM(.code = "primary_query_failed",
-                                   .message = TEXT("pg_rewind cannot read the files of %s: %s", primary->name,
-                                                   primary->error)));
+        primary_fail(job, primary, "pg_rewind cannot read the files of", NULL);
     }
     inventory_read(job->data, &own);
     if (!source_verify(job, primary, &own, &theirs)) {

@@ -31,9 +31,7 @@ static PGresult *list_tablespaces(struct job *job, struct primary *primary)
                                       "SELECT oid, spcname, pg_tablespace_location(oid) FROM pg_tablespace"
                                       " WHERE pg_tablespace_location(oid) LIKE '/%'");
     if (rows == NULL) {
-        job_try_later(job, PROBLEM(.code = "primary_query_failed",
-                                   .message = TEXT("cannot list the tablespaces of %s: %s", primary->name,
-                                                   primary->error)));
+        primary_fail(job, primary, "cannot list the tablespaces of", NULL);
     }
     return rows;
 }
